@@ -405,6 +405,7 @@ impl Executor {
             config: self.config.clone(),
             max_bytes: self.max_bytes,
             links: self.links.clone(),
+            metrics: self.metrics.clone(),
             world: self.world.clone(),
             reader: self.reader.clone(),
             proposer: self.signer.address.clone(),
@@ -617,9 +618,7 @@ impl Executor {
                 let ready = self.telling.executed(executed.height);
                 self.begin_telling(ready, ctx);
                 self.executed = Some((executed.height, executed.root));
-                let production = Operation { operation: "block_production" };
-                let took = self.round_began.elapsed().as_secs_f64();
-                self.metrics.operations.get_or_create(&production).observe(took);
+                self.metrics.took("block_production", self.round_began);
                 if self.reader.pause().is_none() {
                     self.pause(None, true);
                 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tracing::{debug, error};
 
 use crate::backend::{Backend, Batch, Operation, StoreError};
-use crate::stats::{Counters, Stats};
+use crate::stats::Counters;
 
 /// The most jobs that wait. A job more waits for room before it enters the queue.
 const MAX_JOBS: usize = 1024;
@@ -211,8 +211,8 @@ impl Jobs {
         }
     }
 
-    pub(crate) fn stats(&self) -> Stats {
-        self.shared.counters.view()
+    pub(crate) fn counters(&self) -> &Counters {
+        &self.shared.counters
     }
 
     pub(crate) fn trouble(&self) -> Option<StoreError> {
@@ -403,6 +403,10 @@ impl Shared {
     }
 
     fn write(&self, group: &mut [Job], background: Batch, number: u64) -> Result<(), StoreError> {
+        if group.iter().any(|job| job.kind == Kind::Append) {
+            self.counters.append.on(|| self.write_group(group, background, number))?;
+            return self.counters.append_sync.on(|| self.sync_group(group));
+        }
         self.write_group(group, background, number)?;
         self.sync_group(group)
     }

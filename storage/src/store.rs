@@ -497,7 +497,7 @@ impl Store {
     /// What the storage jobs are doing.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        self.inner.jobs.stats()
+        self.inner.jobs.counters().view()
     }
 
     /// The first error of the store, if there was one. Every later change fails with it until

@@ -134,7 +134,7 @@ impl Writer {
     ///
     /// `StoreError` when the device failed; then nothing of the batch is applied.
     pub fn commit(&self, entries: &[Entry]) -> Result<Vec<Verdict>, StoreError> {
-        self.apply(entries, false)
+        self.inner.jobs.counters().apply.on(|| self.apply(entries, false))
     }
 
     /// As `commit`, for a store without a log of its own: the bodies are written too.

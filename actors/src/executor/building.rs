@@ -10,9 +10,10 @@ use baton_messages::types::{Height, StateRoot, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
 use baton_storage::Reader;
 use bytes::Bytes;
+use tokio::time::Instant;
 use tracing::warn;
 
-use super::{Config, Error, Links, Proposal, build};
+use super::{Config, Error, Links, Metrics, Proposal, build};
 use crate::world::World;
 
 /// Everything the next block is built from, so that the actor is untouched while it is built.
@@ -21,6 +22,7 @@ pub(super) struct Building {
     /// Most transaction bytes, unless one transaction is larger.
     pub(super) max_bytes: usize,
     pub(super) links: Links,
+    pub(super) metrics: Metrics,
     pub(super) world: World,
     pub(super) reader: Reader,
     pub(super) proposer: Bytes,
@@ -49,7 +51,9 @@ impl Building {
             }
             Some(_) | None => self.world.now(),
         };
+        let began = Instant::now();
         let block = build::next_block(genesis, parent.as_deref(), &root, &self.proposer, now, txs);
+        self.metrics.took("block_encode", began);
         Ok(Some(Proposal { block: Arc::new(block), forced }))
     }
 
@@ -71,6 +75,7 @@ impl Building {
     /// What goes into the block, and the position of forced inclusion after it: forced transactions
     /// first, then what is queued.
     async fn batch(&self, height: Height) -> Result<Batch, Error> {
+        let began = Instant::now();
         let forced = self.forced().await?;
         let reply_within = self.config.reply_within;
         let bytes: usize = forced.txs.iter().map(|forced| forced.tx.encoded_len()).sum();
@@ -88,9 +93,11 @@ impl Building {
         let mut queued = if forced.behind.is_some() { vec![] } else { batch.txs };
         queued.truncate(MAX_TXS.saturating_sub(forced.txs.len()));
         let txs = build::batch(&forced, queued);
+        self.metrics.took("block_choose", began);
         if txs.is_empty() {
             return Ok(Batch { txs, forced: forced.end, passes: false });
         }
+        let began = Instant::now();
         let filter = FilterTxs { txs: txs.clone(), max_bytes, forced: forced.txs.len() };
         let statuses = self.links.filter.send(filter).timeout(reply_within).await;
         let statuses = statuses.map_err(|source| Error::NoReply { callee: "engine", source })??;
@@ -107,6 +114,7 @@ impl Building {
             let dropped = self.links.drop_txs.send(drop).timeout(reply_within).await;
             dropped.map_err(|source| Error::NoReply { callee: "sequencer", source })?;
         }
+        self.metrics.took("block_filter", began);
         let passes = filtered.forced_out > 0;
         Ok(Batch { txs: filtered.take, forced: forced.after(filtered.forced), passes })
     }

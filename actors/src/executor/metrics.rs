@@ -6,6 +6,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+use tokio::time::Instant;
 
 /// What the executor counts.
 #[derive(Clone, Debug)]
@@ -22,7 +23,8 @@ pub struct Metrics {
     pub last_height: Gauge,
     /// Transactions per block.
     pub txs_per_block: Histogram,
-    /// Seconds by operation: `block_production` is from asking for a batch to the executed block.
+    /// Seconds by operation: `block_production` is from asking for a batch to the executed block; `block_choose`,
+    /// `block_filter` and `block_encode` are its parts before the proposal.
     pub operations: Family<Operation, Histogram>,
     /// Seconds from proposing to committed.
     pub commit: Histogram,
@@ -39,7 +41,7 @@ pub struct Metrics {
 /// The label of a duration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Operation {
-    /// ev-node's word for it.
+    /// ev-node's word for it, where ev-node measures it.
     pub operation: &'static str,
 }
 
@@ -71,6 +73,11 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    /// Records an operation that ends now.
+    pub(super) fn took(&self, operation: &'static str, began: Instant) {
+        self.operations.get_or_create(&Operation { operation }).observe(began.elapsed().as_secs_f64());
+    }
+
     /// Makes the metrics visible, under ev-node's names where the meaning is equal.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("sequencer");

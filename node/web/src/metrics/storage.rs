@@ -24,6 +24,15 @@ impl Collector for Storage {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Counter);
             metric?.encode_counter::<NoLabelSet, _, u64>(&value, None)?;
         }
+        let times = [
+            ("append_seconds", "Time spent writing log entries", stats.append),
+            ("append_sync_seconds", "Time spent syncing log entries", stats.append_sync),
+            ("apply_seconds", "Time spent applying committed log entries", stats.apply),
+        ];
+        for (name, help, time) in times {
+            let metric = encoder.encode_descriptor(name, help, None, MetricType::Counter);
+            metric?.encode_counter::<NoLabelSet, _, f64>(&time.as_secs_f64(), None)?;
+        }
         let mut gauge = |name: &str, help: &str, value: f64| {
             encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
         };

@@ -1,0 +1,93 @@
+//! What this machine needs for the system calls alone, without any node.
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use baton_benches::place;
+use tokio::io::AsyncWriteExt;
+
+use crate::client::Head;
+use crate::load::{Load, runtime};
+use crate::process;
+
+/// Repetitions of which the mean counts.
+const TIMES: u32 = 300;
+
+/// The mean time of a step, with a pause before each.
+fn mean(pause: Duration, mut step: impl FnMut()) -> Duration {
+    let timed = |_| {
+        std::thread::sleep(pause);
+        let since = Instant::now();
+        step();
+        since.elapsed()
+    };
+    (0..TIMES).map(timed).sum::<Duration>() / TIMES
+}
+
+fn append(log: &mut File, entry: &[u8]) {
+    log.write_all(entry).and_then(|()| log.sync_data()).expect("the disk has room");
+}
+
+/// Starts a thread that appends and acknowledges entries of this size until the connection is closed.
+fn follower(path: &Path, bytes: usize) -> TcpStream {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let leader = listener.local_addr().and_then(TcpStream::connect).expect("it listens");
+    let (mut stream, _) = listener.accept().expect("the leader has connected");
+    leader.set_nodelay(true).and_then(|()| stream.set_nodelay(true)).expect("both are TCP");
+    let (mut log, mut entry) = (File::create(path).expect("a new file"), vec![0; bytes]);
+    std::thread::spawn(move || {
+        while stream.read_exact(&mut entry).is_ok() {
+            append(&mut log, &entry);
+            let _ = stream.write_all(&[1]);
+        }
+    });
+    leader
+}
+
+/// A commit: one append and sync per node, in parallel, and one round trip.
+pub fn commit(nodes: u16, bytes: usize, pause: Duration) -> Duration {
+    let directory = place::directory();
+    let path = |node: u16| directory.path().join(node.to_string());
+    let mut followers: Vec<TcpStream> = (1..nodes).map(|node| follower(&path(node), bytes)).collect();
+    let (mut log, entry) = (File::create(path(0)).expect("a new file"), vec![7; bytes]);
+    mean(pause, || {
+        followers.iter_mut().try_for_each(|to| to.write_all(&entry)).expect("the followers run");
+        append(&mut log, &entry);
+        followers.iter_mut().try_for_each(|from| from.read_exact(&mut [0])).expect("the followers run");
+    })
+}
+
+/// An empty block: its commit, then a page of the guard overwritten and synced.
+pub fn block(nodes: u16) -> Duration {
+    let directory = place::directory();
+    let guard = File::create(directory.path().join("guard")).expect("a new file");
+    let write =
+        || guard.write_all_at(&[7; 4096], 0).and_then(|()| guard.sync_data()).expect("the disk has room");
+    commit(nodes, 512, Duration::ZERO) + mean(Duration::ZERO, write)
+}
+
+/// Transactions per second, and microseconds of processor time for each, of a server that only replies.
+pub fn intake(load: Load) -> (f64, f64) {
+    const TIME: Duration = Duration::from_secs(2);
+    const REPLY: &[u8] = b"HTTP/1.1 202 Accepted\r\ncontent-length: 20\r\n\r\nTransaction accepted";
+    let (runtime, before) = (runtime(), process::cpu("thread-self"));
+    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a free port");
+    let address = listener.local_addr().expect("it is bound").to_string();
+    runtime.spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let mut request = vec![];
+                while Head::read(&mut stream, &mut request).await.is_ok() {
+                    let _ = stream.write_all(REPLY).await;
+                }
+            });
+        }
+    });
+    let client = runtime.spawn_blocking(move || load.flood(&[address], TIME));
+    let accepted = runtime.block_on(client).expect("the client ends") as f64;
+    (accepted / TIME.as_secs_f64(), (process::cpu("thread-self") - before).as_secs_f64() * 1e6 / accepted)
+}

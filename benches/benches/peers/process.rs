@@ -1,0 +1,103 @@
+//! Processes: started, measured and ended.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+/// The longest wait for anything.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+pub fn baton() -> PathBuf {
+    std::env::var_os("BATON_BIN").map(PathBuf::from).expect("`make bench-peers` sets it")
+}
+
+/// A process that ends when it is dropped, also when a measurement fails.
+pub struct Process(pub Child);
+
+impl Process {
+    pub fn start(program: &Path, log: &Path, out: Stdio, args: &[&str]) -> Self {
+        let log = fs::File::options().append(true).create(true).open(log).expect("a log can be written");
+        let mut command = Command::new(program);
+        command.args(args).stdin(Stdio::null()).stdout(out).stderr(log);
+        Self(command.spawn().unwrap_or_else(|error| panic!("{}: {error}", program.display())))
+    }
+
+    /// Starts `baton da`, and waits until it listens.
+    pub fn da(home: &Path, address: &str, flags: &[&str]) -> Self {
+        let files = home.join("da").display().to_string();
+        let args = [&["da", "--listen", address, "--block-time", "1s", "--home", &files], flags].concat();
+        let server = Self::start(&baton(), &home.join("da.log"), Stdio::null(), &args);
+        until("the DA server", || std::net::TcpStream::connect(address).is_ok());
+        server
+    }
+
+    fn runs(&mut self) -> bool {
+        self.0.try_wait().is_ok_and(|ended| ended.is_none())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if self.runs() {
+            signal(self.0.id(), Signal::TERM);
+        }
+        let since = Instant::now();
+        while self.runs() {
+            if since.elapsed() > Duration::from_secs(25) {
+                let _ = self.0.kill();
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+}
+
+/// Runs a command to its end.
+pub fn run(program: &Path, log: &Path, args: &[&str]) {
+    let status = Process::start(program, log, Stdio::null(), args).0.wait().expect("it was started");
+    let output = || fs::read_to_string(log).unwrap_or_default();
+    assert!(status.success(), "{} {args:?}: {}", program.display(), output());
+}
+
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let since = Instant::now();
+    while !holds() {
+        assert!(since.elapsed() < PATIENCE, "waited {PATIENCE:?} for {what}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+pub fn signal(pid: u32, signal: Signal) {
+    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("a process id");
+    // It may have ended.
+    let _ = kill_process(pid, signal);
+}
+
+/// Processor time so far, of a process id or of `thread-self`.
+pub fn cpu(of: impl std::fmt::Display) -> Duration {
+    let stat = fs::read_to_string(format!("/proc/{of}/stat")).expect("the process runs");
+    // Behind the name in brackets: the state, ten numbers, user and system time.
+    let times = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').skip(11).take(2);
+    let ticks: u64 = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+    Duration::from_millis(ticks * 1_000 / rustix::param::clock_ticks_per_second())
+}
+
+/// Resident memory in MiB: `VmRSS` now, `VmHWM` at its peak.
+pub fn memory(pid: u32, field: &str) -> f64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
+    let line = status.lines().find(|line| line.starts_with(field));
+    let kib = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<f64>().ok());
+    kib.expect("the process runs") / 1024.0
+}
+
+/// Writes the passphrase of a key, and returns its path.
+pub fn passphrase(home: &Path) -> String {
+    let path = home.join("passphrase");
+    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path);
+    file.and_then(|mut file| file.write_all(b"for benchmarks")).expect("a new file");
+    path.display().to_string()
+}

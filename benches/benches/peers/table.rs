@@ -1,0 +1,121 @@
+//! Baton and ev-node in turn, with the floor beside both.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use crate::fleet::{Fleet, Kind};
+use crate::load::Load;
+use crate::{Options, floor, quantile};
+
+/// A chain and what is done to it; one or two lines of the table.
+struct Row {
+    name: &'static str,
+    nodes: u16,
+    block_time: &'static str,
+    work: Work,
+}
+
+#[derive(Clone, Copy)]
+enum Work {
+    /// Empty blocks, which the block time limits to so many per second.
+    Blocks(f64),
+    /// Transactions to the leader: ev-node's followers forward none.
+    Posts(Load),
+    /// Transactions to every member.
+    Spread(Load),
+    Kill,
+}
+
+#[rustfmt::skip]
+const ROWS: [Row; 9] = [
+    Row { name: "one node, empty blocks of 1 ms", nodes: 1, block_time: "1ms", work: Work::Blocks(1e3) },
+    Row { name: "one node, empty blocks, no pause", nodes: 1, block_time: "10us", work: Work::Blocks(1e5) },
+    Row { name: "three nodes, empty blocks of 1 ms", nodes: 3, block_time: "1ms", work: Work::Blocks(1e3) },
+    Row { name: "one node, single posts", nodes: 1, block_time: "100ms", work: Work::Posts(Load::SINGLE) },
+    Row { name: "three nodes, single posts", nodes: 3, block_time: "100ms", work: Work::Posts(Load::SINGLE) },
+    Row { name: "three nodes, posts to all members", nodes: 3, block_time: "100ms", work: Work::Spread(Load::SINGLE) },
+    Row { name: "three nodes, batches of 1 000", nodes: 3, block_time: "100ms", work: Work::Spread(Load::BATCHES) },
+    Row { name: "SIGKILL of the leader, blocks of 10 ms", nodes: 3, block_time: "10ms", work: Work::Kill },
+    Row { name: "SIGKILL of the leader, blocks of 100 ms", nodes: 3, block_time: "100ms", work: Work::Kill },
+];
+
+impl Row {
+    /// The unit of each line. More is better for those per second.
+    const fn units(&self) -> &'static [&'static str] {
+        match self.work {
+            Work::Blocks(_) => &["blocks/s"],
+            Work::Posts(_) | Work::Spread(_) => &["tx/s", "CPU us/tx"],
+            Work::Kill => &["ms"],
+        }
+    }
+
+    fn measure(&self, kind: &Kind, time: Duration) -> Vec<f64> {
+        let fleet = Fleet::start(kind, self.nodes, self.block_time);
+        let intakes: Vec<String> = fleet.nodes.iter().map(|node| node.intake.clone()).collect();
+        let leader = fleet.leader();
+        let (before, cpu, since) = (fleet.stats(), fleet.cpu(), Instant::now());
+        match self.work {
+            Work::Blocks(_) => {
+                std::thread::sleep(time);
+                return vec![(fleet.stats().blocks - before.blocks) as f64 / since.elapsed().as_secs_f64()];
+            }
+            Work::Kill => return vec![fleet.kill(leader).as_secs_f64() * 1e3],
+            Work::Posts(load) => load.flood(&intakes[leader..=leader], time),
+            Work::Spread(load) => load.flood(&intakes, time),
+        };
+        let executed = (fleet.stats().executed - before.executed) as f64;
+        if !fleet.is_whole() {
+            eprintln!("{}: a node ended under the load", self.name);
+        }
+        vec![executed / since.elapsed().as_secs_f64(), (fleet.cpu() - cpu).as_secs_f64() * 1e6 / executed]
+    }
+
+    fn floor(&self) -> Vec<f64> {
+        match self.work {
+            Work::Blocks(most) => vec![floor::block(self.nodes).as_secs_f64().recip().min(most)],
+            Work::Posts(load) | Work::Spread(load) => <[f64; 2]>::from(floor::intake(load)).to_vec(),
+            // The vote, the term's first entry, and the block.
+            Work::Kill => vec![3e3 * floor::commit(self.nodes - 1, 512, Duration::ZERO).as_secs_f64()],
+        }
+    }
+}
+
+fn figure(value: f64) -> String {
+    let decimals = usize::from(value < 100.0) + usize::from(value < 1.0);
+    format!("{value:.decimals$}")
+}
+
+pub fn print(options: &Options) {
+    let rows: Vec<&Row> = ROWS.iter().filter(|row| row.name.contains(&options.rows)).collect();
+    assert!(!rows.is_empty(), "ROWS is a part of none of {:?}", ROWS.map(|row| row.name));
+    let ev_node = std::env::var_os("BATON_EVNODE").map(PathBuf::from).map(Kind::EvNode);
+    if ev_node.is_none() {
+        println!("ev-node is not measured: BATON_EVNODE does not name its testapp (docs/interop.md)");
+    }
+    println!("median (least to most) of {} runs of {:?}", options.rounds, options.time);
+    println!("{:<50} {:>24} {:>26} {:>9} {:>7}", "", "ev-node", "Baton", "floor", "ratio");
+    for row in rows {
+        let ev_node = ev_node.as_ref().filter(|_| !matches!(row.work, Work::Spread(_)));
+        let (mut own, mut peer, mut floor) = (vec![], vec![], vec![]);
+        for _ in 0..options.rounds {
+            floor.push(row.floor());
+            own.push(row.measure(&Kind::Baton, options.time));
+            peer.extend(ev_node.map(|kind| row.measure(kind, options.time)));
+        }
+        for (line, unit) in row.units().iter().enumerate() {
+            let at = |runs: &[Vec<f64>], share| quantile(runs.iter().map(|run| run[line]), share);
+            let spread = |runs: &[Vec<f64>]| {
+                let [median, least, most] = [0.5, 0.0, 1.0].map(|share| figure(at(runs, share)));
+                format!("{median} ({least} to {most})")
+            };
+            let (mut of_peer, mut ratio) = ("–".to_owned(), "–".to_owned());
+            if !peer.is_empty() {
+                let times = at(&own, 0.5) / at(&peer, 0.5);
+                ratio = format!("{:.1} x", if unit.ends_with("/s") { times } else { times.recip() });
+                of_peer = spread(&peer);
+            }
+            let (name, floor) = (row.name, figure(at(&floor, 0.5)));
+            println!("{name:<40} {unit:<9} {of_peer:>24} {:>26} {floor:>9} {ratio:>7}", spread(&own));
+        }
+    }
+}
