@@ -154,6 +154,8 @@ impl Metrics {
 
 /// Blocks counted in one look: a long backlog does not hold up the thread.
 const COUNTED_AT_ONCE: usize = 256;
+/// And so many bytes, or those of one submission: a backlog is read from the disk, while other actors wait.
+const COUNTED_BYTES: usize = 4 << 20;
 
 /// Most submissions of a lane for one block of the DA layer, while there is no backlog.
 const SUBMISSIONS_PER_DA_BLOCK: u32 = 20;
@@ -243,9 +245,10 @@ impl DaSubmitter {
         let mut height = pile.settle(done);
         // Every block has a header.
         if self.config.batching.strategy != Strategy::Immediate || lane == Lane::Data {
+            let mut room = self.config.max_bytes.max(COUNTED_BYTES);
             for _ in 0..COUNTED_AT_ONCE {
                 // What is not signed cannot go out yet.
-                if height > tip || self.reader.signature(height)?.is_none() {
+                if room == 0 || height > tip || self.reader.signature(height)?.is_none() {
                     break;
                 }
                 let size = match lane {
@@ -255,6 +258,7 @@ impl DaSubmitter {
                         .block(height)?
                         .and_then(|block| (!block.txs().is_empty()).then(|| block.tx_bytes())),
                 };
+                room = room.saturating_sub(size.unwrap_or(0));
                 pile.count(height, size);
                 height = height.next();
             }

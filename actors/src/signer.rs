@@ -282,7 +282,7 @@ impl Signer {
     fn sign_data(&mut self, block: &Block) -> Result<Bytes, SignError> {
         let (header, data) = (block.header(), block.data());
         self.expect_own(header)?;
-        if header.data_hash != data.commitment().0.as_slice() {
+        if header.data_hash != block.commitment().0.as_slice() {
             return Err(SignError::Invalid(format!("the data does not match header {}", block.hash())));
         }
         let told = data.metadata.as_ref().map(|said| (said.chain_id.as_str(), said.height, said.time));

@@ -4,7 +4,7 @@
 //! back. Hashes and signature payloads are always over the canonical re-encoding, never over
 //! received bytes (wire section 1.0).
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -151,13 +151,21 @@ pub struct State {
 /// A header and its data, with the header's hash computed once. Shared, never cloned.
 ///
 /// Stored and sent without the hash: it is computed anew when a block is read.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 #[serde(from = "BlockBody")]
 pub struct Block {
     header: Header,
     data: Data,
     #[serde(skip)]
     hash: Hash,
+    #[serde(skip)]
+    commitment: OnceLock<Hash>,
+}
+
+impl PartialEq for Block {
+    fn eq(&self, other: &Self) -> bool {
+        self.header == other.header && self.data == other.data
+    }
 }
 
 #[derive(Deserialize)]
@@ -177,7 +185,21 @@ impl Block {
     #[must_use]
     pub fn new(header: Header, data: Data) -> Self {
         let hash = header.hash();
-        Self { header, data, hash }
+        Self { header, data, hash, commitment: OnceLock::new() }
+    }
+
+    /// As `new`, and sets the header's `data_hash` to the commitment of the data.
+    #[must_use]
+    pub fn committing(header: Header, data: Data) -> Self {
+        let commitment = data.commitment();
+        let block = Self::new(Header { data_hash: commitment.to_bytes(), ..header }, data);
+        Self { commitment: commitment.into(), ..block }
+    }
+
+    /// `Data::commitment`, computed once. The header may name another one.
+    #[must_use]
+    pub fn commitment(&self) -> Hash {
+        *self.commitment.get_or_init(|| self.data.commitment())
     }
 
     /// Shares a new block.

@@ -4,6 +4,7 @@
 //! here and the changelog.
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
+use bincode::enc::write::SizeWriter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -40,7 +41,12 @@ const fn configuration<const LIMIT: usize>() -> Configuration<LittleEndian, Vari
 /// Never for the types of this crate: they serialise without failing.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    let mut bytes = vec![FORMAT_VERSION];
+    // Measuring first is cheaper than growing, which copies.
+    let mut size = SizeWriter::default();
+    bincode::serde::encode_into_writer(value, &mut size, configuration::<MAX_ENCODED>())
+        .expect("the types of this crate serialise");
+    let mut bytes = Vec::with_capacity(1 + size.bytes_written);
+    bytes.push(FORMAT_VERSION);
     bincode::serde::encode_into_std_write(value, &mut bytes, configuration::<MAX_ENCODED>())
         .expect("the types of this crate serialise, and a vector takes every byte");
     bytes

@@ -238,6 +238,15 @@ pub trait Backend: Send + Sync + 'static {
     /// `StoreError` when the device fails or the data is damaged.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
+    /// The values of several keys, in their order. Cheaper than a `get` for each.
+    ///
+    /// # Errors
+    ///
+    /// As `get`.
+    fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        keys.iter().map(|key| self.get(family, key)).collect()
+    }
+
     /// Keys and values in a range, at most `limit`.
     ///
     /// # Errors

@@ -23,7 +23,7 @@ use crate::verdict::{WINDOW, in_window};
 /// Most blocks that are kept in memory for readers.
 const RECENT_BLOCKS: usize = 64;
 /// Most bytes of transactions in them.
-const RECENT_BYTES: usize = 64 << 20;
+const RECENT_BYTES: usize = 16 << 20;
 
 /// The state that apply works on.
 #[derive(Clone, Debug, Default)]

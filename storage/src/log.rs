@@ -19,8 +19,8 @@ use crate::records::{
 
 /// Most entries that are kept in memory once they are written.
 const TAIL_ENTRIES: usize = 1024;
-/// Most bytes of transactions in them.
-const TAIL_BYTES: usize = 64 << 20;
+/// Most bytes of transactions in them, without the oldest entry: a larger block is still replicated from memory.
+const TAIL_BYTES: usize = 16 << 20;
 /// How many records are read from the disk at a time.
 const CHUNK: usize = 64;
 
@@ -271,8 +271,12 @@ impl State {
     fn plan(&self, from: u64, to: u64) -> (u64, u64, Vec<Entry>) {
         let (from, to) = (from.max(self.first()), to.min(self.next()));
         let on_disk = to.min(self.disk_end());
-        let wanted = |tailed: &&Tailed| (from..to.max(from)).contains(&tailed.entry.log_id.index);
-        (from, on_disk, self.tail.iter().filter(wanted).map(|tailed| tailed.entry.clone()).collect())
+        let at = |index: u64| self.tail.partition_point(|tailed| tailed.entry.log_id.index < index);
+        (
+            from,
+            on_disk,
+            self.tail.range(at(from)..at(to.max(from))).map(|tailed| tailed.entry.clone()).collect(),
+        )
     }
 
     /// The job that writes an entry; `None` when it is on the disk already.
@@ -352,12 +356,11 @@ impl State {
         self.last = Some(entry.log_id);
         self.tail_bytes += bytes;
         self.tail.push_back(Tailed { entry, bytes, job });
-        while self.tail.len() > TAIL_ENTRIES || self.tail_bytes > TAIL_BYTES {
-            // An entry that is not written can be read from here only.
-            match self.tail.front() {
-                Some(first) if first.job <= written => self.drop_first(),
-                _ => break,
-            }
+        // An entry that is not written can be read from here only.
+        while let Some(first) = self.tail.front().filter(|first| first.job <= written)
+            && (self.tail.len() > TAIL_ENTRIES || self.tail_bytes - first.bytes > TAIL_BYTES)
+        {
+            self.drop_first();
         }
     }
 

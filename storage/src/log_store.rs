@@ -91,6 +91,9 @@ impl LogStore {
 
     /// Whether something other than the log needs a body: a committed header.
     fn is_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
+        if height > self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip().height {
+            return Ok(false);
+        }
         Ok(chain::header(&*self.inner.backend, height)?.is_some_and(|record| record.hash == hash))
     }
 

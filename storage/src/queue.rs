@@ -20,6 +20,8 @@ use crate::store::Inner;
 
 /// How many transactions are read at a time.
 const CHUNK: usize = 1024;
+/// Consecutive transactions that are removed as one range. Many short ranges would slow down reads.
+const RANGE_FROM: usize = 16;
 
 /// The transactions this node has accepted and not yet seen committed.
 #[derive(Clone)]
@@ -171,8 +173,12 @@ impl QueueStore {
     /// transactions may be back after a crash: the replay window drops them again.
     pub fn remove(&self, numbers: &[u64]) {
         let mut batch = Batch::default();
-        for number in numbers {
-            batch.delete(Family::Queue, number_key(*number));
+        for run in numbers.chunk_by(|one, next| one + 1 == *next) {
+            if run.len() >= RANGE_FROM {
+                batch.delete_range(Family::Queue, number_key(run[0]), number_key(run[run.len() - 1] + 1));
+            } else {
+                run.iter().for_each(|number| batch.delete(Family::Queue, number_key(*number)));
+            }
         }
         if !batch.is_empty() {
             self.inner.jobs.background(batch);
@@ -243,5 +249,15 @@ mod tests {
         assert_eq!(store.queue().append(vec![tx("a")], Height(0x0102_0304)).await, Ok(vec![0]));
         let bytes = store.backend().get(Family::Meta, b"queue_checked").expect("readable");
         assert_eq!(bytes.as_deref(), Some(&[0, 0, 0, 0, 1, 2, 3, 4][..]));
+    }
+
+    #[tokio::test]
+    async fn removing_runs_keeps_their_neighbours() {
+        let store = Store::create_in_memory(&Disk::new(), options("queue"), Uuid::nil()).unwrap();
+        let (queue, kept) = (store.queue(), [0, 40, 43, 99]);
+        let mut numbers = queue.append(vec![tx("a"); 100], Height(0)).await.unwrap();
+        numbers.retain(|number| !kept.contains(number));
+        queue.remove(&numbers);
+        assert_eq!(queue.load().unwrap(), kept.map(|number| (number, tx("a"))));
     }
 }

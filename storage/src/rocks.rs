@@ -228,6 +228,17 @@ fn get(db: &DB, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>
     Ok(value.map(Bytes::from))
 }
 
+/// At least what an operation takes in a batch: growing one copies a whole block.
+fn bytes_of(operation: &Operation) -> usize {
+    const FRAME: usize = 24;
+    match operation {
+        Operation::Put(_, first, second) | Operation::DeleteRange(_, first, second) => {
+            FRAME + first.len() + second.len()
+        }
+        Operation::Delete(_, key) => FRAME + key.len(),
+    }
+}
+
 fn family_handle(db: &DB, family: Family) -> &ColumnFamily {
     db.cf_handle(family.name()).expect("every family was opened with the database")
 }
@@ -236,6 +247,16 @@ impl Backend for Rocks {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let db = self.db()?;
         get(&db, family, key)
+    }
+
+    fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        if keys.is_empty() {
+            return Ok(vec![]);
+        }
+        let db = self.db()?;
+        let found = db.batched_multi_get_cf(family_handle(&db, family), keys, false);
+        let copied = found.into_iter().map(|value| Ok(value?.as_deref().map(Bytes::copy_from_slice)));
+        copied.collect::<Result<_, Error>>().map_err(|error| store_error(&error))
     }
 
     fn scan(
@@ -267,14 +288,14 @@ impl Backend for Rocks {
         if batch.only_in.is_some_and(|generation| generation != self.generation()) {
             return Err(StoreError::reopened());
         }
-        let mut write = WriteBatch::default();
+        let mut write = WriteBatch::with_capacity_bytes(batch.operations.iter().map(bytes_of).sum());
+        let mut handles = [None; Family::ALL.len()];
+        let mut handle = |family| *handles[family as usize].get_or_insert_with(|| family_handle(&db, family));
         for operation in batch.operations {
             match operation {
-                Operation::Put(family, key, value) => write.put_cf(family_handle(&db, family), key, value),
-                Operation::Delete(family, key) => write.delete_cf(family_handle(&db, family), key),
-                Operation::DeleteRange(family, from, to) => {
-                    write.delete_range_cf(family_handle(&db, family), from, to);
-                }
+                Operation::Put(family, key, value) => write.put_cf(handle(family), key, value),
+                Operation::Delete(family, key) => write.delete_cf(handle(family), key),
+                Operation::DeleteRange(family, from, to) => write.delete_range_cf(handle(family), from, to),
             }
         }
         let mut options = WriteOptions::default();

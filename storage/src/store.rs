@@ -582,6 +582,10 @@ impl Backend for Reporting {
         self.0.seen(self.0.backend.get(family, key))
     }
 
+    fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        self.0.seen(self.0.backend.get_many(family, keys))
+    }
+
     fn scan(
         &self,
         family: Family,

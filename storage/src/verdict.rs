@@ -152,7 +152,7 @@ pub fn agrees_with_itself(block: &Block) -> bool {
             && metadata.height == header.height
             && metadata.time == header.time
     });
-    metadata_agrees && header.data_hash == block.data().commitment().0[..]
+    metadata_agrees && header.data_hash == block.commitment().0[..]
 }
 
 /// Whether the data of a block are those that the block above names. Headers do not say what a

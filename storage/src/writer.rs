@@ -728,7 +728,8 @@ impl Draft<'_> {
     }
 
     fn block(&mut self, term: Term, entry: &BlockEntry) -> Result<Verdict, StoreError> {
-        let standing = self.standing(entry.block.hash())?;
+        let is_new = entry.block.height() > self.applied.tip.height;
+        let standing = if is_new { None } else { self.standing(entry.block.hash())? };
         let decide = if self.equal_times { verdict::followed } else { verdict::block };
         let decision = decide(&self.inner.genesis, &self.applied.tip, standing, term, entry);
         let decision = if self.command_version >= FORCED_VERSION {

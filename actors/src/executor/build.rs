@@ -52,13 +52,12 @@ pub fn next_block(
         height,
         time,
         last_header_hash: parent.map_or_else(Bytes::new, |parent| parent.hash().to_bytes()),
-        data_hash: data.commitment().to_bytes(),
         app_hash: root.0.clone(),
         proposer_address: proposer.clone(),
         chain_id: genesis.chain_id.clone(),
         ..Header::default()
     };
-    Block::new(header, data)
+    Block::committing(header, data)
 }
 
 /// A batch after the engine has looked at it.
