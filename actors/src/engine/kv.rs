@@ -8,7 +8,6 @@
 //! position. It follows the block in the store's write-ahead log, so after a crash the
 //! engine may be behind the blocks but never ahead of them (P4), and is replayed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -22,6 +21,7 @@ use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::StateExport;
 use baton_storage::backend::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
+use hashbrown::HashMap;
 use tracing::warn;
 
 use super::{Execution, ImportProgress, ImportStep};
@@ -35,12 +35,14 @@ mod tests;
 mod tree;
 mod tx;
 mod view;
+mod written;
 
-use head::{Head, Mark, Undo};
+use head::{Head, Mark, Replaced, Undo};
 pub use pool::Limits as PoolLimits;
 use pool::Pool;
 use testapp::Testapp;
 pub use view::{Listing, Stats, View};
+use written::Written;
 
 /// Most bytes of replaced values that are kept for the way back from one block: all of them are in memory at a time,
 /// and a record above 64 MiB could not be read again.
@@ -100,6 +102,7 @@ pub struct Kv {
     imported: Hash,
     /// The upper levels of the tree.
     upper: tree::Upper,
+    written: Written,
 }
 
 /// What each failure of the store means to who asks the engine.
@@ -159,6 +162,7 @@ impl Kv {
             testapp,
             imported,
             upper: tree::Upper::default(),
+            written: Written::default(),
         })
     }
 
@@ -237,6 +241,33 @@ impl Kv {
         tree::update(self.backend.as_ref(), &mut self.upper, batch, root, &changes).map_err(failed)
     }
 
+    /// The values that changes replace; changes without an effect are removed. `None` when the values are too large to
+    /// keep: a small block may replace values of any size.
+    fn replaced(
+        &self,
+        after: Option<Hash>,
+        changes: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<Option<Replaced>, StoreError> {
+        let (mut old, mut bytes) = (Vec::with_capacity(changes.len()), 0);
+        // One by one: each may be as large as a block.
+        for (key, new) in changes.iter() {
+            let value = match self.written.get(after, key) {
+                Some(value) => Some(value.clone()),
+                None => self.backend.get(Family::KvState, key)?,
+            };
+            if value.as_ref() != Some(new) {
+                bytes += value.as_ref().map_or(0, Bytes::len);
+                old.push((key.clone(), value));
+            }
+            if bytes > MOST_UNDO {
+                return Ok(None);
+            }
+        }
+        let mut differing = old.iter().map(|(key, _)| key).peekable();
+        changes.retain(|(key, _)| differing.next_if_eq(&key).is_some());
+        Ok(Some(old))
+    }
+
     fn execute(&mut self, block: &Block) -> Result<Executed, EngineError> {
         let mut head = self.head()?;
         let (height, hash, before) = (block.height(), block.hash(), head.mark);
@@ -254,7 +285,7 @@ impl Kv {
         }
 
         let mut results = Vec::with_capacity(block.txs().len());
-        let mut changed = BTreeMap::new();
+        let mut changed = HashMap::new();
         let mut sets = vec![];
         let mut applied = 0;
         for tx in block.txs() {
@@ -262,7 +293,7 @@ impl Kv {
                 Ok(set) => {
                     applied += 1;
                     if self.testapp.is_some() {
-                        sets.push(set.clone());
+                        sets.push(set);
                     }
                     changed.insert(set.key, set.value);
                     TxResult::Applied(Bytes::new())
@@ -270,29 +301,13 @@ impl Kv {
                 Err(reason) => TxResult::Skipped(reason.to_owned()),
             });
         }
-        // A small block may replace values of any size: what they were is kept up to a limit.
-        let (mut values, mut bytes) = (Some(Vec::with_capacity(changed.len())), 0);
-        let mut differ = Vec::with_capacity(changed.len());
-        for (key, new) in &changed {
-            // Without a way back nobody asks what is replaced, and a value that stays changes no root.
-            if values.is_none() {
-                differ.push((key, Some(new)));
-                continue;
-            }
-            let old = self.backend.get(Family::KvState, key).map_err(failed)?;
-            if old.as_ref() == Some(new) {
-                continue;
-            }
-            differ.push((key, Some(new)));
-            bytes += old.as_ref().map_or(0, Bytes::len);
-            values = values.filter(|_| bytes <= MOST_UNDO);
-            if let Some(values) = &mut values {
-                values.push((key.clone(), old));
-            }
-        }
-
+        let owned = |(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        let mut changed: Vec<(Bytes, Bytes)> = changed.into_iter().map(owned).collect();
+        changed.sort_unstable();
+        let values = self.replaced(before.hash, &mut changed).map_err(failed)?;
         let mut batch = Batch::default();
-        let mut root = self.change(&mut batch, before.root, differ.into_iter())?;
+        let new = changed.iter().map(|(key, value)| (key, Some(value)));
+        let mut root = self.change(&mut batch, before.root, new)?;
         if let Some(testapp) = &mut self.testapp {
             // Until the batch is written, what is in memory may be ahead.
             self.doubtful = true;
@@ -306,11 +321,12 @@ impl Kv {
                 forget(&mut batch, &mut head, Height(height.0.saturating_sub(self.config.undo_blocks)));
             }
             None => {
-                warn!(%height, at_least = bytes, "too many changes to undo: the engine cannot roll back past this block");
+                warn!(%height, at_least = MOST_UNDO, "too many changes to undo: the engine cannot roll back past this block");
                 forget(&mut batch, &mut head, height);
             }
         }
         self.commit(batch, head)?;
+        self.written.executed(before.hash, hash, changed);
         if let Some(pool) = &mut self.pool {
             pool.executed(height, hash, block.txs());
         }

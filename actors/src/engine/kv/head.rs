@@ -36,9 +36,11 @@ pub(super) struct Mark {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Undo {
     pub before: Mark,
-    /// Keys the block changed, with the values they had.
-    pub values: Vec<(Bytes, Option<Bytes>)>,
+    pub values: Replaced,
 }
+
+/// Keys that a block changed, with the values they had.
+pub(super) type Replaced = Vec<(Bytes, Option<Bytes>)>;
 
 impl Head {
     pub(super) fn load(backend: &dyn Backend) -> Result<Option<Self>, StoreError> {

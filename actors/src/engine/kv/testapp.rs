@@ -89,12 +89,12 @@ impl Testapp {
     }
 
     /// Adds what a block sets; in the batch, and here. Returns a hash that stands for the root.
-    pub(super) fn execute(&mut self, batch: &mut Batch, height: Height, sets: &[Assignment]) -> Hash {
+    pub(super) fn execute(&mut self, batch: &mut Batch, height: Height, sets: &[Assignment<'_>]) -> Hash {
         let mut before: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         for set in sets {
-            let key = entry(height, &set.key);
-            batch.put(Family::KvTree, key.clone(), set.value.clone());
-            let old = self.entries.insert(key.clone(), set.value.clone());
+            let (key, value) = (entry(height, set.key), Bytes::copy_from_slice(set.value));
+            batch.put(Family::KvTree, key.clone(), value.clone());
+            let old = self.entries.insert(key.clone(), value);
             before.entry(key).or_insert(old);
         }
         if !before.is_empty() {
@@ -157,8 +157,8 @@ mod tests {
 
     use super::*;
 
-    fn set(key: &'static str, value: &'static str) -> Assignment {
-        Assignment { key: Bytes::from_static(key.as_bytes()), value: Bytes::from_static(value.as_bytes()) }
+    fn set(key: &'static str, value: &'static str) -> Assignment<'static> {
+        Assignment { key: key.as_bytes(), value: value.as_bytes() }
     }
 
     #[test]

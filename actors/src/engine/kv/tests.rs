@@ -374,7 +374,31 @@ fn a_block_costs_what_it_changes_and_not_what_is_there() {
     let reads = rig.take_reads();
     assert!(reads <= 1 + 8, "{reads} reads: the old value and one node per level");
     run(&mut kv, &texts(3, &["k1=w", "k2=v"]));
+    assert_eq!(rig.take_reads(), 0, "the last blocks wrote both");
+    let mut kv = Kv::open(rig.attach(), Config::default()).unwrap();
+    rig.take_reads();
+    run(&mut kv, &texts(4, &["k1=w", "k2=v"]));
     assert_eq!(rig.take_reads(), 2, "what does not change costs no more than looking");
+}
+
+#[test]
+fn nodes_read_together_from_rocksdb_give_the_root_of_the_map() {
+    let directory = tempfile::tempdir().unwrap();
+    let rocks: Arc<dyn Backend> = Arc::new(Rocks::open(directory.path()).unwrap());
+    let mut map = BTreeMap::new();
+    // After each opening the small block leaves some of the nodes in memory that the large one needs.
+    for heights in [[1, 2], [3, 4]] {
+        let mut kv = Kv::open(rocks.clone(), Config::default()).unwrap();
+        now(kv.init_chain(genesis())).unwrap();
+        for (height, keys) in heights.into_iter().zip([50, 3_000]) {
+            let next = block(
+                height,
+                (0..keys).map(|key| tx(format!("k{}={height}", key * height).as_bytes())).collect(),
+            );
+            model(&mut map, &next);
+            assert_eq!(run(&mut kv, &next).root, root_of(&map));
+        }
+    }
 }
 
 #[test]

@@ -5,11 +5,10 @@
 //! hash is SHA-256 of its stored bytes; its shape depends on the set of keys alone, so the root
 //! is a function of the map, however the map came about. See ADR 0004.
 
-use std::collections::HashMap;
-
 use baton_messages::types::Hash;
 use baton_storage::backend::{Backend, Batch, Family, StoreError};
 use bytes::{BufMut, Bytes, BytesMut};
+use hashbrown::HashMap;
 
 const FAN_OUT: usize = 16;
 /// Levels a path can have: the nibbles of a SHA-256 digest.
@@ -46,9 +45,9 @@ pub(super) fn update(
     if changes.is_empty() {
         return Ok(root);
     }
-    let mut update = Update { backend, upper, batch };
+    let mut update = Update { backend, upper, batch, loaded: HashMap::new() };
     let path = Path::default();
-    let node = if root == empty_root() { Node::default() } else { update.load(path, root)? };
+    let node = if root == empty_root() { Node::default() } else { update.take(path, root, changes)? };
     let node = update.apply(path, node, changes)?;
     Ok(update.store(path, node))
 }
@@ -64,14 +63,14 @@ enum Child {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Node {
-    children: [Option<Child>; FAN_OUT],
+    children: Box<[Option<Child>; FAN_OUT]>,
 }
 
 impl Node {
     /// Two bit maps, of leaves and of branches, then the children in order.
     fn encode(&self) -> Bytes {
         let (mut leaves, mut branches) = (0_u16, 0_u16);
-        let mut body = BytesMut::with_capacity(4 + FAN_OUT * 64);
+        let mut body = BytesMut::with_capacity(4 + self.children.iter().flatten().count() * 64);
         body.put_u32(0);
         for (nibble, child) in self.children.iter().enumerate() {
             match child {
@@ -141,6 +140,12 @@ impl Path {
         usize::from(if self.depth.is_multiple_of(2) { byte >> 4 } else { byte & 0x0f })
     }
 
+    /// Sorted changes below this path, by child.
+    fn split(self, changes: &[Change]) -> impl Iterator<Item = (usize, &[Change])> {
+        let groups = changes.chunk_by(move |a, b| self.nibble(&a.0) == self.nibble(&b.0));
+        groups.map(move |group| (self.nibble(&group[0].0), group))
+    }
+
     /// The depth, then the prefix: nodes of a level lie side by side.
     fn stored(&self) -> Bytes {
         let mut key = BytesMut::with_capacity(33);
@@ -171,24 +176,56 @@ impl Upper {
     }
 }
 
+/// Most changes whose nodes are read ahead: each has up to a kilobyte per level.
+const READ_TOGETHER: usize = 1024;
+
+/// The node in stored bytes, if it is the one that its parent names.
+fn checked(path: Path, expected: Hash, bytes: Option<Bytes>) -> Result<Node, StoreError> {
+    let damaged =
+        |what: &str| StoreError::Corrupt(format!("tree node {} {what}", hex::encode(path.stored())));
+    let bytes = bytes.ok_or_else(|| damaged("is missing"))?;
+    if Hash::of(&bytes) != expected {
+        return Err(damaged("does not have its hash"));
+    }
+    Node::decode(&bytes).ok_or_else(|| damaged("is malformed"))
+}
+
 struct Update<'a> {
     backend: &'a dyn Backend,
     upper: &'a mut Upper,
     batch: &'a mut Batch,
+    /// Nodes that were read ahead, checked against their hashes.
+    loaded: HashMap<Path, Node>,
 }
 
 impl Update<'_> {
-    fn load(&mut self, path: Path, expected: Hash) -> Result<Node, StoreError> {
-        if let Some(node) = self.upper.take(path, expected) {
-            return Ok(node);
+    /// The node above these changes.
+    fn take(&mut self, path: Path, expected: Hash, changes: &[Change]) -> Result<Node, StoreError> {
+        if !self.loaded.contains_key(&path) {
+            self.load(path, expected, if changes.len() <= READ_TOGETHER { changes } else { &[] })?;
         }
-        let place = || format!("tree node {}", hex::encode(path.stored()));
-        let bytes = self.backend.get(Family::KvTree, &path.stored())?;
-        let bytes = bytes.ok_or_else(|| StoreError::Corrupt(format!("{} is missing", place())))?;
-        if Hash::of(&bytes) != expected {
-            return Err(StoreError::Corrupt(format!("{} does not have its hash", place())));
+        Ok(self.loaded.remove(&path).expect("it was loaded"))
+    }
+
+    /// Loads a node and those between it and the changes, with one read for each level.
+    fn load(&mut self, path: Path, expected: Hash, changes: &[Change]) -> Result<(), StoreError> {
+        let mut level = vec![(path, expected, changes, self.upper.take(path, expected))];
+        while !level.is_empty() {
+            let unknown = level.iter().filter(|(.., kept)| kept.is_none());
+            let keys: Vec<Bytes> = unknown.map(|(path, ..)| path.stored()).collect();
+            let mut stored = self.backend.get_many(Family::KvTree, &keys)?.into_iter();
+            for (path, expected, changes, kept) in std::mem::take(&mut level) {
+                let node = kept.map_or_else(|| checked(path, expected, stored.next().flatten()), Ok)?;
+                for (nibble, group) in path.split(changes) {
+                    if let Some(Child::Branch(hash)) = node.children[nibble] {
+                        let child = path.child(nibble);
+                        level.push((child, hash, group, self.upper.take(child, hash)));
+                    }
+                }
+                self.loaded.insert(path, node);
+            }
         }
-        Node::decode(&bytes).ok_or_else(|| StoreError::Corrupt(format!("{} is malformed", place())))
+        Ok(())
     }
 
     fn store(&mut self, path: Path, node: Node) -> Hash {
@@ -202,8 +239,7 @@ impl Update<'_> {
     /// Applies changes below a node; writes its descendants but not the node.
     fn apply(&mut self, path: Path, mut node: Node, changes: &[Change]) -> Result<Node, StoreError> {
         assert!(path.depth < MAX_DEPTH, "different keys differ in a nibble");
-        for group in changes.chunk_by(|a, b| path.nibble(&a.0) == path.nibble(&b.0)) {
-            let nibble = path.nibble(&group[0].0);
+        for (nibble, group) in path.split(changes) {
             let child = node.children[nibble].take();
             node.children[nibble] = self.apply_child(path.child(nibble), child, group)?;
         }
@@ -217,7 +253,7 @@ impl Update<'_> {
         changes: &[Change],
     ) -> Result<Option<Child>, StoreError> {
         let node = match child {
-            Some(Child::Branch(hash)) => self.load(path, hash)?,
+            Some(Child::Branch(hash)) => self.take(path, hash, changes)?,
             None | Some(Child::Leaf { .. }) => return self.build_child(path, child, changes),
         };
         let node = self.apply(path, node, changes)?;

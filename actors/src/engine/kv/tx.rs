@@ -1,13 +1,12 @@
 //! The transactions of the key-value app: `key=value` (wire section 7.1).
 
 use baton_messages::types::Tx;
-use bytes::Bytes;
 
 /// What a valid transaction says.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Assignment {
-    pub key: Bytes,
-    pub value: Bytes,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Assignment<'a> {
+    pub key: &'a [u8],
+    pub value: &'a [u8],
 }
 
 /// Reads a transaction; the error is the reason to skip it.
@@ -15,12 +14,12 @@ pub(super) struct Assignment {
 /// Split at the first `=`, both sides trimmed of Unicode white space as Go's
 /// `strings.TrimSpace` does it. Keys and values are bytes: they need not be UTF-8. An empty value is
 /// a value; an empty key is none.
-pub(super) fn parse(tx: &Tx) -> Result<Assignment, &'static str> {
+pub(super) fn parse(tx: &Tx) -> Result<Assignment<'_>, &'static str> {
     if tx.0.is_empty() {
         return Err("empty");
     }
     let split = tx.0.iter().position(|byte| *byte == b'=').ok_or("not key=value")?;
-    let (key, value) = (trim(&tx.0.slice(..split)), trim(&tx.0.slice(split + 1..)));
+    let (key, value) = (trim(&tx.0[..split]), trim(&tx.0[split + 1..]));
     if key.is_empty() {
         return Err("empty key");
     }
@@ -28,10 +27,10 @@ pub(super) fn parse(tx: &Tx) -> Result<Assignment, &'static str> {
 }
 
 /// Without white space at both ends. Invalid UTF-8 is not white space.
-fn trim(bytes: &Bytes) -> Bytes {
+fn trim(bytes: &[u8]) -> &[u8] {
     let is_plain = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_graphic);
     if is_plain(bytes.first()) && is_plain(bytes.last()) {
-        return bytes.clone();
+        return bytes;
     }
     let (mut at, mut start, mut end) = (0, None, 0);
     for chunk in bytes.utf8_chunks() {
@@ -47,15 +46,17 @@ fn trim(bytes: &Bytes) -> Bytes {
             end = at;
         }
     }
-    start.map_or_else(Bytes::new, |start| bytes.slice(start..end))
+    start.map_or(&[], |start| &bytes[start..end])
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn read(bytes: &'static [u8]) -> Result<(Bytes, Bytes), &'static str> {
-        parse(&Tx(Bytes::from_static(bytes))).map(|set| (set.key, set.value))
+        parse(&Tx(Bytes::from_static(bytes))).map(|set| (set.key.to_vec().into(), set.value.to_vec().into()))
     }
 
     fn set(key: &'static [u8], value: &'static [u8]) -> Result<(Bytes, Bytes), &'static str> {
@@ -90,8 +91,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn text_is_trimmed_as_the_standard_library_does(text in "[ \t\u{a0}\u{2003}aä]{0,12}") {
-            let trimmed = trim(&Bytes::from(text.clone()));
-            proptest::prop_assert_eq!(&trimmed[..], text.trim().as_bytes());
+            proptest::prop_assert_eq!(trim(text.as_bytes()), text.trim().as_bytes());
         }
     }
 }
