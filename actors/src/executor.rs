@@ -77,6 +77,9 @@ const COUNTED_AT_ONCE: (usize, usize) = (256, 8 << 20);
 
 /// Longest wait of a due block for the previous block's signature. The block carries it, which saves a log entry.
 const SIGNED_WITHIN: Duration = Duration::from_millis(5);
+/// Lateness that the next blocks make up for. Timers fire up to two milliseconds late, which would otherwise be added to
+/// each of the shortest block times.
+const MADE_UP: Duration = Duration::from_millis(5);
 /// No block is built while more blocks than this wait for their signature.
 const MAX_UNSIGNED: usize = 4;
 /// A hand-off is done within this, whatever the block time is.
@@ -482,7 +485,7 @@ impl Executor {
         match built {
             Ok(Some(proposal)) => {
                 self.pause(self.pause.clone(), true);
-                if self.slot.elapsed() > self.config.block_time {
+                if self.round_began.saturating_duration_since(self.slot) > self.config.block_time + MADE_UP {
                     // Slots that passed in a pause are not made up for.
                     self.slot = self.round_began;
                 }
@@ -633,8 +636,12 @@ impl Executor {
     /// The next round begins in the next slot.
     fn end_round(&mut self, ctx: &mut Context<Self>) {
         let now = Instant::now();
-        self.slot = (self.slot + self.config.block_time).max(now + self.until_later_second());
-        self.rest(self.slot - now, ctx);
+        let earliest = match self.until_later_second() {
+            Duration::ZERO => now.checked_sub(MADE_UP).unwrap_or(now),
+            wait => now + wait,
+        };
+        self.slot = (self.slot + self.config.block_time).max(earliest);
+        self.rest(self.slot.saturating_duration_since(now), ctx);
     }
 
     /// How long the next block waits for a second of its own, where it needs one.

@@ -467,6 +467,22 @@ fn a_due_block_carries_the_signature_of_the_one_before() {
     });
 }
 
+#[test]
+fn short_delays_are_made_up_for_and_long_ones_are_not() {
+    sim_run(1, || async {
+        for (stall, expected) in [(5, 100..=101), (40, 60..=63)] {
+            let mut rig = Rig::new();
+            rig.config.block_time = Duration::from_millis(1);
+            let _executor = rig.start_at(world());
+            pass(20).await;
+            tokio::time::advance(Duration::from_millis(stall)).await;
+            pass(80 - stall).await;
+            let made = rig.proposed.count();
+            assert!(expected.contains(&made), "{made} blocks in 100 slots with a stall of {stall}");
+        }
+    });
+}
+
 /// The signature comes in the same moment as the end of the wait for it.
 #[test]
 fn two_events_at_once_begin_one_block() {
