@@ -25,7 +25,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, Spaw
 use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::Receipt;
-use baton_messages::types::{Hash, Height};
+use baton_messages::types::{Hash, Height, Place};
 use baton_storage::backend::StoreError;
 use baton_storage::{QueueStore, Reader};
 use rand::RngExt;
@@ -265,11 +265,14 @@ impl Sequencer {
                 return Ok(false);
             };
             bytes += block.tx_bytes();
-            let mut done = Vec::new();
-            for (hash, place) in self.window.push(&block) {
-                done.extend(self.queue.remove(&hash));
-                self.waiters.committed(&hash, place);
+            let (hashes, done) = self.queue.committed(block.txs());
+            if !self.waiters.is_empty() {
+                let (height, header_hash) = (block.height(), block.hash());
+                for (index, hash) in (0..).zip(&hashes) {
+                    self.waiters.committed(hash, Place { height, index, header_hash });
+                }
             }
+            self.window.push(&block, hashes);
             fail::fail_point!("sequencer.before_remove");
             self.store.remove(&done);
             self.seen = self.seen.next();

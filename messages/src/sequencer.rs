@@ -36,6 +36,11 @@ pub struct PostTxs {
     pub since: Option<Height>,
 }
 
+/// Several posts that arrived together. They share a sync and a reply, in which each has its own result.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Vec<Result<Posted, SubmitError>>")]
+pub struct PostEach(pub Vec<PostTxs>);
+
 /// Where do these transactions stand in the replay window? An intake that puts them elsewhere asks, such as into
 /// an engine's pool.
 #[derive(Clone, Debug, Message)]

@@ -7,7 +7,8 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, LeadershipChanged};
 use baton_messages::sequencer::{
     AwaitError, AwaitTx, AwaitTxs, Batch, CountAccepted, DropTxs, FindTxs, Found, GetQueueView, HoldTxs,
-    Level, NextBatch, Outcome, PostTxs, Posted, QueueView, Receipt, SubmitError, SubmitTxs, WhichWait,
+    Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueView, Receipt, SubmitError, SubmitTxs,
+    WhichWait,
 };
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::syncer::ExecutionFollowed;
@@ -15,6 +16,7 @@ use baton_messages::types::{Role, Tx};
 use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
+use super::intake::durable;
 use super::metrics::Cause;
 use super::{MAX_IDLE, Sequencer, forward};
 
@@ -35,6 +37,22 @@ impl Handler<PostTxs> for Sequencer {
     }
 }
 
+impl Handler<PostEach> for Sequencer {
+    type Result = ResponseFuture<Vec<Result<Posted, SubmitError>>>;
+
+    fn handle(&mut self, message: PostEach, ctx: &mut Context<Self>) -> Self::Result {
+        let posts: Vec<_> = message.0.into_iter().map(|post| self.admit(post.txs, post.since)).collect();
+        self.begin_append(ctx);
+        Box::pin(async move {
+            let mut results = Vec::with_capacity(posts.len());
+            for post in posts {
+                results.push(durable(post).await);
+            }
+            results
+        })
+    }
+}
+
 impl Handler<ForwardedTxs> for Sequencer {
     type Result = ResponseFuture<Result<Vec<Receipt>, ForwardError>>;
 
@@ -46,6 +64,10 @@ impl Handler<ForwardedTxs> for Sequencer {
             let error = ForwardError::TooOld { checked, window };
             self.metrics.take_over_failures.get_or_create(&Cause { cause: forward::cause(&error) }).inc();
             return Box::pin(std::future::ready(Err(error)));
+        }
+        if self.refusals.is_empty() {
+            debug!(%from, txs = txs.len(), "accepted forwarded transactions");
+            return self.take_over(txs, ctx);
         }
         let (mut fresh, mut refused) = (Vec::with_capacity(txs.len()), Vec::with_capacity(txs.len()));
         for tx in txs {

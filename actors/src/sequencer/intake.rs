@@ -1,12 +1,11 @@
 //! How transactions come in: checked, on disk, then accepted.
 
-use std::collections::{HashMap, HashSet};
-
 use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Posted, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Place, Tx};
 use baton_storage::backend::StoreError;
+use hashbrown::{HashMap, HashSet};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::error;
@@ -29,6 +28,14 @@ pub(super) struct Submission {
     reply: oneshot::Sender<Result<Posted, SubmitError>>,
 }
 
+/// Where the result of a submission arrives, or why it was refused at once.
+type Admitted = Result<oneshot::Receiver<Result<Posted, SubmitError>>, SubmitError>;
+
+/// Waits until a submission is on disk.
+pub(super) async fn durable(admitted: Admitted) -> Result<Posted, SubmitError> {
+    admitted?.await.unwrap_or_else(|_| Err(SubmitError::NotReady("the node is stopping".to_owned())))
+}
+
 impl Sequencer {
     /// Takes transactions into the queue, all or none. Answers when they are durable.
     pub(super) fn submit(
@@ -37,6 +44,13 @@ impl Sequencer {
         since: Option<Height>,
         ctx: &mut Context<Self>,
     ) -> ResponseFuture<Result<Posted, SubmitError>> {
+        let admitted = self.admit(txs, since);
+        self.begin_append(ctx);
+        Box::pin(durable(admitted))
+    }
+
+    /// Adds transactions to the next append, all or none.
+    pub(super) fn admit(&mut self, txs: Vec<Tx>, since: Option<Height>) -> Admitted {
         let submission = self.check(&txs, since).and_then(|()| self.examine(txs, since));
         let (txs, found) = match submission {
             Ok(submission) => submission,
@@ -46,17 +60,14 @@ impl Sequencer {
                     SubmitError::TooOld { .. } => self.metrics.refused_old.inc(),
                     SubmitError::TooLarge { .. } | SubmitError::Empty | SubmitError::NotReady(_) => 0,
                 };
-                return Box::pin(std::future::ready(Err(error)));
+                return Err(error);
             }
         };
         self.incoming_txs += txs.len();
         self.incoming_bytes += bytes_of(&txs);
         let (reply, posted) = oneshot::channel();
         self.incoming.push(Submission { txs, found, checked: self.seen, reply });
-        self.begin_append(ctx);
-        Box::pin(async move {
-            posted.await.unwrap_or_else(|_| Err(SubmitError::NotReady("the node is stopping".to_owned())))
-        })
+        Ok(posted)
     }
 
     /// What can be refused without a hash of each transaction: a flood of requests must cost less than blocks.
@@ -164,16 +175,16 @@ impl Sequencer {
     }
 
     /// Everything that came in while the last append was on its way goes to disk together.
-    fn begin_append(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn begin_append(&mut self, ctx: &mut Context<Self>) {
         if self.appending || self.incoming.is_empty() {
             return;
         }
         self.appending = true;
         let submissions = std::mem::take(&mut self.incoming);
         self.appending_since = submissions.first().map(|first| first.checked);
+        let mut fresh = HashSet::with_capacity(self.incoming_txs);
         self.incoming_txs = 0;
         self.incoming_bytes = 0;
-        let mut fresh = HashSet::new();
         let txs: Vec<(Hash, Tx)> = submissions
             .iter()
             .flat_map(|submission| {

@@ -1,15 +1,23 @@
 //! What waits to be sequenced, in order of arrival, without the actor around it.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
+use hashbrown::HashMap;
 use tokio::time::Instant;
+
+#[derive(Debug)]
+struct Queued {
+    tx: Tx,
+    hash: Hash,
+    since: Instant,
+}
 
 /// The queue's contents in memory; the disk holds the same.
 #[derive(Debug, Default)]
 pub struct Queue {
-    by_order: BTreeMap<u64, (Tx, Instant)>,
+    by_order: BTreeMap<u64, Queued>,
     by_hash: HashMap<Hash, u64>,
     bytes: usize,
     /// What waits for something else.
@@ -71,24 +79,23 @@ impl Queue {
     /// Since when the first one is here; since the start if it is older.
     #[must_use]
     pub fn oldest(&self) -> Option<Instant> {
-        self.by_order.values().next().map(|(_, since)| *since)
+        self.by_order.values().next().map(|queued| queued.since)
     }
 
     /// Adds a transaction that is on disk. `false`: it was there already, under another number.
     pub fn insert(&mut self, order: u64, hash: Hash, tx: Tx, now: Instant) -> bool {
-        if self.by_hash.contains_key(&hash) {
+        if self.by_hash.try_insert(hash, order).is_err() {
             return false;
         }
         self.bytes += tx.0.len();
-        self.by_hash.insert(hash, order);
-        self.by_order.insert(order, (tx, now));
+        self.by_order.insert(order, Queued { tx, hash, since: now });
         true
     }
 
     /// Takes a transaction out and says under which number the disk has it.
     pub fn remove(&mut self, hash: &Hash) -> Option<u64> {
         let order = self.by_hash.remove(hash)?;
-        if let Some((tx, _)) = self.by_order.remove(&order) {
+        if let Some(Queued { tx, .. }) = self.by_order.remove(&order) {
             self.bytes -= tx.0.len();
             if self.held.remove(&order) {
                 self.held_bytes -= tx.0.len();
@@ -97,11 +104,22 @@ impl Queue {
         Some(order)
     }
 
+    /// Takes the transactions of a block out. Returns the hashes of all, and the numbers of those that waited here.
+    pub fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
+        // Blocks mostly keep the order of the queue, and comparing bytes is cheaper than hashing them again.
+        let mut queued = self.by_order.values().peekable();
+        let hash =
+            |tx: &Tx| queued.next_if(|next| next.tx == *tx).map_or_else(|| tx.hash(), |next| next.hash);
+        let hashes: Vec<Hash> = txs.iter().map(hash).collect();
+        let orders = hashes.iter().filter_map(|hash| self.remove(hash)).collect();
+        (hashes, orders)
+    }
+
     /// These wait for something else.
     pub fn hold(&mut self, hashes: &[Hash]) {
         for order in hashes.iter().filter_map(|hash| self.by_hash.get(hash)) {
             if self.held.insert(*order) {
-                self.held_bytes += self.by_order[order].0.0.len();
+                self.held_bytes += self.by_order[order].tx.0.len();
             }
         }
     }
@@ -114,7 +132,7 @@ impl Queue {
         }
         let fit = |orders: &mut dyn Iterator<Item = u64>, room: &mut usize, count: usize| -> Vec<u64> {
             let taken = orders.take(count).map_while(|order| {
-                *room = room.checked_sub(self.by_order[&order].0.encoded_len())?;
+                *room = room.checked_sub(self.by_order[&order].tx.encoded_len())?;
                 Some(order)
             });
             taken.collect()
@@ -129,7 +147,7 @@ impl Queue {
         self.turn = held.last().map_or(0, |last| last + 1);
         shown.extend(held);
         shown.sort_unstable();
-        shown.iter().map(|order| self.by_order[order].0.clone()).collect()
+        shown.iter().map(|order| self.by_order[order].tx.clone()).collect()
     }
 
     /// The first transactions whose encoding fits into so many bytes together, in order. A
@@ -141,7 +159,7 @@ impl Queue {
         self.by_order
             .values()
             .take(MAX_TXS)
-            .map_while(|(tx, _)| {
+            .map_while(|Queued { tx, .. }| {
                 room = room.checked_sub(tx.encoded_len())?;
                 Some(tx.clone())
             })
@@ -153,7 +171,7 @@ impl Queue {
     #[must_use]
     pub fn some(&self, from: u64, below: u64, max_txs: usize, max_bytes: usize) -> Option<(u64, Vec<Tx>)> {
         let (mut room, mut last, mut txs) = (max_bytes, None, Vec::new());
-        for (order, (tx, _)) in self.by_order.range(from..below.max(from)).take(max_txs.max(1)) {
+        for (order, Queued { tx, .. }) in self.by_order.range(from..below.max(from)).take(max_txs.max(1)) {
             match room.checked_sub(tx.0.len()) {
                 Some(left) => room = left,
                 None if txs.is_empty() => room = 0,
@@ -256,5 +274,17 @@ mod tests {
         assert_eq!(queue.remove(&tx("a=1").hash()), None);
         assert!(queue.is_empty());
         assert_eq!(queue.bytes(), 0);
+    }
+
+    #[test]
+    fn a_block_leaves_the_queue_in_any_order() {
+        let [a, b, c, d, other] = ["a", "b", "c", "d", "e"].map(|text| Tx(text.into()));
+        let mut queue = Queue::default();
+        for (order, tx) in (0..).zip([&a, &b, &c, &d]) {
+            queue.insert(order, tx.hash(), tx.clone(), Instant::now());
+        }
+        let block = [other, a.clone(), d, b, a];
+        assert_eq!(queue.committed(&block), (block.iter().map(Tx::hash).collect(), vec![0, 3, 1]));
+        assert_eq!((queue.first(100), queue.bytes()), (vec![c], 1));
     }
 }

@@ -51,6 +51,11 @@ impl Refusals {
         let refusal = self.by_hash.get_mut(hash)?;
         (!std::mem::replace(&mut refusal.told, true)).then(|| refusal.reason.clone())
     }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.by_hash.is_empty()
+    }
 }
 
 #[cfg(test)]

@@ -2,12 +2,15 @@
 //!
 //! It is a function of the chain alone, so every member rebuilds the same one before it leads.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
+use std::hash::BuildHasher;
 
 use baton_messages::chain::Block;
 use baton_messages::types::{Hash, Height, Place};
+use hashbrown::hash_table::Entry;
+use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 
-/// Most transactions it remembers, about 100 bytes each: full blocks make it shorter than its
+/// Most transactions it remembers, about 60 bytes each: full blocks make it shorter than its
 /// number of blocks.
 pub const MAX_TXS: usize = 1_000_000;
 
@@ -19,20 +22,44 @@ struct Remembered {
     txs: Vec<Hash>,
 }
 
+/// Where a remembered block has a transaction. The table holds no hashes: it is read at random, so its size decides
+/// its speed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Slot {
+    /// A keyed digest of the hash, from which the table can grow without reading the blocks.
+    tag: u32,
+    /// The low bits of the height.
+    height: u32,
+    index: u32,
+}
+
+impl Slot {
+    fn block(self, blocks: &VecDeque<Remembered>) -> &Remembered {
+        &blocks[self.height.wrapping_sub(blocks[0].height.0 as u32) as usize]
+    }
+
+    fn holds(self, tag: u32, hash: &Hash, blocks: &VecDeque<Remembered>) -> bool {
+        self.tag == tag && self.block(blocks).txs[self.index as usize] == *hash
+    }
+}
+
+/// The table uses both ends of a 64-bit hash.
+const fn spread(tag: u32) -> u64 {
+    (tag as u64) << 32 | tag as u64
+}
+
 /// The transactions of the last blocks.
 #[derive(Debug)]
 pub struct Window {
     most: usize,
     max_txs: usize,
     remembered: VecDeque<Remembered>,
-    places: HashMap<Hash, Stands>,
-}
-
-/// Where a transaction stands, height and index. What is forced through DA may stand in several blocks.
-#[derive(Clone, Copy, Debug)]
-struct Stands {
-    first: (Height, u32),
-    last: (Height, u32),
+    /// Keyed, so that senders cannot choose colliding transactions.
+    hasher: DefaultHashBuilder,
+    /// The first place of each transaction.
+    places: HashTable<Slot>,
+    /// The last place of each that has several: a transaction can be forced through DA more than once.
+    repeated: HashMap<Hash, Slot>,
 }
 
 impl Window {
@@ -40,7 +67,8 @@ impl Window {
     /// block at least.
     #[must_use]
     pub fn new(blocks: usize, max_txs: usize) -> Self {
-        Self { most: blocks, max_txs, remembered: VecDeque::new(), places: HashMap::new() }
+        let (remembered, hasher, places, repeated) = Default::default();
+        Self { most: blocks, max_txs, remembered, hasher, places, repeated }
     }
 
     /// How many transactions it remembers.
@@ -67,44 +95,49 @@ impl Window {
         self.remembered.front().map(|block| block.height)
     }
 
+    fn tag(&self, hash: &Hash) -> u32 {
+        self.hasher.hash_one(hash) as u32
+    }
+
     /// Where a transaction stands.
     #[must_use]
     pub fn place(&self, hash: &Hash) -> Option<Place> {
-        let (height, index) = self.places.get(hash)?.first;
-        let oldest = self.remembered.front()?.height;
-        let block = self.remembered.get(usize::try_from(height.0 - oldest.0).ok()?)?;
-        Some(Place { height, index, header_hash: block.header_hash })
+        let tag = self.tag(hash);
+        let slot = self.places.find(spread(tag), |slot| slot.holds(tag, hash, &self.remembered))?;
+        let block = slot.block(&self.remembered);
+        Some(Place { height: block.height, index: slot.index, header_hash: block.header_hash })
     }
 
-    /// Takes the next block in and forgets the oldest. Gives the places of its transactions.
-    pub fn push(&mut self, block: &Block) -> Vec<(Hash, Place)> {
+    /// Takes the next block in, with the hashes of its transactions, and forgets the oldest.
+    pub fn push(&mut self, block: &Block, txs: Vec<Hash>) {
         let (height, header_hash) = (block.height(), block.hash());
-        let mut places = Vec::with_capacity(block.txs().len());
-        for (index, tx) in block.txs().iter().enumerate() {
-            let index = u32::try_from(index).expect("a block holds fewer than 2^32 transactions");
-            let hash = tx.hash();
-            let here = (height, index);
-            let stands = self.places.entry(hash).or_insert(Stands { first: here, last: here });
-            stands.last = here;
-            places.push((hash, Place { height, index, header_hash }));
-        }
-        let txs = places.iter().map(|(hash, _)| *hash).collect();
         self.remembered.push_back(Remembered { height, header_hash, txs });
+        let blocks = &self.remembered;
+        for (index, hash) in (0..).zip(&blocks[blocks.len() - 1].txs) {
+            let here = Slot { tag: self.tag(hash), height: height.0 as u32, index };
+            let is_same = |slot: &Slot| slot.holds(here.tag, hash, blocks);
+            if let Entry::Vacant(free) = self.places.entry(spread(here.tag), is_same, |slot| spread(slot.tag))
+            {
+                free.insert(here);
+            } else {
+                self.repeated.insert(*hash, here);
+            }
+        }
         while self.remembered.len() > self.most
             || (self.places.len() > self.max_txs && self.remembered.len() > 1)
         {
             self.forget_oldest();
         }
-        places
     }
 
     fn forget_oldest(&mut self) {
         let Some(block) = self.remembered.pop_front() else { return };
-        for hash in block.txs {
-            let Some(stands) = self.places.get_mut(&hash) else { continue };
-            match stands.last.0 == block.height {
-                true => drop(self.places.remove(&hash)),
-                false => stands.first = stands.last,
+        for (index, hash) in (0..).zip(&block.txs) {
+            let here = Slot { tag: self.tag(hash), height: block.height.0 as u32, index };
+            let Ok(first) = self.places.find_entry(spread(here.tag), |slot| *slot == here) else { continue };
+            match self.repeated.remove(hash) {
+                Some(last) => *first.into_mut() = last,
+                None => _ = first.remove(),
             }
         }
     }
@@ -124,6 +157,10 @@ mod tests {
         Block::new(header, Data { metadata: None, txs })
     }
 
+    fn push(window: &mut Window, block: &Block) {
+        window.push(block, block.txs().iter().map(Tx::hash).collect());
+    }
+
     fn heights(window: &Window) -> Vec<Option<u64>> {
         let place = |byte: u8| window.place(&Hash::of(&[byte])).map(|place| place.height.0);
         (1..=5).map(place).collect()
@@ -133,7 +170,7 @@ mod tests {
     fn the_window_is_so_many_blocks_long() {
         let mut window = Window::new(2, 100);
         for height in 1..=3 {
-            window.push(&block(height, &[u8::try_from(height).expect("small")]));
+            push(&mut window, &block(height, &[u8::try_from(height).expect("small")]));
         }
         assert_eq!(heights(&window), [None, Some(2), Some(3), None, None]);
         assert_eq!(window.place(&Hash::of(&[3])).expect("there").header_hash, block(3, &[3]).hash());
@@ -142,21 +179,54 @@ mod tests {
     #[test]
     fn what_stands_twice_is_remembered_until_the_last_one_leaves() {
         let mut window = Window::new(2, 100);
-        window.push(&block(1, &[1, 1]));
-        window.push(&block(2, &[1]));
+        push(&mut window, &block(1, &[1, 1]));
+        push(&mut window, &block(2, &[1]));
         assert_eq!(heights(&window)[0], Some(1), "the first is the answer");
-        window.push(&block(3, &[2]));
+        push(&mut window, &block(3, &[2]));
         assert_eq!(heights(&window)[0], Some(2));
-        window.push(&block(4, &[]));
+        push(&mut window, &block(4, &[]));
         assert_eq!((heights(&window)[0], window.len()), (None, 1));
     }
 
     #[test]
     fn full_blocks_make_it_shorter() {
         let mut window = Window::new(10, 3);
-        window.push(&block(7, &[1, 2]));
-        window.push(&block(8, &[3, 4]));
+        push(&mut window, &block(7, &[1, 2]));
+        push(&mut window, &block(8, &[3, 4]));
         assert_eq!(heights(&window), [None, None, Some(8), Some(8), None]);
         assert_eq!((window.len(), window.blocks()), (2, 1));
+    }
+
+    #[test]
+    fn equal_tags_are_not_equal_transactions() {
+        let (mut window, mut by_tag) = (Window::new(1, 100), HashMap::new());
+        let mut hashes = (0_u64..).map(|number| Hash::of(&number.to_le_bytes()));
+        let (one, other) =
+            hashes.find_map(|hash| Some((by_tag.insert(window.tag(&hash), hash)?, hash))).unwrap();
+        window.push(&block(1, &[]), vec![one]);
+        assert_eq!(window.place(&other), None);
+        window.push(&block(2, &[]), vec![other]);
+        assert_eq!(
+            (window.place(&one), window.place(&other).map(|place| place.height)),
+            (None, Some(Height(2)))
+        );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn it_finds_exactly_what_the_last_blocks_hold(
+            blocks in proptest::collection::vec(proptest::collection::vec(0..12_u8, 0..6), 1..20),
+        ) {
+            // The low bits of the height wrap.
+            let (mut window, first) = (Window::new(3, 100), u64::from(u32::MAX) - 5);
+            for (at, txs) in blocks.iter().enumerate() {
+                push(&mut window, &block(first + at as u64, txs));
+                for tx in 0..12 {
+                    let is_held = blocks[at.saturating_sub(2)..=at].iter().any(|txs| txs.contains(&tx));
+                    let there = |place: Place| blocks[(place.height.0 - first) as usize][place.index as usize];
+                    assert_eq!(window.place(&Hash::of(&[tx])).map(there), is_held.then_some(tx));
+                }
+            }
+        }
     }
 }

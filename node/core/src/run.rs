@@ -44,6 +44,7 @@ use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::rules::TX_FRAME;
 use crate::exit::{self, ExitCode, ExitError};
+use crate::kv_http::Gather;
 use crate::kv_http::pool::PoolIntake;
 use crate::place::open_options;
 use crate::rpc::{self, Limits};
@@ -188,6 +189,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
             ..outside.about()
         },
         intake: intake(&node, config.engine.kv_pool),
+        gather: (!config.engine.kv_pool).then(|| Gather::to(node.post_each.clone())),
         cluster: Some(node.cluster.view.clone()),
         disk: node.disk.clone(),
         engine_metrics,

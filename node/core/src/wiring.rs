@@ -23,7 +23,7 @@ use baton_messages::cluster::{HandOff, MemberTold, MembersChanged, Pause, Prepar
 use baton_messages::engine::Prune;
 use baton_messages::raft::BlocksApplied;
 use baton_messages::report::DaReported;
-use baton_messages::sequencer::WhichWait;
+use baton_messages::sequencer::{PostEach, WhichWait};
 use baton_messages::snapshot::{ImportState, TakeSnapshot};
 use baton_messages::supervisor::{
     DiskHealthChanged, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
@@ -214,6 +214,8 @@ pub struct Node {
     pub sequencer: SequencerPorts,
     /// Says what still waits in the queue.
     pub which_wait: Recipient<WhichWait>,
+    /// Takes several posts at a time: the sequencer.
+    pub post_each: Recipient<PostEach>,
     pub engine: EnginePorts,
     /// What its engine does with its whole state.
     pub state: StatePorts,

@@ -16,9 +16,9 @@ use actix::{MailboxError, Recipient};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, RawQuery, Request, State};
+use axum::extract::{FromRequestParts, Query, RawQuery};
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
-use axum::middleware::{self, Next};
 use axum::response::Response;
 use axum::routing::any;
 use baton_actors::engine::kv::View;
@@ -34,12 +34,14 @@ use tokio::sync::Semaphore;
 use tracing::{debug, error};
 
 mod answer;
+mod gather;
 pub mod pool;
 #[cfg(test)]
 mod tests;
 
 use crate::body::{Budget, Unread};
 use answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
+pub use gather::Gather;
 
 /// The queue of the sequencer.
 #[derive(Clone, Debug)]
@@ -145,6 +147,8 @@ impl Metrics {
 pub struct KvHttp {
     /// Takes transactions: the sequencer.
     pub post: Recipient<PostTxs>,
+    /// Takes single transactions in place of `post`, several at a time.
+    pub gather: Option<Arc<Gather>>,
     /// Says how far a transaction came.
     pub await_tx: Recipient<AwaitTx>,
     /// Transactions are in a pool in memory first, which is looked into so often; until then the
@@ -174,6 +178,7 @@ const WAITING_EACH: usize = 4;
 /// What the handlers share.
 struct Api {
     http: KvHttp,
+    requests: Semaphore,
     bodies: Budget,
     listings: Semaphore,
     listings_and_waiting: Semaphore,
@@ -200,23 +205,39 @@ impl Api {
     }
 }
 
-type Shared = Arc<Api>;
+/// The API for a request that holds one of the `max_requests` places. An extractor costs less than a middleware.
+struct Admitted(Arc<Api>);
+
+impl FromRequestParts<Arc<Api>> for Admitted {
+    type Rejection = Response;
+
+    async fn from_request_parts(_: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
+        let Ok(place) = api.requests.try_acquire() else {
+            api.metrics.overloaded.inc();
+            return Err(refusal(StatusCode::TOO_MANY_REQUESTS, "full", "too many requests in progress"));
+        };
+        place.forget();
+        Ok(Self(api.clone()))
+    }
+}
+
+impl Deref for Admitted {
+    type Target = Api;
+
+    fn deref(&self) -> &Api {
+        &self.0
+    }
+}
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.requests.add_permits(1);
+    }
+}
 
 impl KvHttp {
     /// The routes, to be served by any server that limits connections and header sizes.
     pub fn router(self) -> Router {
-        let slots = Arc::new(Semaphore::new(self.config.max_requests));
-        let overloaded = self.metrics.overloaded.clone();
-        let limit = middleware::from_fn(move |request: Request, next: Next| {
-            let (slots, overloaded) = (Arc::clone(&slots), overloaded.clone());
-            async move {
-                let Ok(_slot) = slots.try_acquire() else {
-                    overloaded.inc();
-                    return refusal(StatusCode::TOO_MANY_REQUESTS, "full", "too many requests in progress");
-                };
-                next.run(request).await
-            }
-        });
         let mut routes = Router::new().route("/tx", any(post_tx)).route("/tx/batch", any(post_batch));
         if self.view.is_some() {
             routes = routes
@@ -224,15 +245,15 @@ impl KvHttp {
                 .route("/store", any(get_store))
                 .route("/stats", any(get_stats));
         }
-        routes
-            .fallback(|| async { error_text(StatusCode::NOT_FOUND, "404 page not found") })
-            .layer(limit)
-            .with_state(Arc::new(Api {
+        routes.fallback(|| async { error_text(StatusCode::NOT_FOUND, "404 page not found") }).with_state(
+            Arc::new(Api {
+                requests: Semaphore::new(self.config.max_requests),
                 bodies: Budget::new(self.config.max_body_bytes),
                 listings: Semaphore::new(self.config.max_listings),
                 listings_and_waiting: Semaphore::new(self.config.max_listings * (1 + WAITING_EACH)),
                 http: self,
-            }))
+            }),
+        )
     }
 
     /// Hands transactions in; the error is the response to give.
@@ -243,7 +264,11 @@ impl KvHttp {
                 self.metrics.refused.inc_by(count);
             })?;
         }
-        let answer = self.post.send(PostTxs { txs, since }).timeout(self.config.request_timeout).await;
+        let (post, within) = (PostTxs { txs, since }, self.config.request_timeout);
+        let answer = match self.gather.as_ref().filter(|_| count == 1) {
+            Some(gather) => gather.post(post, within).await,
+            None => self.post.send(post).timeout(within).await,
+        };
         let refused = match answer {
             Ok(Ok(posted)) => {
                 self.metrics.accepted.inc_by(count);
@@ -418,7 +443,7 @@ struct BatchQuery {
 }
 
 async fn post_tx(
-    State(api): State<Shared>,
+    api: Admitted,
     method: Method,
     query: Result<Query<TxQuery>, QueryRejection>,
     body: Body,
@@ -448,24 +473,25 @@ async fn post_tx(
     if tx.0.is_empty() {
         return error_text(StatusCode::BAD_REQUEST, "Empty transaction");
     }
-    let hash = tx.hash();
-    let Posted { receipts, since } = match api.accept(vec![tx], since.map(Height)).await {
+    let Posted { receipts, since } = match api.accept(vec![tx.clone()], since.map(Height)).await {
         Ok(posted) => posted,
         Err(refused) => return refused,
     };
+    let receipt = receipts.into_iter().next().unwrap_or_else(|| Receipt::Queued(tx.hash()));
+    let (Receipt::Queued(hash) | Receipt::InChain(hash, _) | Receipt::Dropped(hash, _)) = receipt;
     // From here on it counts in the queue.
-    drop(held);
-    let receipt = receipts.into_iter().next().unwrap_or(Receipt::Queued(hash));
+    drop((tx, held));
     debug!(%hash, "accepted a transaction");
     match wait {
         None => accepted(since),
-        Some(wait) => api.follow(hash, wait, timeout, receipt, since).await,
+        // Boxed: every request would carry and copy its state.
+        Some(wait) => Box::pin(api.follow(hash, wait, timeout, receipt, since)).await,
     }
 }
 
 /// One transaction per line; all are accepted or none.
 async fn post_batch(
-    State(api): State<Shared>,
+    api: Admitted,
     method: Method,
     query: Result<Query<BatchQuery>, QueryRejection>,
     body: Body,
@@ -485,7 +511,9 @@ async fn post_batch(
     if body.is_empty() {
         return text(StatusCode::BAD_REQUEST, "Empty body");
     }
-    let lines = body.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    let ends = memchr::memchr_iter(b'\n', &body).chain([body.len()]);
+    let lines = ends.scan(0, |start, end| Some(&body[std::mem::replace(start, end + 1)..end]));
+    let lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     let lines = lines.filter(|line| !line.is_empty());
     let most = api.config.max_batch_txs;
     // Copied: a slice would keep the whole body in memory as long as its transaction.
@@ -504,7 +532,7 @@ async fn post_batch(
     }
 }
 
-async fn get_value(State(api): State<Shared>, method: Method, RawQuery(query): RawQuery) -> Response {
+async fn get_value(api: Admitted, method: Method, RawQuery(query): RawQuery) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
     }
@@ -523,7 +551,7 @@ async fn get_value(State(api): State<Shared>, method: Method, RawQuery(query): R
 }
 
 /// The whole state, up to the limits; then the header `baton-truncated` says so.
-async fn get_store(State(api): State<Shared>, method: Method) -> Response {
+async fn get_store(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
     }
@@ -556,7 +584,7 @@ async fn get_store(State(api): State<Shared>, method: Method) -> Response {
 }
 
 /// `injected_txs` counts since the process started, the others since the first block.
-async fn get_stats(State(api): State<Shared>, method: Method) -> Response {
+async fn get_stats(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
     }

@@ -1,6 +1,6 @@
 //! The sequencer on a store of its own.
 
-use baton_messages::sequencer::HoldTxs;
+use baton_messages::sequencer::{HoldTxs, PostEach};
 use baton_messages::supervisor::Shutdown;
 
 use super::*;
@@ -54,6 +54,24 @@ fn what_is_accepted_is_durable_when_the_answer_comes() {
         let queued = stage.machine.open().queue().load().expect("readable");
         let queued: Vec<Tx> = queued.into_iter().map(|(_, tx)| tx).collect();
         assert_eq!(queued, [tx("a=1"), tx("b=1")], "P3: accepted and lost");
+    });
+}
+
+#[test]
+fn gathered_posts_share_a_sync_and_are_refused_one_by_one() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        let sequencer = start(&stage, sequencer::Config { max_waiting: 10, ..small() });
+        let posts = ["a=1", "", "b=1", "a=1", "c=1"].map(|text| PostTxs { txs: vec![tx(text)], since: None });
+        let syncs = stage.machine.disk.syncs();
+        let results = sequencer.send(PostEach(posts.into())).await.expect("alive");
+        let results: Vec<_> = results.into_iter().map(|posted| Ok(posted?.receipts)).collect();
+        let queued = |text| Ok(vec![Receipt::Queued(tx(text).hash())]);
+        let full = Err(SubmitError::QueueFull { txs: 3, bytes: 9 });
+        assert_eq!(results, [queued("a=1"), Err(SubmitError::Empty), queued("b=1"), queued("a=1"), full]);
+        assert_eq!(stage.machine.disk.syncs() - syncs, 1);
+        stage.machine.disk.crash(Keep::None);
+        assert_eq!(stage.machine.open().queue().load(), Ok(vec![(0, tx("a=1")), (1, tx("b=1"))]), "P3");
     });
 }
 

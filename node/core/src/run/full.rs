@@ -113,6 +113,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
             which_wait: None,
             reader: store.reader(),
         },
+        gather: None,
         cluster: None,
         disk: node.disk.clone(),
         engine_metrics,

@@ -28,7 +28,7 @@ use crate::config::Config;
 use crate::disk::{self, DiskWatch};
 use crate::exit::ExitError;
 use crate::home::Home;
-use crate::kv_http::{self, KvHttp};
+use crate::kv_http::{self, Gather, KvHttp};
 use crate::reports::Reports;
 use crate::rpc::{self, Limits};
 use crate::wiring::Make;
@@ -75,6 +75,8 @@ pub(super) struct Running {
     pub(super) net_info: Option<Recipient<GetNetInfo>>,
     pub(super) about: rpc::About,
     pub(super) intake: Intake,
+    /// `None` unless posts go straight to a sequencer.
+    pub(super) gather: Option<Arc<Gather>>,
     /// The cluster that takes transactions; `None` on a node that follows.
     pub(super) cluster: Option<Recipient<GetCluster>>,
     /// Hear how the disk is.
@@ -168,7 +170,8 @@ impl Outside {
     /// Serves the ports, watches the disk, and reports to the log and the service manager.
     pub(super) fn serve(self, ports: Ports, running: Running, servers: &mut Servers) -> Reports {
         let Self { config, genesis, store, signer, app, registry, view, .. } = self;
-        let Running { condition, position, net_info, about, intake, cluster, disk, engine_metrics } = running;
+        let Running { condition, position, net_info, about, intake, gather, cluster, disk, engine_metrics } =
+            running;
         let has_engine = has_engine(&config);
         let rpc_parts = rpc::Parts {
             node: config.raft.node_id.clone(),
@@ -191,6 +194,7 @@ impl Outside {
         let kv = has_engine.then(|| KvHttp {
             admit: app.as_ref().filter(|_| takes_txs).and_then(|app| app.admit.clone()),
             post: intake.post.clone(),
+            gather,
             pooled: (takes_txs && config.engine.kv_pool).then_some(config.node.scrape_interval),
             await_tx: intake.await_tx.clone(),
             cluster,

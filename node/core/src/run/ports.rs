@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::info;
@@ -24,7 +25,7 @@ const END_WITHIN: Duration = Duration::from_secs(2);
 /// The bound ports of a node, before anything is answered there.
 #[derive(Debug)]
 pub(super) struct Ports {
-    kv: Option<Listener>,
+    kv: Option<(Listener, Handle)>,
     rpc: Listener,
     metrics: Option<(Listener, Limits)>,
     /// The app's own.
@@ -50,7 +51,12 @@ impl Ports {
         metrics.register(registry.registry().sub_registry_with_prefix("metrics_http"));
         let later = |error: BindError| ExitError::retry_later(error);
         let kv = match &config.kv.listen {
-            Some(address) => Some(Listener::bind(address, limits, kv).await.map_err(later)?),
+            Some(address) => {
+                let (threads, address) = (intake_threads().map_err(ExitError::retry_later)?, address.clone());
+                // A socket belongs to the runtime that made it.
+                let bound = threads.spawn(async move { Listener::bind(&address, limits, kv).await });
+                Some((bound.await.map_err(ExitError::other)?.map_err(later)?, threads))
+            }
             None => None,
         };
         let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections()).await.map_err(later)?;
@@ -95,9 +101,10 @@ impl Ports {
         let server = rpc::Server::on(self.rpc, rpc);
         info!(address = %server.local_addr(), "serving RPC");
         servers.add(|closed| server.serve(closed));
-        if let (Some(listener), Some(kv)) = (self.kv, kv) {
+        if let (Some((listener, threads)), Some(kv)) = (self.kv, kv) {
             info!(address = %listener.local_addr(), "serving the key-value app");
             let routes = routes.map(|routes| routes(intake)).unwrap_or_default();
+            let _on_its_threads = threads.enter();
             servers.add(|closed| listener.serve(kv.router().merge(routes), closed));
         }
         if let (Some(listener), Some((_, serve))) = (self.app, own) {
@@ -110,6 +117,15 @@ impl Ports {
             servers.add(|closed| server.serve(closed));
         }
     }
+}
+
+/// Starts the threads that serve posts, one for two cores. Apart from Raft's, a flood delays no heartbeat.
+fn intake_threads() -> std::io::Result<Handle> {
+    let count = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 4));
+    let runtime =
+        Builder::new_multi_thread().worker_threads(count).thread_name("intake").enable_all().build()?;
+    // They end with the process, as those of the actors.
+    Ok(std::mem::ManuallyDrop::new(runtime).handle().clone())
 }
 
 /// What runs until the node is told to stop.

@@ -106,6 +106,7 @@ impl Wiring {
             pause: port(&raft),
             resume: port(&raft),
             sequencer: producers.sequencer.clone(),
+            post_each: port(&sequencer),
             which_wait: port(&sequencer),
             engine: engine.ports.clone(),
             state: engine.state.clone(),

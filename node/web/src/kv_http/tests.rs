@@ -2,6 +2,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use actix::{Actor, Context, Handler, ResponseFuture};
+use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use baton_actors::engine::Execution;
@@ -131,6 +132,7 @@ impl Stage {
         };
         let sequencer = sequencer.start();
         let api = KvHttp {
+            gather: None,
             admit: None,
             post: sequencer.clone().recipient(),
             await_tx: sequencer.clone().recipient(),

@@ -308,6 +308,10 @@ async fn converse(
     mut stopping: watch::Receiver<bool>,
     _place: ConnectionSlot,
 ) {
+    // The second of two replies must not wait until the client acknowledges the first.
+    if let Err(error) = stream.set_nodelay(true) {
+        debug!(%error, "cannot switch off delays on a connection");
+    }
     let pace = Arc::new(Pace::new(limits));
     let unsent = Unsent::new(answers);
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
@@ -325,7 +329,8 @@ async fn converse(
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(limits.idle).max_buf_size(HEADER);
+    // `pace` limits the time for a header, without a timer for each request.
+    builder.http1().header_read_timeout(None).max_buf_size(HEADER);
     builder
         .http2()
         .timer(TokioTimer::new())

@@ -1,0 +1,103 @@
+//! Posts that arrive together go to the sequencer in one message: waking its thread costs more than a transaction.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use actix::{MailboxError, Recipient};
+use baton_messages::sequencer::{PostEach, PostTxs, Posted, SubmitError};
+use tokio::sync::oneshot;
+
+type Reply = Result<Result<Posted, SubmitError>, MailboxError>;
+
+/// Gathers the posts of one turn of the runtime; `Config::max_requests` bounds them. No post waits for a timer.
+#[derive(Debug)]
+pub struct Gather {
+    sequencer: Recipient<PostEach>,
+    waiting: Mutex<Vec<(PostTxs, oneshot::Sender<Reply>)>>,
+}
+
+impl Gather {
+    #[must_use]
+    pub fn to(sequencer: Recipient<PostEach>) -> Arc<Self> {
+        Arc::new(Self { sequencer, waiting: Mutex::default() })
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Vec<(PostTxs, oneshot::Sender<Reply>)>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// As a `send` of the post with this time-out.
+    pub(super) async fn post(self: &Arc<Self>, post: PostTxs, within: Duration) -> Reply {
+        let (reply, replied) = oneshot::channel();
+        let is_first = {
+            let mut waiting = self.waiting();
+            waiting.push((post, reply));
+            waiting.len() == 1
+        };
+        if is_first {
+            // A task of its own: the first client may leave.
+            tokio::spawn(self.clone().send(within));
+        }
+        replied.await.unwrap_or(Err(MailboxError::Closed))
+    }
+
+    async fn send(self: Arc<Self>, within: Duration) {
+        tokio::task::yield_now().await;
+        let (posts, replies): (Vec<_>, Vec<_>) = self.waiting().drain(..).unzip();
+        // A client may have gone.
+        match self.sequencer.send(PostEach(posts)).timeout(within).await {
+            Ok(results) => replies.into_iter().zip(results).for_each(|(to, result)| _ = to.send(Ok(result))),
+            Err(error) => replies.into_iter().for_each(|to| _ = to.send(Err(error))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix::{Actor, Context, Handler, ResponseFuture};
+    use baton_messages::types::Height;
+    use futures::FutureExt;
+    use futures::future::join_all;
+    use tokio::task::LocalSet;
+
+    use super::*;
+
+    const SYNC: Duration = Duration::from_secs(1);
+
+    /// Refuses each post with its `since` and the size of its group.
+    struct Sequencer;
+
+    impl Actor for Sequencer {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<PostEach> for Sequencer {
+        type Result = ResponseFuture<Vec<Result<Posted, SubmitError>>>;
+
+        fn handle(&mut self, PostEach(posts): PostEach, _: &mut Context<Self>) -> Self::Result {
+            let results =
+                posts.iter().map(|post| result(post.since.unwrap().0, posts.len() as u64)).collect();
+            Box::pin(tokio::time::sleep(SYNC).map(|()| results))
+        }
+    }
+
+    fn result(number: u64, group: u64) -> Result<Posted, SubmitError> {
+        Err(SubmitError::TooOld { since: Height(number), window: Height(group) })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn posts_share_a_message_and_keep_their_results() {
+        let test = async {
+            let gather = Gather::to(Sequencer.start().recipient());
+            let post =
+                |number, within| gather.post(PostTxs { txs: vec![], since: Some(Height(number)) }, within);
+            assert!(post(0, SYNC * 2).now_or_never().is_none(), "the first client leaves");
+            let replies = join_all([1, 2].map(|number| post(number, SYNC * 2))).await;
+            assert_eq!(replies, [Ok(result(1, 3)), Ok(result(2, 3))]);
+            let late = join_all([3, 4].map(|number| post(number, SYNC / 2))).await;
+            assert_eq!(late, [Err(MailboxError::Timeout), Err(MailboxError::Timeout)]);
+            assert_eq!(post(5, SYNC * 2).await, Ok(result(5, 1)));
+        };
+        LocalSet::new().run_until(test).await;
+    }
+}
