@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::client::{self, Connection};
 use crate::fleet::{Fleet, Kind};
-use crate::{Options, process, quantile};
+use crate::{Options, floor, process, quantile};
 
-const SLOT_MS: f64 = 10.0;
+const SLOT: Duration = Duration::from_millis(10);
 
 pub fn kills(options: &Options) {
     let mut fleet = Fleet::start(&Kind::Baton, 3, "10ms");
@@ -27,10 +27,12 @@ pub fn cadence(options: &Options) {
     let fleet = Fleet::start(&Kind::Baton, 3, "10ms");
     let (leader, first) = (&fleet.nodes[fleet.leader()], fleet.stats().blocks);
     for minute in 1..=options.minutes {
-        std::thread::sleep(Duration::from_secs(60));
+        let late = floor::late_slots(SLOT, Duration::from_secs(60));
         let memory: Vec<f64> = fleet.nodes.iter().map(|node| process::memory(node.pid, "VmRSS")).collect();
         let backlog = &client::json(&leader.rpc, "/status")["da"]["backlog"];
-        println!("minute {minute}: {memory:.0?} MiB, DA is {backlog} blocks behind");
+        println!(
+            "minute {minute}: {memory:.0?} MiB, DA is {backlog} blocks behind; the floor was late {late} times"
+        );
     }
     let mut rpc = Connection::to(&leader.rpc).expect("the leader listens");
     let time = |height: u64| {
@@ -41,7 +43,7 @@ pub fn cadence(options: &Options) {
     let times: Vec<u64> = (first..fleet.stats().blocks).map(time).collect();
     let gaps = times.windows(2).map(|pair| (pair[1] - pair[0]) as f64 / 1e6);
     let [p50, p999, most] = [0.5, 0.999, 1.0].map(|share| quantile(gaps.clone(), share));
-    let late = gaps.filter(|gap| *gap > 2.0 * SLOT_MS).count();
+    let late = gaps.filter(|gap| *gap > 2e3 * SLOT.as_secs_f64()).count();
     println!(
         "{} blocks, {late} late by more than a slot; ms between two: p50 {p50:.1}, p99.9 {p999:.1}, at most {most:.1}",
         times.len()

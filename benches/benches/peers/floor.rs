@@ -70,6 +70,20 @@ pub fn block(nodes: u16) -> Duration {
     commit(nodes, 512, Duration::ZERO) + mean(Duration::ZERO, write)
 }
 
+/// Appends and syncs once in each slot. Returns how often that was late by more than a slot.
+pub fn late_slots(slot: Duration, time: Duration) -> usize {
+    let directory = place::directory();
+    let mut log = File::create(directory.path().join("log")).expect("a new file");
+    let (since, mut late) = (Instant::now(), 0);
+    while since.elapsed() < time {
+        let began = Instant::now();
+        append(&mut log, &[7; 512]);
+        std::thread::sleep(slot.saturating_sub(began.elapsed()));
+        late += usize::from(began.elapsed() > slot * 2);
+    }
+    late
+}
+
 /// Transactions per second, and microseconds of processor time for each, of a server that only replies.
 pub fn intake(load: Load) -> (f64, f64) {
     const TIME: Duration = Duration::from_secs(2);

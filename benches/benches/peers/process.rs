@@ -29,6 +29,7 @@ impl Process {
 
     /// Starts `baton da`, and waits until it listens.
     pub fn da(home: &Path, address: &str, flags: &[&str]) -> Self {
+        assert!(std::net::TcpStream::connect(address).is_err(), "{address} is in use by another process");
         let files = home.join("da").display().to_string();
         let args = [&["da", "--listen", address, "--block-time", "1s", "--home", &files], flags].concat();
         let server = Self::start(&baton(), &home.join("da.log"), Stdio::null(), &args);

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use baton_storage::memory::Keep;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use sim::{Cluster, HEARTBEAT, cluster_run, listed_seeds};
 
 /// From the end of a leader to the next committed block, in virtual time. One cluster loses many leaders.
@@ -92,6 +94,41 @@ fn a_leader_whose_lines_all_break_costs_an_election_at_most() {
         let (before, after) = with_broken_lines(seed, 2);
         assert!(after <= before + 2, "seed {seed}: from term {before} to {after}");
     }
+}
+
+/// Resets of a living leader's connections, half-open connections, and restarts within the election time-out.
+#[test]
+fn misleading_resets_never_fork_or_stop_the_chain() {
+    listed_seeds("misleading_resets_never_fork_or_stop_the_chain", 12, |seed| {
+        cluster_run(seed, |seed| {
+            let (mut chance, count) = (StdRng::seed_from_u64(seed), if seed % 3 == 0 { 5 } else { 3 });
+            let mut cluster = Cluster::start(count, seed);
+            cluster.reach_everywhere(3);
+            for round in 0..15 {
+                let leader = cluster.wait_for_leader();
+                cluster.submit(leader, &format!("r{round}=v"));
+                for other in (0..count).filter(|other| *other != leader) {
+                    match chance.random_range(0..5) {
+                        0 => cluster.cut_one_way(leader, other),
+                        1 => cluster.cut_one_way(other, leader),
+                        _ => {}
+                    }
+                    cluster.break_line(leader, other);
+                    cluster.pass(Duration::from_millis(chance.random_range(0..15)));
+                }
+                if chance.random() {
+                    cluster.kill(leader);
+                    cluster.pass(Duration::from_millis(chance.random_range(0..60)));
+                    cluster.restart(leader);
+                }
+                cluster.pass(Duration::from_millis(chance.random_range(0..300)));
+                cluster.heal();
+                let highest = cluster.heights().into_iter().max().unwrap_or_default();
+                cluster.reach_everywhere(highest.0 + 2);
+            }
+            cluster.come_to_rest();
+        });
+    });
 }
 
 #[test]
