@@ -45,7 +45,7 @@ bench: ## Run the benchmarks
 	@scripts/setup.sh
 	@scripts/cargo.sh bench --locked --package baton-benches
 
-bench-peers: ## Baton beside ev-node, whose testapp BATON_EVNODE names (ROUNDS=3, SECONDS=10)
+bench-peers: ## Baton beside ev-node, whose testapp BATON_EVNODE names (ROUNDS=3, SECONDS=10, PARTS="table stages kills cadence growth")
 	@scripts/setup.sh
 	@scripts/cargo.sh build --release --locked --package baton
 	@BATON_BIN=$${BATON_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/baton} scripts/cargo.sh bench --locked --package baton-benches --bench peers
