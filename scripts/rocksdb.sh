@@ -20,7 +20,7 @@ fi
 version=$(grep -A 1 '^name = "librocksdb-sys"$' "$root/Cargo.lock" | sed -n 's/^version = "\([^+"]*\).*"/\1/p')
 compiler=$("${CXX:-g++}" -dumpversion 2>/dev/null) || give_up "there is no C++ compiler"
 [ -n "$version" ] || give_up "Cargo.lock names no librocksdb-sys"
-place=$cache/rocksdb/rocksdb-sys-$version-gcc$compiler
+place=$cache/rocksdb/rocksdb-sys-$version-gcc$compiler-crc
 library=$place/librocksdb.a
 
 # Copies the crate and joins RocksDB's files, 20 by 20: most of what is compiled is headers, which
@@ -32,6 +32,9 @@ join_sources() {
         grep -o '"[^"]*/librocksdb-sys-[^"/]*/Cargo.toml"' | head -n 1 | tr -d '"')
     [ -f "$manifest" ] || return 1
     cp -R "$(dirname "$manifest")" "$work/joined" || return 1
+    # Checksums by the processor's instruction, where it has one. Without that line the file stays as it is.
+    sed -i -e "/^static Function ChosenExtend = Choose_Extend();\$/{r $root/scripts/rocksdb-crc32c.inc" -e 'd}' \
+        "$work/joined/rocksdb/util/crc32c.cc" || return 1
     # The crate has a build_version.cc of its own.
     (cd "$work/joined/rocksdb" &&
         grep -v '^util/build_version.cc$' ../rocksdb_lib_sources.txt | sed 's/.*/#include "&"/' |
