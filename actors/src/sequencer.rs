@@ -119,6 +119,7 @@ pub struct Sequencer {
     /// Up to where the disk says so.
     noted: Height,
     incoming: Vec<Submission>,
+    incoming_posts: usize,
     incoming_txs: usize,
     incoming_bytes: usize,
     appending: bool,
@@ -172,6 +173,7 @@ impl Sequencer {
             seen: Height::default(),
             noted: Height::default(),
             incoming: Vec::new(),
+            incoming_posts: 0,
             incoming_txs: 0,
             incoming_bytes: 0,
             appending: false,
@@ -208,7 +210,8 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
-        let begin = self.window_start();
+        // Blocks that the window would forget again are not read: a thousand full ones take many seconds.
+        let begin = self.window_start().max(self.store.window_begin()?.unwrap_or_default().previous());
         self.seen = match checked {
             Some(checked) if !queue.is_empty() => {
                 begin.min(checked).max(self.reader.initial_height().previous())
@@ -272,7 +275,9 @@ impl Sequencer {
                     self.waiters.committed(hash, Place { height, index, header_hash });
                 }
             }
-            self.window.push(&block, hashes);
+            if self.window.push(&block, hashes) {
+                self.store.note_window(self.window_begins(), &block);
+            }
             fail::fail_point!("sequencer.before_remove");
             self.store.remove(&done);
             self.seen = self.seen.next();

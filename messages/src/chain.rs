@@ -4,10 +4,11 @@
 //! back. Hashes and signature payloads are always over the canonical re-encoding, never over
 //! received bytes (wire section 1.0).
 
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::types::{Hash, Height, Timestamp, Tx};
 
@@ -90,8 +91,21 @@ pub struct Metadata {
 pub struct Data {
     /// Present in every honest block.
     pub metadata: Option<Metadata>,
-    /// The transactions in order.
+    /// The transactions in order. Decoded ones share one buffer: copy one that is kept without its block.
+    #[serde(deserialize_with = "in_one_buffer")]
     pub txs: Vec<Tx>,
+}
+
+/// Decodes transactions with one allocation for all of their bytes.
+fn in_one_buffer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Tx>, D::Error> {
+    #[derive(Deserialize)]
+    struct Borrowed<'a>(#[serde(borrow, with = "serde_bytes")] Cow<'a, [u8]>);
+
+    let txs = Vec::<Borrowed<'de>>::deserialize(deserializer)?;
+    let mut all = Vec::with_capacity(txs.iter().map(|tx| tx.0.len()).sum());
+    txs.iter().for_each(|tx| all.extend_from_slice(&tx.0));
+    let mut all = Bytes::from(all);
+    Ok(txs.iter().map(|tx| Tx(all.split_to(tx.0.len()))).collect())
 }
 
 /// Data with the proposer's signature; the blob in the data namespace.

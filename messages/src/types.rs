@@ -92,8 +92,15 @@ impl fmt::Display for Timestamp {
 }
 
 /// A SHA-256 digest. `Display` and `Debug` are lower-case hex.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hash(pub [u8; 32]);
+
+/// Half of a digest is as good a key for a table as all of it.
+impl std::hash::Hash for Hash {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        state.write_u128(u128::from_le_bytes(*self.0.first_chunk().expect("a digest has 32 bytes")));
+    }
+}
 
 impl Hash {
     /// The digest of some bytes.

@@ -8,12 +8,15 @@
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use baton_messages::chain::Block;
 use baton_messages::codec::encode;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::types::{Height, Tx};
+use baton_messages::types::{Hash, Height, Tx};
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::backend::{Backend, Batch, Direction, Family, StoreError};
+use crate::chain;
 use crate::jobs::{Done, Job, Kind};
 use crate::records::{decode, key_number, meta, number_key};
 use crate::store::Inner;
@@ -33,6 +36,14 @@ impl std::fmt::Debug for QueueStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("QueueStore").finish_non_exhaustive()
     }
+}
+
+/// The first height of a full replay window, and the last block in it.
+#[derive(Serialize, Deserialize)]
+struct WindowBegin {
+    first: Height,
+    after: Height,
+    hash: Hash,
 }
 
 /// Where the queue goes on.
@@ -167,6 +178,33 @@ impl QueueStore {
         batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(height.0));
         // After the removals in the log: it never survives without them.
         self.inner.jobs.background(batch);
+    }
+
+    /// Notes that after this block the replay window had no room for the transactions below `first`. Returns at once;
+    /// nothing is durable then.
+    pub fn note_window(&self, first: Height, after: &Block) {
+        let mut batch = Batch::default();
+        let begin = WindowBegin { first, after: after.height(), hash: after.hash() };
+        batch.put(Family::Meta, meta::WINDOW_BEGIN, encode(&begin));
+        self.inner.jobs.background(batch);
+    }
+
+    /// The replay window holds no block below this height; `None` when nothing is noted for the chain in this store.
+    ///
+    /// # Errors
+    ///
+    /// `StoreError` when the device fails or the data is damaged.
+    pub fn window_begin(&self) -> Result<Option<Height>, StoreError> {
+        let read = || {
+            let Some(bytes) = self.inner.backend.get(Family::Meta, meta::WINDOW_BEGIN)? else {
+                return Ok(None);
+            };
+            let WindowBegin { first, after, hash } = decode("begin of the replay window", &bytes)?;
+            Ok(chain::header(&*self.inner.backend, after)?
+                .filter(|header| header.hash == hash)
+                .map(|_| first))
+        };
+        self.inner.seen(read())
     }
 
     /// Removes transactions. Returns at once; nothing is durable then, and removed

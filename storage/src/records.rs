@@ -54,6 +54,8 @@ pub(crate) mod meta {
     pub(crate) const PAUSE: &[u8] = b"pause";
     /// A height, eight bytes, big-endian: no block up to it holds a queued transaction.
     pub(crate) const QUEUE_CHECKED: &[u8] = b"queue_checked";
+    /// `WindowBegin`: where the replay window began when it was last full. Earlier versions ignore it.
+    pub(crate) const WINDOW_BEGIN: &[u8] = b"window_begin";
     /// `FollowRecord`: present on a node that follows a chain and has no log.
     pub(crate) const FOLLOW: &[u8] = b"follow";
     /// A DA height, eight bytes, big-endian: above it headers have envelopes. Absent before one was seen.

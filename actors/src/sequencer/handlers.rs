@@ -16,7 +16,6 @@ use baton_messages::types::{Role, Tx};
 use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
-use super::intake::durable;
 use super::metrics::Cause;
 use super::{MAX_IDLE, Sequencer, forward};
 
@@ -41,15 +40,7 @@ impl Handler<PostEach> for Sequencer {
     type Result = ResponseFuture<Vec<Result<Posted, SubmitError>>>;
 
     fn handle(&mut self, message: PostEach, ctx: &mut Context<Self>) -> Self::Result {
-        let posts: Vec<_> = message.0.into_iter().map(|post| self.admit(post.txs, post.since)).collect();
-        self.begin_append(ctx);
-        Box::pin(async move {
-            let mut results = Vec::with_capacity(posts.len());
-            for post in posts {
-                results.push(durable(post).await);
-            }
-            results
-        })
+        Box::pin(self.submit_each(message.0, ctx))
     }
 }
 

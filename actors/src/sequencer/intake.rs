@@ -2,7 +2,7 @@
 
 use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::sequencer::{Posted, Receipt, SubmitError};
+use baton_messages::sequencer::{PostTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Place, Tx};
 use baton_storage::backend::StoreError;
 use hashbrown::{HashMap, HashSet};
@@ -18,22 +18,33 @@ type Found = HashMap<Hash, Place>;
 /// Why a node that waits for its cluster refuses transactions.
 pub const NO_CLUSTER: &str = "this node has not joined a cluster yet";
 
-/// A submission that waits for the disk.
+/// The result of each post of a submission, in order.
+type Results = Vec<Result<Posted, SubmitError>>;
+
+/// Posts that arrived together and wait for the disk.
 pub(super) struct Submission {
+    /// Of all admitted posts.
     txs: Vec<(Hash, Tx)>,
+    /// How many of them each post has, or why it was refused.
+    posts: Vec<Result<usize, SubmitError>>,
     /// What was in the chain when it came: the window may forget it before the answer.
     found: Found,
     /// Up to this height blocks were looked at for them.
     checked: Height,
-    reply: oneshot::Sender<Result<Posted, SubmitError>>,
+    reply: oneshot::Sender<Results>,
 }
 
-/// Where the result of a submission arrives, or why it was refused at once.
-type Admitted = Result<oneshot::Receiver<Result<Posted, SubmitError>>, SubmitError>;
+impl Submission {
+    /// Gives each admitted post this result.
+    fn fail(self, error: &SubmitError) {
+        let results = self.posts.into_iter().map(|post| post.and_then(|_| Err(error.clone())));
+        // The client may have gone.
+        let _ = self.reply.send(results.collect());
+    }
+}
 
-/// Waits until a submission is on disk.
-pub(super) async fn durable(admitted: Admitted) -> Result<Posted, SubmitError> {
-    admitted?.await.unwrap_or_else(|_| Err(SubmitError::NotReady("the node is stopping".to_owned())))
+fn stopping() -> SubmitError {
+    SubmitError::NotReady("the node is stopping".to_owned())
 }
 
 impl Sequencer {
@@ -44,36 +55,63 @@ impl Sequencer {
         since: Option<Height>,
         ctx: &mut Context<Self>,
     ) -> ResponseFuture<Result<Posted, SubmitError>> {
-        let admitted = self.admit(txs, since);
-        self.begin_append(ctx);
-        Box::pin(durable(admitted))
+        let results = self.submit_each(vec![PostTxs { txs, since }], ctx);
+        Box::pin(async move { results.await.pop().expect("each post has a result") })
     }
 
-    /// Adds transactions to the next append, all or none.
-    pub(super) fn admit(&mut self, txs: Vec<Tx>, since: Option<Height>) -> Admitted {
-        let submission = self.check(&txs, since).and_then(|()| self.examine(txs, since));
-        let (txs, found) = match submission {
-            Ok(submission) => submission,
-            Err(error) => {
-                match error {
-                    SubmitError::QueueFull { .. } => self.metrics.refused_full.inc(),
-                    SubmitError::TooOld { .. } => self.metrics.refused_old.inc(),
-                    SubmitError::TooLarge { .. } | SubmitError::Empty | SubmitError::NotReady(_) => 0,
-                };
-                return Err(error);
-            }
-        };
+    /// As `submit`, for several posts that share a sync and a reply.
+    pub(super) fn submit_each(
+        &mut self,
+        posts: Vec<PostTxs>,
+        ctx: &mut Context<Self>,
+    ) -> impl Future<Output = Results> + use<> {
+        let (count, ready) = (posts.len(), self.check_ready());
+        let (mut txs, mut found) = (Vec::with_capacity(count), Found::new());
+        let admit = |post| ready.clone().and_then(|()| self.admit(post, &mut txs, &mut found));
+        let posts: Vec<_> = posts.into_iter().map(admit).collect();
+        let (reply, results) = oneshot::channel();
+        let submission = Submission { txs, posts, found, checked: self.seen, reply };
+        if submission.posts.iter().any(Result::is_ok) {
+            self.incoming.push(submission);
+            self.begin_append(ctx);
+        } else {
+            submission.fail(&stopping());
+        }
+        async move { results.await.unwrap_or_else(|_| vec![Err(stopping()); count]) }
+    }
+
+    /// Adds the transactions of a post to those of the next append, all or none. Returns how many it has.
+    fn admit(
+        &mut self,
+        PostTxs { txs, since }: PostTxs,
+        admitted: &mut Vec<(Hash, Tx)>,
+        found: &mut Found,
+    ) -> Result<usize, SubmitError> {
+        let before = admitted.len();
+        let examined = self.check(&txs, since).and_then(|()| {
+            admitted.extend(txs.into_iter().map(|tx| (tx.hash(), tx)));
+            self.examine(&admitted[before..], since, found)
+        });
+        if let Err(error) = examined {
+            admitted.truncate(before);
+            match error {
+                SubmitError::QueueFull { .. } => self.metrics.refused_full.inc(),
+                SubmitError::TooOld { .. } => self.metrics.refused_old.inc(),
+                SubmitError::TooLarge { .. } | SubmitError::Empty | SubmitError::NotReady(_) => 0,
+            };
+            return Err(error);
+        }
+        let txs = &admitted[before..];
+        self.incoming_posts += 1;
         self.incoming_txs += txs.len();
-        self.incoming_bytes += bytes_of(&txs);
-        let (reply, posted) = oneshot::channel();
-        self.incoming.push(Submission { txs, found, checked: self.seen, reply });
-        Ok(posted)
+        self.incoming_bytes += bytes_of(txs);
+        Ok(txs.len())
     }
 
-    /// What can be refused without a hash of each transaction: a flood of requests must cost less than blocks.
-    fn check(&self, txs: &[Tx], since: Option<Height>) -> Result<(), SubmitError> {
+    /// Whether this node accepts any transaction now.
+    fn check_ready(&self) -> Result<(), SubmitError> {
         if self.leaving.is_some() {
-            return Err(SubmitError::NotReady("the node is stopping".to_owned()));
+            return Err(stopping());
         }
         if let Some(trouble) = self.disk_trouble.as_ref().or(self.trouble.as_ref()) {
             return Err(SubmitError::NotReady(trouble.clone()));
@@ -94,6 +132,11 @@ impl Sequencer {
                  (`baton cluster add`)"
             )));
         }
+        Ok(())
+    }
+
+    /// What can be refused without a hash of each transaction: a flood of requests must cost less than blocks.
+    fn check(&self, txs: &[Tx], since: Option<Height>) -> Result<(), SubmitError> {
         for tx in txs {
             if tx.0.is_empty() {
                 return Err(SubmitError::Empty);
@@ -107,17 +150,21 @@ impl Sequencer {
         // What is refused as too old must not be sent again when there is room.
         let is_too_old = since.is_some_and(|since| self.is_too_old(since));
         let has_no_room = || !is_too_old && !self.has_room(1, 0) && txs.iter().any(is_new);
-        match self.incoming.len() >= self.config.max_waiting || has_no_room() {
+        match self.incoming_posts >= self.config.max_waiting || has_no_room() {
             true => Err(self.full()),
             false => Ok(()),
         }
     }
 
-    /// Hashes transactions and looks them up; refuses those that the queue cannot take.
-    fn examine(&self, txs: Vec<Tx>, since: Option<Height>) -> Result<(Vec<(Hash, Tx)>, Found), SubmitError> {
-        let txs: Vec<(Hash, Tx)> = txs.into_iter().map(|tx| (tx.hash(), tx)).collect();
-        let (mut found, mut new, mut new_bytes) = (HashMap::new(), 0, 0);
-        for (hash, tx) in &txs {
+    /// Looks transactions up; refuses those that the queue cannot take.
+    fn examine(
+        &self,
+        txs: &[(Hash, Tx)],
+        since: Option<Height>,
+        found: &mut Found,
+    ) -> Result<(), SubmitError> {
+        let (mut new, mut new_bytes) = (0, 0);
+        for (hash, tx) in txs {
             if let Some(place) = self.window.place(hash) {
                 found.insert(*hash, place);
             } else if !self.queue.contains(hash) {
@@ -132,7 +179,7 @@ impl Sequencer {
             return Err(self.full());
         }
         self.metrics.duplicates.inc_by((txs.len() - new) as u64);
-        Ok((txs, found))
+        Ok(())
     }
 
     /// Whether blocks since then have left the replay window: a transaction may have been in one of them.
@@ -175,7 +222,7 @@ impl Sequencer {
     }
 
     /// Everything that came in while the last append was on its way goes to disk together.
-    pub(super) fn begin_append(&mut self, ctx: &mut Context<Self>) {
+    fn begin_append(&mut self, ctx: &mut Context<Self>) {
         if self.appending || self.incoming.is_empty() {
             return;
         }
@@ -183,6 +230,7 @@ impl Sequencer {
         let submissions = std::mem::take(&mut self.incoming);
         self.appending_since = submissions.first().map(|first| first.checked);
         let mut fresh = HashSet::with_capacity(self.incoming_txs);
+        self.incoming_posts = 0;
         self.incoming_txs = 0;
         self.incoming_bytes = 0;
         let txs: Vec<(Hash, Tx)> = submissions
@@ -222,9 +270,8 @@ impl Sequencer {
             }
             Err(error) => {
                 error!(%error, "cannot store transactions");
-                for submission in submissions {
-                    let _ = submission.reply.send(Err(SubmitError::NotReady(error.to_string())));
-                }
+                let error = SubmitError::NotReady(error.to_string());
+                submissions.into_iter().for_each(|submission| submission.fail(&error));
             }
         }
         self.begin_append(ctx);
@@ -246,14 +293,17 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
-        for submission in submissions {
-            let receipts = submission.txs.iter().map(|(hash, _)| match self.place_of(&submission, hash) {
-                Some(place) => Receipt::InChain(*hash, place),
-                None => Receipt::Queued(*hash),
-            });
-            let posted = Posted::new(receipts.collect(), self.seen);
+        for mut submission in submissions {
+            let posts = std::mem::take(&mut submission.posts).into_iter();
+            let mut receipts =
+                submission.txs.iter().map(|(hash, _)| match self.place_of(&submission, hash) {
+                    Some(place) => Receipt::InChain(*hash, place),
+                    None => Receipt::Queued(*hash),
+                });
+            let mut posted = |count| Posted::new(receipts.by_ref().take(count).collect(), self.seen);
+            let results = posts.map(|post| post.map(&mut posted)).collect();
             // The client may have gone.
-            let _ = submission.reply.send(Ok(posted));
+            let _ = submission.reply.send(results);
         }
         if !self.queue.is_empty() {
             for waiting in self.idle.drain(..) {

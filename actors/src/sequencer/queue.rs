@@ -1,24 +1,37 @@
 //! What waits to be sequenced, in order of arrival, without the actor around it.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod entries;
+
+use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
-use hashbrown::HashMap;
+use hashbrown::hash_table::Entry;
+use hashbrown::{DefaultHashBuilder, HashTable};
 use tokio::time::Instant;
 
-#[derive(Debug)]
-struct Queued {
-    tx: Tx,
-    hash: Hash,
-    since: Instant,
+use entries::{Entries, Queued};
+
+/// The number of a transaction, with a keyed digest of its hash. The table is read at random: its size decides its speed.
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    tag: u64,
+    order: u64,
+}
+
+impl Slot {
+    fn holds(self, tag: u64, hash: &Hash, entries: &Entries) -> bool {
+        self.tag == tag && entries.get(self.order).is_some_and(|queued| queued.hash == *hash)
+    }
 }
 
 /// The queue's contents in memory; the disk holds the same.
 #[derive(Debug, Default)]
 pub struct Queue {
-    by_order: BTreeMap<u64, Queued>,
-    by_hash: HashMap<Hash, u64>,
+    by_order: Entries,
+    by_hash: HashTable<Slot>,
+    hasher: DefaultHashBuilder,
     bytes: usize,
     /// What waits for something else.
     held: BTreeSet<u64>,
@@ -37,7 +50,7 @@ impl Queue {
     /// Whether nothing waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.by_order.is_empty()
+        self.by_hash.is_empty()
     }
 
     /// How many bytes wait.
@@ -49,44 +62,51 @@ impl Queue {
     /// Whether this transaction waits.
     #[must_use]
     pub fn contains(&self, hash: &Hash) -> bool {
-        self.by_hash.contains_key(hash)
+        self.order(hash).is_some()
     }
 
     /// Under which number the disk has a transaction that waits.
     #[must_use]
     pub fn order(&self, hash: &Hash) -> Option<u64> {
-        self.by_hash.get(hash).copied()
+        let tag = self.hasher.hash_one(hash);
+        Some(self.by_hash.find(tag, |slot| slot.holds(tag, hash, &self.by_order))?.order)
+    }
+
+    /// The transaction with a number that is in the queue.
+    fn tx(&self, order: u64) -> &Tx {
+        &self.by_order.get(order).expect("the number is of a queued transaction").tx
     }
 
     /// The number of the first transaction.
     #[must_use]
     pub fn first_order(&self) -> Option<u64> {
-        self.by_order.keys().next().copied()
+        self.first_order_from(0)
     }
 
     /// The number of the first transaction from this number on.
     #[must_use]
     pub fn first_order_from(&self, from: u64) -> Option<u64> {
-        self.by_order.range(from..).next().map(|(order, _)| *order)
+        self.by_order.from(from).next().map(|(order, _)| order)
     }
 
     /// How many transactions have this number or a later one.
     #[must_use]
     pub fn count_from(&self, from: u64) -> usize {
-        self.by_order.range(from..).count()
+        self.by_order.from(from).count()
     }
 
     /// Since when the first one is here; since the start if it is older.
     #[must_use]
     pub fn oldest(&self) -> Option<Instant> {
-        self.by_order.values().next().map(|queued| queued.since)
+        self.by_order.from(0).next().map(|(_, queued)| queued.since)
     }
 
     /// Adds a transaction that is on disk. `false`: it was there already, under another number.
     pub fn insert(&mut self, order: u64, hash: Hash, tx: Tx, now: Instant) -> bool {
-        if self.by_hash.try_insert(hash, order).is_err() {
-            return false;
-        }
+        let tag = self.hasher.hash_one(hash);
+        let is_same = |slot: &Slot| slot.holds(tag, &hash, &self.by_order);
+        let Entry::Vacant(free) = self.by_hash.entry(tag, is_same, |slot| slot.tag) else { return false };
+        free.insert(Slot { tag, order });
         self.bytes += tx.0.len();
         self.by_order.insert(order, Queued { tx, hash, since: now });
         true
@@ -94,8 +114,10 @@ impl Queue {
 
     /// Takes a transaction out and says under which number the disk has it.
     pub fn remove(&mut self, hash: &Hash) -> Option<u64> {
-        let order = self.by_hash.remove(hash)?;
-        if let Some(Queued { tx, .. }) = self.by_order.remove(&order) {
+        let tag = self.hasher.hash_one(hash);
+        let found = self.by_hash.find_entry(tag, |slot| slot.holds(tag, hash, &self.by_order));
+        let (Slot { order, .. }, _) = found.ok()?.remove();
+        if let Some(Queued { tx, .. }) = self.by_order.remove(order) {
             self.bytes -= tx.0.len();
             if self.held.remove(&order) {
                 self.held_bytes -= tx.0.len();
@@ -107,9 +129,9 @@ impl Queue {
     /// Takes the transactions of a block out. Returns the hashes of all, and the numbers of those that waited here.
     pub fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
         // Blocks mostly keep the order of the queue, and comparing bytes is cheaper than hashing them again.
-        let mut queued = self.by_order.values().peekable();
+        let mut queued = self.by_order.from(0).map(|(_, queued)| queued).peekable();
         let hash =
-            |tx: &Tx| queued.next_if(|next| next.tx == *tx).map_or_else(|| tx.hash(), |next| next.hash);
+            move |tx: &Tx| queued.next_if(|next| next.tx == *tx).map_or_else(|| tx.hash(), |next| next.hash);
         let hashes: Vec<Hash> = txs.iter().map(hash).collect();
         let orders = hashes.iter().filter_map(|hash| self.remove(hash)).collect();
         (hashes, orders)
@@ -117,9 +139,11 @@ impl Queue {
 
     /// These wait for something else.
     pub fn hold(&mut self, hashes: &[Hash]) {
-        for order in hashes.iter().filter_map(|hash| self.by_hash.get(hash)) {
-            if self.held.insert(*order) {
-                self.held_bytes += self.by_order[order].tx.0.len();
+        for hash in hashes {
+            if let Some(order) = self.order(hash)
+                && self.held.insert(order)
+            {
+                self.held_bytes += self.tx(order).0.len();
             }
         }
     }
@@ -132,22 +156,23 @@ impl Queue {
         }
         let fit = |orders: &mut dyn Iterator<Item = u64>, room: &mut usize, count: usize| -> Vec<u64> {
             let taken = orders.take(count).map_while(|order| {
-                *room = room.checked_sub(self.by_order[&order].tx.encoded_len())?;
+                *room = room.checked_sub(self.tx(order).encoded_len())?;
                 Some(order)
             });
             taken.collect()
         };
         let kept = (max_bytes / 4).min(self.held_bytes + 8 * self.held.len());
         let mut room = max_bytes - kept;
-        let mut fresh = self.by_order.keys().copied().filter(|order| !self.held.contains(order));
-        let mut shown = fit(&mut fresh, &mut room, MAX_TXS - MAX_TXS / 4);
+        let fresh =
+            || self.by_order.from(0).map(|(order, _)| order).filter(|order| !self.held.contains(order));
+        let mut shown = fit(&mut fresh(), &mut room, MAX_TXS - MAX_TXS / 4);
         room += kept;
         let mut in_turn = self.held.range(self.turn..).chain(self.held.range(..self.turn)).copied();
         let held = fit(&mut in_turn, &mut room, MAX_TXS - shown.len());
         self.turn = held.last().map_or(0, |last| last + 1);
         shown.extend(held);
         shown.sort_unstable();
-        shown.iter().map(|order| self.by_order[order].tx.clone()).collect()
+        shown.iter().map(|order| self.tx(*order).clone()).collect()
     }
 
     /// The first transactions whose encoding fits into so many bytes together, in order. A
@@ -157,9 +182,9 @@ impl Queue {
     pub fn first(&self, max_bytes: usize) -> Vec<Tx> {
         let mut room = max_bytes;
         self.by_order
-            .values()
+            .from(0)
             .take(MAX_TXS)
-            .map_while(|Queued { tx, .. }| {
+            .map_while(|(_, Queued { tx, .. })| {
                 room = room.checked_sub(tx.encoded_len())?;
                 Some(tx.clone())
             })
@@ -171,13 +196,14 @@ impl Queue {
     #[must_use]
     pub fn some(&self, from: u64, below: u64, max_txs: usize, max_bytes: usize) -> Option<(u64, Vec<Tx>)> {
         let (mut room, mut last, mut txs) = (max_bytes, None, Vec::new());
-        for (order, Queued { tx, .. }) in self.by_order.range(from..below.max(from)).take(max_txs.max(1)) {
+        let wanted = self.by_order.from(from).take_while(|(order, _)| *order < below);
+        for (order, Queued { tx, .. }) in wanted.take(max_txs.max(1)) {
             match room.checked_sub(tx.0.len()) {
                 Some(left) => room = left,
                 None if txs.is_empty() => room = 0,
                 None => break,
             }
-            last = Some(*order);
+            last = Some(order);
             txs.push(tx.clone());
         }
         last.map(|last| (last, txs))

@@ -108,8 +108,9 @@ impl Window {
         Some(Place { height: block.height, index: slot.index, header_hash: block.header_hash })
     }
 
-    /// Takes the next block in, with the hashes of its transactions, and forgets the oldest.
-    pub fn push(&mut self, block: &Block, txs: Vec<Hash>) {
+    /// Takes the next block in, with the hashes of its transactions, and forgets the oldest. Returns whether a
+    /// block was forgotten for lack of room for its transactions.
+    pub fn push(&mut self, block: &Block, txs: Vec<Hash>) -> bool {
         let (height, header_hash) = (block.height(), block.hash());
         self.remembered.push_back(Remembered { height, header_hash, txs });
         let blocks = &self.remembered;
@@ -123,11 +124,14 @@ impl Window {
                 self.repeated.insert(*hash, here);
             }
         }
-        while self.remembered.len() > self.most
-            || (self.places.len() > self.max_txs && self.remembered.len() > 1)
-        {
+        while self.remembered.len() > self.most {
             self.forget_oldest();
         }
+        let blocks = self.remembered.len();
+        while self.places.len() > self.max_txs && self.remembered.len() > 1 {
+            self.forget_oldest();
+        }
+        self.remembered.len() < blocks
     }
 
     fn forget_oldest(&mut self) {

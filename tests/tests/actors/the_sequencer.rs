@@ -1,6 +1,6 @@
 //! The sequencer on a store of its own.
 
-use baton_messages::sequencer::{HoldTxs, PostEach};
+use baton_messages::sequencer::{FindTxs, HoldTxs, PostEach};
 use baton_messages::supervisor::Shutdown;
 
 use super::*;
@@ -73,6 +73,49 @@ fn gathered_posts_share_a_sync_and_are_refused_one_by_one() {
         stage.machine.disk.crash(Keep::None);
         assert_eq!(stage.machine.open().queue().load(), Ok(vec![(0, tx("a=1")), (1, tx("b=1"))]), "P3");
     });
+}
+
+#[test]
+fn a_start_reads_no_block_that_a_full_window_would_forget() {
+    sim_run(1, || async {
+        let (stage, config) = (Stage::new(), sequencer::Config { replay_window: 100, ..small() });
+        let sequencer = start(&stage, config.clone());
+        let mut first = None;
+        for block in 0..3 {
+            let texts: Vec<String> =
+                (0..sequencer::window::MAX_TXS * 2 / 5).map(|tx| format!("{block}={tx}")).collect();
+            let block =
+                commit(&stage, &sequencer, &texts.iter().map(String::as_str).collect::<Vec<_>>()).await;
+            first.get_or_insert(block.hash());
+        }
+        let find = || FindTxs(["0=7", "1=7", "2=7"].map(|text| tx(text).hash()).into());
+        let before = sequencer.send(find()).await.expect("alive");
+        assert_eq!((before.window, before.seen), (Height(2), Height(3)));
+
+        stage.machine.disk.crash(Keep::All);
+        let body = [&1_u64.to_be_bytes()[..], &first.expect("three blocks").0].concat();
+        stage.machine.disk.damage_record(baton_storage::backend::Family::Bodies, body);
+        let store = stage.machine.open();
+        let (links, metrics) = Default::default();
+        let again = Sequencer::new(config, links, metrics, &world(), store.reader(), store.queue()).start();
+        pass(10).await;
+        assert_eq!(again.send(find()).await.expect("alive"), before);
+        assert!(store.reader().block(Height(1)).is_err(), "reading the first block would have failed");
+    });
+}
+
+#[test]
+fn a_window_noted_for_another_chain_is_ignored() {
+    let stage = Stage::new();
+    let (ours, other) =
+        (stage.next_block(&root_of(Height(0)), &["a=1"]), stage.next_block(&root_of(Height(0)), &[]));
+    let queue = stage.store.queue();
+    queue.note_window(Height(1), &ours);
+    assert_eq!(queue.window_begin(), Ok(None), "the chain is shorter");
+    stage.committed(&ours);
+    assert_eq!(queue.window_begin(), Ok(Some(Height(1))));
+    queue.note_window(Height(1), &other);
+    assert_eq!(queue.window_begin(), Ok(None));
 }
 
 #[test]
