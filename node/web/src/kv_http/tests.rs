@@ -526,16 +526,23 @@ async fn more_requests_than_the_limit_are_refused() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn listings_without_end_leave_room_for_transactions() {
-    local(async {
+#[test]
+fn listings_without_end_leave_room_for_transactions() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
+    runtime.unwrap().block_on(local(async {
         let stage = Stage::taking(20, queued, applied).await;
-        let listings = (0..19).map(|_| stage.send("GET", "/store", ""));
-        let listings = futures::future::join_all(listings);
-        let (listed, posted) = futures::join!(listings, stage.send("POST", "/tx", "s=v"));
+        // No listing ends before the post is answered: the only thread for reads is taken.
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        #[allow(clippy::disallowed_methods, reason = "the HTTP server is no part of the simulation")]
+        tokio::task::spawn_blocking(move || released.recv());
+        let listings = futures::future::join_all((0..19).map(|_| stage.send("GET", "/store", "")));
+        let post = async {
+            let _until_answered = release;
+            stage.send("POST", "/tx", "s=v").await
+        };
+        let (listed, posted) = futures::join!(listings, post);
         let refused = listed.iter().filter(|(status, ..)| *status == 429).count();
         assert_eq!((refused, listed.len() - refused), (9, 10), "two at a time, and eight wait");
         assert_eq!(posted.0, 202);
-    })
-    .await;
+    }));
 }
