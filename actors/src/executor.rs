@@ -29,7 +29,7 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::p2p::{PublishBlock, PublishTail};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError, Record, Settle};
 use baton_messages::sequencer::{AwaitTxs, DropTxs, HoldTxs, NextBatch};
-use baton_messages::signer::{CheckGuard, NoteSigned, SignHeader};
+use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignAgain, SignHeader};
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 use baton_storage::Reader;
@@ -68,8 +68,17 @@ pub struct Config {
     pub retry_after: Duration,
     /// A signature that no block has carried for so long gets a record of its own.
     pub record_signature_after: Duration,
+    /// A block is signed before the signature of its parent is in the log. Signing then runs beside the next block's
+    /// commit, and each signature reaches the log one block later: see [`signs_ahead`].
+    pub signs_ahead: bool,
     /// Each block's time is in a later second than its parent's, as most Ethereum clients need it.
     pub rising_seconds: bool,
+}
+
+/// Whether blocks of this time are due before the previous one can be expected to be signed.
+#[must_use]
+pub fn signs_ahead(block_time: Duration) -> bool {
+    block_time < SIGNED_WITHIN
 }
 
 /// So many blocks, and bytes of them, are counted in one round.
@@ -114,6 +123,10 @@ pub struct Links {
     pub check_guard: Recipient<CheckGuard>,
     /// Signs a committed header.
     pub sign: Recipient<SignHeader>,
+    /// Signs the parent of the guarded header, whose signature did not reach the log before a crash.
+    pub sign_again: Recipient<SignAgain>,
+    /// Reports the guarded header.
+    pub signer_view: Recipient<GetSignerView>,
     /// Hears when production pauses and goes on.
     pub production: Recipient<ProductionChanged>,
     /// Ends the process when a person is needed.
@@ -216,6 +229,8 @@ pub struct Executor {
     signing_since: Instant,
     /// The guard was compared with the chain under this grant.
     guard_checked: bool,
+    /// The height of the guard at that check, if several blocks were unsigned.
+    guarded: Option<Height>,
     /// Why the last attempt to sign failed.
     unsigned_because: Option<String>,
     recording: bool,
@@ -282,6 +297,7 @@ impl Executor {
             signing: false,
             signing_since: Instant::now(),
             guard_checked: false,
+            guarded: None,
             unsigned_because: None,
             recording: false,
             slot: Instant::now(),

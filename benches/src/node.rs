@@ -309,6 +309,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             reply_within: WITHIN,
             retry_after: Duration::from_millis(10),
             record_signature_after: Duration::from_millis(50),
+            signs_ahead: true,
             rising_seconds: false,
         },
         reaper: None,

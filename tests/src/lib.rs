@@ -38,6 +38,7 @@
 //! });
 //! ```
 
+mod ahead;
 mod alone;
 mod app;
 pub mod campaign;
@@ -68,6 +69,7 @@ mod stage;
 pub mod story;
 pub mod threads;
 
+pub use ahead::sign_ahead;
 pub use alone::is_alone;
 pub use app::{ChainApp, Sender, SimApp};
 pub use client::{Ack, Oracle};

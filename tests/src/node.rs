@@ -663,6 +663,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             reply_within: Duration::from_secs(2),
             retry_after: Duration::from_millis(100),
             record_signature_after: plan.block_time * 3,
+            signs_ahead: false,
             rising_seconds: false,
         },
         reaper: plan.pool.then(|| reaper::Config {

@@ -174,6 +174,7 @@ impl Rate {
             reply_within,
             retry_after,
             record_signature_after,
+            signs_ahead,
             rising_seconds,
         } = config;
         executor::Config {
@@ -186,6 +187,7 @@ impl Rate {
             reply_within: self.takes(reply_within),
             retry_after: self.takes(retry_after),
             record_signature_after: self.takes(record_signature_after),
+            signs_ahead,
             rising_seconds,
         }
     }

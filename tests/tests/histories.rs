@@ -129,6 +129,22 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
 }
 
 #[test]
+fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
+    let mut signed_again = 0;
+    for (form, count) in [("1", 8), ("3", 24)] {
+        for seed in 0..count * asked() / USUAL {
+            let history = History::with(form.parse().expect("a form"), seed);
+            let outcome = history.run_with(|_, wiring| sim::sign_ahead(wiring));
+            assert_eq!(outcome.broken, None, "{form} voters, seed {seed}");
+            let again =
+                outcome.events.iter().filter(|event| matches!(event.what, EventKind::SignedAgain { .. }));
+            signed_again += again.count();
+        }
+    }
+    assert!(signed_again > 0, "no leader began with two of its signatures outside the log");
+}
+
+#[test]
 fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
     let mut seeds = vec![];
     for (form, count) in OTHERS {

@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use baton::wiring::Wiring;
+use baton_actors::signer::audit::Event;
 use baton_actors::timekeeper;
 use baton_actors::world::Clock;
 use baton_messages::sequencer::Level;
@@ -11,7 +13,7 @@ use baton_messages::types::Height;
 use baton_storage::memory::Keep;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use sim::{Cut, MAX_CLOCK_DRIFT, Machine, Node, Plan, Power, check_chain, listed_seeds, sim_run};
+use sim::{Cut, MAX_CLOCK_DRIFT, Machine, Node, Plan, Power, check_chain, listed_seeds, sign_ahead, sim_run};
 
 #[test]
 fn a_new_node_produces_blocks_with_the_transactions_it_is_given() {
@@ -176,10 +178,14 @@ fn a_full_queue_refuses_and_loses_nothing() {
 
 /// One life: load until the power goes off, or for so long.
 fn live(machine: &Machine, life: u64, cut: Cut) -> Power {
+    live_with(machine, life, cut, |_| {})
+}
+
+fn live_with(machine: &Machine, life: u64, cut: Cut, adjust: fn(&mut Wiring)) -> Power {
     let power = Power::new(cut);
     let (machine, switch) = (machine.clone(), power.clone());
     sim_run(life, move || async move {
-        let node = Node::start(&Plan::on(machine.clone(), switch.clone()));
+        let node = Node::start(&Plan { adjust: Some(Box::new(adjust)), ..Plan::on(machine, switch.clone()) });
         for number in 0..12 {
             if switch.is_off() {
                 break;
@@ -241,4 +247,23 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
         machine.lose_power(keep(&mut random));
         rest(&machine);
     });
+}
+
+/// The last life does not sign ahead: the block time may have been changed.
+#[test]
+fn a_crash_while_signing_ahead_leaves_no_block_unsigned() {
+    let effects = live_with(&Machine::new(0), 1, Cut::Never, sign_ahead).effects();
+    let mut signed_again = 0;
+    for seed in 0..effects {
+        let (mut random, machine) = (StdRng::seed_from_u64(seed), Machine::new(seed));
+        for (life, effect) in [(1, seed), (2, random.next_u64() % effects)] {
+            live_with(&machine, life, Cut::AtEffect(1 + effect), sign_ahead);
+            machine.lose_power(keep(&mut random));
+        }
+        rest(&machine);
+        for line in machine.audit.lines() {
+            signed_again += usize::from(matches!(line.event, Event::SignedAgain { .. }));
+        }
+    }
+    assert!(signed_again > 10, "only {signed_again} crashes left two signatures outside the log");
 }

@@ -10,7 +10,7 @@ use baton_messages::command::{Command, HeaderSignature};
 use baton_messages::engine::GetPosition;
 use baton_messages::p2p::{NotPublished, PublishBlock, PublishTail};
 use baton_messages::raft::Record;
-use baton_messages::signer::{CheckGuard, NoteSigned, SignError, SignHeader};
+use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignAgain, SignError, SignHeader};
 use baton_messages::supervisor::IntegrityStop;
 use baton_storage::backend::StoreError;
 use bytes::Bytes;
@@ -40,6 +40,7 @@ impl Executor {
         // An earlier proposal may have been committed since the grant, and is told by nobody before it
         // is executed here (P10).
         let position = self.links.position.send(GetPosition).timeout(within);
+        let view = (self.unsigned.len() > 1).then(|| self.links.signer_view.clone());
         let checking = async move {
             if let Some(note) = note {
                 // A refusal that lasts is also the answer to the next question, with the reason.
@@ -50,12 +51,17 @@ impl Executor {
                 }
             }
             let checked = check_guard.send(check).timeout(within).await?;
-            Ok::<_, MailboxError>(checked.and(Ok(position.await?)))
+            let guarded = match view {
+                Some(view) => view.send(GetSignerView).timeout(within).await?.guarded,
+                None => None,
+            };
+            Ok::<_, MailboxError>(checked.and(Ok((position.await?, guarded))))
         };
         ctx.spawn(checking.into_actor(self).map(|reply, this, ctx| match reply {
-            Ok(Ok(Err(error))) => this.end_in_failed_check(&error.to_string(), ctx),
-            Ok(Ok(Ok(position))) => {
+            Ok(Ok((Err(error), _))) => this.end_in_failed_check(&error.to_string(), ctx),
+            Ok(Ok((Ok(position), guarded))) => {
                 this.guard_checked = true;
+                this.guarded = guarded.map(|(height, _)| height);
                 this.telling.executed(position.height);
                 this.begin_telling_tail(ctx);
                 this.begin_signing(ctx);
@@ -97,11 +103,24 @@ impl Executor {
         Ok(None)
     }
 
+    /// Most signatures that exist and are not in the log. The guard holds the last signed header, and that header names
+    /// its parent: after a crash these two can be signed again, and no other.
+    fn max_unrecorded(&self) -> usize {
+        1 + usize::from(self.config.signs_ahead)
+    }
+
+    /// Committed blocks whose signature is not in the log.
+    fn outstanding(&self) -> usize {
+        self.unsigned.len() + self.unrecorded.len()
+    }
+
     /// For how long the next block may wait for the signature that it can carry.
     pub(super) fn awaits_signature(&self) -> Option<Duration> {
         let is_signing = self.signing || (self.recording && !self.unsigned.is_empty());
         let left = SIGNED_WITHIN.saturating_sub(self.signing_since.elapsed());
-        (is_signing && self.unsigned_because.is_none() && !left.is_zero()).then_some(left)
+        // Without the wait, the next block could not be signed when it is committed.
+        let is_needed = self.outstanding() + usize::from(self.unrecorded.is_empty()) > self.max_unrecorded();
+        (is_signing && is_needed && self.unsigned_because.is_none() && !left.is_zero()).then_some(left)
     }
 
     /// Heights are signed without a gap, also when one of them came from somebody else. One that
@@ -124,21 +143,40 @@ impl Executor {
     }
 
     fn begin_signing(&mut self, ctx: &mut Context<Self>) {
-        // The guard knows the last signed height only: after a crash no other may be signed and
-        // not recorded.
-        if !self.guard_checked || self.signing || !self.unrecorded.is_empty() {
+        if !self.guard_checked || self.signing || self.unrecorded.len() >= self.max_unrecorded() {
             return;
         }
         let Some(block) = self.unsigned.front().cloned() else { return };
         self.signing = true;
         let started = Instant::now();
         self.signing_since = started;
-        let sign = self.links.sign.send(SignHeader { grant: self.grant, block: block.clone() });
-        let signed = sign.timeout(self.config.reply_within).into_actor(self);
-        ctx.spawn(signed.map(move |reply, this, ctx| {
+        ctx.spawn(self.signature(&block).into_actor(self).map(move |reply, this, ctx| {
             this.metrics.signing.observe(started.elapsed().as_secs_f64());
             this.end_signing(block, reply, ctx);
         }));
+    }
+
+    /// Requests the signature of the first unsigned block. If the guard holds the next one, that one is signed first: it
+    /// proves its parent.
+    fn signature(
+        &self,
+        block: &Arc<Block>,
+    ) -> impl Future<Output = Result<Result<Bytes, SignError>, MailboxError>> + use<> {
+        let guarded = self.unsigned.get(1).filter(|child| Some(child.height()) == self.guarded).cloned();
+        let (first, within) = (guarded.as_ref().unwrap_or(block).clone(), self.config.reply_within);
+        let signed = self.links.sign.send(SignHeader { grant: self.grant, block: first }).timeout(within);
+        let again = guarded.map(|child| (child, self.signer.clone(), self.links.sign_again.clone()));
+        let block = block.clone();
+        async move {
+            match (signed.await?, again) {
+                (Ok(signature), Some((child, signer, sign_again))) => {
+                    let child = Arc::new(SignedHeader { header: child.header().clone(), signature, signer });
+                    let header = Arc::new(block.header().clone());
+                    sign_again.send(SignAgain { header, child }).timeout(within).await
+                }
+                (signed, _) => Ok(signed),
+            }
+        }
     }
 
     fn end_signing(
@@ -220,7 +258,7 @@ impl Executor {
         self.queue_for_signing();
         self.begin_signing(ctx);
         let idle = self.last_block_at.is_none_or(|at| at.elapsed() >= self.config.record_signature_after);
-        let due = idle || !self.unsigned.is_empty();
+        let due = idle || self.outstanding() > self.max_unrecorded();
         if self.recording || !due {
             return;
         }

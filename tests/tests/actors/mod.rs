@@ -50,7 +50,9 @@ use baton_messages::sequencer::{
     AwaitError, AwaitTx, AwaitTxs, Batch, DropTxs, Level, NextBatch, Outcome, PostTxs, Posted, Receipt,
     SubmitError, SubmitTxs,
 };
-use baton_messages::signer::{CheckGuard, NoteSigned, SignAgain, SignError, SignHeader};
+use baton_messages::signer::{
+    CheckGuard, GetSignerView, NoteSigned, SignAgain, SignError, SignHeader, SignerView,
+};
 use baton_messages::supervisor::{
     CheckAgain, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown, StopProducing, SupervisorView,
 };

@@ -21,6 +21,13 @@ struct Rig {
     alarms: Probe<IntegrityStop>,
 }
 
+/// The view of a signer whose guard holds this block.
+fn guard_at(stage: &Stage, height: Option<u64>) -> Recipient<GetSignerView> {
+    let guarded = height.map(Height).and_then(|height| Some((height, stage.reader().hash(height).ok()??)));
+    let view = SignerView { signer: stage.signer(), guarded, refusal: None };
+    probe(move |_: &GetSignerView| view.clone()).0
+}
+
 impl Rig {
     fn new() -> Self {
         let stage = Stage::new();
@@ -77,6 +84,8 @@ impl Rig {
             note_signed,
             check_guard,
             sign,
+            sign_again: probe(|_: &SignAgain| panic!("the guard is not above an unsigned block")).0,
+            signer_view: guard_at(&stage, None),
             settle,
             production,
             integrity_stop,
@@ -93,6 +102,7 @@ impl Rig {
             reply_within: REPLY,
             retry_after: Duration::from_millis(100),
             record_signature_after: Duration::from_millis(300),
+            signs_ahead: false,
             rising_seconds: false,
         };
         Self { stage, links, config, proposed, executed, signed, noted, dropped, paused, alarms }
@@ -464,6 +474,82 @@ fn a_due_block_carries_the_signature_of_the_one_before() {
             let tail = pair[1].tail.as_ref().map(|signature| signature.height);
             assert_eq!(tail, Some(pair[0].block.height()));
         }
+    });
+}
+
+#[test]
+fn signing_ahead_hides_the_signer_and_needs_no_records() {
+    sim_run(1, || async {
+        let mut rig = Rig::new();
+        (rig.config.block_time, rig.config.signs_ahead) = (Duration::from_millis(1), true);
+        // A commit and a signature take two milliseconds each.
+        rig.links.sign = SlowSigner { slow: 0..=0, others: 2 }.start().recipient();
+        rig.links.propose = SlowRaft(rig.links.propose.clone()).start().recipient();
+        let records;
+        (rig.links.record, records) = probe(|_: &Record| Ok(()));
+        let _executor = rig.start();
+        pass(400).await;
+        let proposed = rig.proposed.take();
+        assert!(proposed.len() >= 195, "{} blocks", proposed.len());
+        for asked in &proposed[2..] {
+            let tail = asked.tail.as_ref().map(|signature| signature.height.0 + 2);
+            assert_eq!(tail, Some(asked.block.height().0));
+        }
+        assert_eq!(records.count(), 0);
+    });
+}
+
+/// Commits after two milliseconds.
+struct SlowRaft(Recipient<ProposeBlock>);
+
+impl Actor for SlowRaft {
+    type Context = Context<Self>;
+}
+
+impl Handler<ProposeBlock> for SlowRaft {
+    type Result = ResponseFuture<<ProposeBlock as actix::Message>::Result>;
+
+    fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
+        let raft = self.0.clone();
+        Box::pin(async move {
+            pass(2).await;
+            raft.send(message).await.expect("the probe runs")
+        })
+    }
+}
+
+#[test]
+fn only_what_the_guard_can_prove_is_signed_outside_the_log() {
+    sim_run(1, || async {
+        for (signs_ahead, most) in [(false, 1), (true, 2)] {
+            let mut rig = Rig::new();
+            rig.config.signs_ahead = signs_ahead;
+            rig.stage.grow(5);
+            rig.links.record = probe(|_: &Record| Err(ProposeError::NoQuorum)).0;
+            let _executor = rig.start();
+            pass(2_000).await;
+            assert_eq!(rig.signed.count(), most);
+        }
+    });
+}
+
+#[test]
+fn the_parent_of_the_guarded_block_is_signed_again() {
+    sim_run(1, || async {
+        let mut rig = Rig::new();
+        rig.stage.grow(5);
+        rig.stage.sign(2);
+        rig.links.signer_view = guard_at(&rig.stage, Some(4));
+        let again;
+        (rig.links.sign_again, again) = probe(|_: &SignAgain| Ok(Bytes::from(vec![3; 64])));
+        let _executor = rig.start();
+        pass(2_000).await;
+        let heights: Vec<u64> = rig.signed.take().iter().map(|signed| signed.block.height().0).collect();
+        assert_eq!(heights[..3], [4, 4, 5]);
+        let pairs: Vec<_> =
+            again.take().iter().map(|it| (it.header.height.0, it.child.header.height.0)).collect();
+        assert_eq!(pairs, [(3, 4)]);
+        assert_eq!(rig.stage.reader().signature(Height(3)), Ok(Some(vec![3; 64].into())));
     });
 }
 

@@ -88,6 +88,7 @@ pub(super) fn settings(
             },
             reply_within,
             retry_after,
+            signs_ahead: executor::signs_ahead(config.node.block_time),
             record_signature_after: (config.node.block_time * 2).max(Duration::from_millis(50)),
             rising_seconds: app.is_some_and(|app| app.rising_seconds),
         },

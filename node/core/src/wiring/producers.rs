@@ -73,6 +73,8 @@ impl Producers {
             note_signed: self.signer.note_signed.clone(),
             check_guard: self.signer.check_guard.clone(),
             sign: self.signer.sign.clone(),
+            sign_again: self.signer.sign_again.clone(),
+            signer_view: self.signer.view.clone(),
             production: self.supervisor.production.clone(),
             integrity_stop: self.integrity_stop.clone(),
             publish: self
