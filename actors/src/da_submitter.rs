@@ -9,6 +9,7 @@
 
 pub mod batching;
 mod lane;
+mod last_blob;
 mod open;
 mod outage;
 pub mod posting;
@@ -182,6 +183,7 @@ pub struct DaSubmitter {
     max_block: Option<usize>,
     /// How far DA was at its last answer, and when that was.
     head: Option<(DaHeight, Instant)>,
+    last_blob: last_blob::LastBlob,
 }
 
 impl DaSubmitter {
@@ -199,8 +201,21 @@ impl DaSubmitter {
         let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, progress(lane)));
         let lanes = BTreeMap::from(lanes);
         let (trouble, max_block, head) = (None, None, None);
-        let outage = Outage::default();
-        Self { config, links, metrics, world, reader, grant, lanes, trouble, outage, max_block, head }
+        let (outage, last_blob) = Default::default();
+        Self {
+            config,
+            links,
+            metrics,
+            world,
+            reader,
+            grant,
+            lanes,
+            trouble,
+            outage,
+            max_block,
+            head,
+            last_blob,
+        }
     }
 
     fn look_for_work(&mut self, ctx: &mut Context<Self>) {
@@ -311,6 +326,7 @@ impl DaSubmitter {
             max_blobs,
             max_bytes,
             head: head.map(|(height, _)| height),
+            last_blob: self.last_blob.clone(),
             has_failed: failures > 0,
         };
         self.lane(lane).began = Instant::now();

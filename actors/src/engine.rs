@@ -178,8 +178,12 @@ pub struct Engine {
     health: Health,
     /// How snapshots are taken; `None`: this node has none.
     snapshots: Option<SnapshotPlan>,
+    /// While a snapshot is being completed: the last final height.
+    completing: Option<Height>,
     /// A snapshot that becomes the engine's state.
     importing: Importing,
+    /// The node is stopping, and closes the store next.
+    is_stopped: bool,
 }
 
 /// One call, from request to reply.
@@ -250,7 +254,9 @@ impl Engine {
             hints: Hints::default(),
             health: Health::default(),
             snapshots: None,
+            completing: None,
             importing: Importing::default(),
+            is_stopped: false,
         }
     }
 
@@ -306,6 +312,9 @@ impl Engine {
 
     /// Why a new request is not taken, when it is not.
     fn refusal(&self, name: &str) -> Option<String> {
+        if self.is_stopped {
+            return Some("this node is stopping".to_owned());
+        }
         if let Some(trouble) = self.health.hung() {
             return Some(trouble.to_owned());
         }
@@ -344,6 +353,10 @@ impl Engine {
         if let Some(running) = this.running.take() {
             running.limit.cancel(ctx);
         }
+        // The call may have failed only because the store was closed meanwhile.
+        if this.is_stopped {
+            return;
+        }
         finish(this, ctx);
         this.report_health();
         this.begin_calls(ctx);
@@ -354,7 +367,7 @@ impl Engine {
         if planted(Mutation::HangingEngineIsWell) {
             return;
         }
-        let Some(running) = &mut self.running else { return };
+        let Some(running) = self.running.as_mut().filter(|_| !self.is_stopped) else { return };
         self.health.hangs(running.name, self.config.call_timeout);
         if let Some(abandon) = running.abandon.take() {
             abandon();

@@ -26,6 +26,8 @@ pub mod sequencer;
 pub mod signer;
 pub mod supervisor;
 pub mod syncer;
+#[cfg(test)]
+mod test_chain;
 pub mod timekeeper;
 mod timer;
 pub mod world;

@@ -1,7 +1,7 @@
 //! The applied chain as it is held in memory, and how it is read from the store.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
 use baton_messages::chain::{Block, Data};
@@ -194,6 +194,28 @@ pub(crate) fn all_missing(genesis: &Genesis, tip: Height) -> Vec<(Height, Height
 pub(crate) fn header(backend: &dyn Backend, height: Height) -> Result<Option<HeaderRecord>, StoreError> {
     let found = backend.get(Family::Headers, &number_key(height.0))?;
     found.map(|bytes| decode("header", &bytes)).transpose()
+}
+
+/// The highest of these committed headers whose block has transactions.
+pub(crate) fn last_with_txs(
+    backend: &dyn Backend,
+    heights: RangeInclusive<Height>,
+) -> Result<Option<Height>, StoreError> {
+    const AT_A_TIME: usize = 256;
+    let empty = Data::default().commitment();
+    let (from, mut to) = (number_key(heights.start().0), Bound::Included(number_key(heights.end().0)));
+    loop {
+        let range = (Bound::Included(&from[..]), to.as_ref().map(|key| &key[..]));
+        let headers = backend.scan(Family::Headers, range, Direction::Reverse, AT_A_TIME)?;
+        for (_, record) in &headers {
+            let HeaderRecord { header, .. } = decode("header", record)?;
+            if !header.data_hash.is_empty() && header.data_hash != empty.0[..] {
+                return Ok(Some(header.height));
+            }
+        }
+        let Some((lowest, _)) = headers.last() else { return Ok(None) };
+        to = Bound::Excluded(lowest.clone());
+    }
 }
 
 /// The place of the committed block with this hash.

@@ -1,5 +1,6 @@
 //! Reading the chain. Readers never wait for the storage thread.
 
+use std::ops::RangeInclusive;
 use std::sync::{Arc, PoisonError, RwLockReadGuard};
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
@@ -14,6 +15,7 @@ use crate::chain::{self, Chain};
 use crate::da_notes::LaneNotes;
 use crate::follow::{Evidence, FollowRecord, LeftOut};
 use crate::head::{Head, HeadError};
+use crate::jobs::Completion;
 use crate::raft_types::{LogId, StoredMembership};
 use crate::records::{OthersSign, SignatureRecord, decode, meta, number_key};
 use crate::replicated::Replicated;
@@ -290,6 +292,22 @@ impl Reader {
             return Ok(Some(block.clone()));
         }
         self.inner.seen(chain::block(&*self.inner.backend, height))
+    }
+
+    /// The highest block of a range that has transactions, by its header. Reads every header above it: call it where
+    /// [`completion`](Self::completion) allows slow work.
+    ///
+    /// # Errors
+    ///
+    /// `StoreError` when the device fails or the data is damaged.
+    pub fn last_with_txs(&self, heights: RangeInclusive<Height>) -> Result<Option<Height>, StoreError> {
+        self.inner.seen(chain::last_with_txs(&*self.inner.backend, heights))
+    }
+
+    /// Whether work that waits for this store belongs on a thread of its own.
+    #[must_use]
+    pub fn completion(&self) -> Completion {
+        self.inner.jobs.completion()
     }
 
     /// The signature of the committed header at a height, once it is known here.

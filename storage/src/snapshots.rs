@@ -453,12 +453,12 @@ impl Snapshots {
 
     /// Keeps the newest complete ones and what is being made; the rest is older, or was never finished.
     fn remove_old(&self) -> Result<(), SnapshotError> {
-        let pending = self.pending();
         let mut complete = 0;
         for height in self.files.heights()?.into_iter().rev() {
             let is_complete = self.files.read(height, NEXT)?.is_some();
             complete += usize::from(is_complete);
-            if Some(height) != pending && (!is_complete || complete > self.keep) {
+            // The next snapshot may have begun meanwhile.
+            if Some(height) != self.pending() && (!is_complete || complete > self.keep) {
                 self.files.remove(height)?;
             }
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace, blob_commitment};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
+use baton_storage::Completion;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, timeout};
 use tokio_tungstenite::tungstenite::Utf8Bytes;
 use zeroize::Zeroizing;
 
+use crate::blocking::blocking;
 use crate::da::accounts::{self, Accounts, Outcome, Payers};
 use crate::da::json::{
     BlobJson, CommitmentJson, HeaderJson, NamespaceJson, SubmissionJson, SubscriptionJson, is_object,
@@ -173,13 +175,35 @@ impl Celestia {
         params: &impl Serialize,
         repeat: Repeat,
     ) -> Result<T, DaError> {
-        let (id, text) = self.write(method, params)?;
+        self.send(method, self.write(method, params)?, repeat).await
+    }
+
+    async fn send<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        (id, text): (u64, Utf8Bytes),
+        repeat: Repeat,
+    ) -> Result<T, DaError> {
         let answer = self.in_time(method, self.exchange(id, text, repeat)).await?;
         rpc::response(method, &answer)
     }
 
+    /// Hashes and encodes the blobs on another thread: a few megabytes would hold up blocks and posts for milliseconds.
+    async fn send_blobs(&self, blobs: Vec<Blob>, options: SubmitOptions) -> Result<u64, DaError> {
+        const METHOD: &str = "blob.Submit";
+        let id = self.next_id();
+        let write = move || rpc::request(id, METHOD, &(SubmissionJson(&blobs), options));
+        let text = blocking(Completion::Thread, write).await?;
+        // After a loss it may be on DA: the submitter looks before it tries again.
+        self.send(METHOD, (id, text.into()), Repeat::Never).await
+    }
+
+    fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     fn write(&self, method: &str, params: &impl Serialize) -> Result<(u64, Utf8Bytes), DaError> {
-        let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.next_id();
         Ok((id, rpc::request(id, method, params)?.into()))
     }
 
@@ -313,9 +337,7 @@ impl DaLayer for Celestia {
         if let Some(payer) = &payer {
             options.signer_address.clone_from(&payer.address);
         }
-        let params = (SubmissionJson(blobs), options);
-        // After a loss it may be on DA: the submitter looks before it tries again.
-        let taken = self.call("blob.Submit", &params, Repeat::Never).await.map(DaHeight);
+        let taken = self.send_blobs(blobs.to_vec(), options).await.map(DaHeight);
         let taken = taken.map_err(|error| match error {
             DaError::Other(text) if rpc::was_never_sent(&text) => DaError::Rejected(text),
             error => error,

@@ -16,6 +16,7 @@ use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use bytes::Bytes;
 
+use super::last_blob::LastBlob;
 use super::{Config, Links};
 
 /// Why nothing was posted, or is not known to be.
@@ -159,6 +160,7 @@ pub struct Posting {
     pub(super) max_bytes: usize,
     /// How far DA is, where an answer of it was recent enough.
     pub(super) head: Option<DaHeight>,
+    pub(super) last_blob: LastBlob,
     /// The last attempt failed.
     pub(super) has_failed: bool,
 }

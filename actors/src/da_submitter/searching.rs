@@ -22,8 +22,6 @@ const TOGETHER: u64 = 10_000;
 /// How often a question of a search is asked again, and after which pause.
 const SEARCH_RETRIES: u32 = 5;
 const SEARCH_PAUSE: Duration = Duration::from_millis(100);
-/// Blocks without transactions that are passed over before others have a turn on the thread.
-const EMPTY: u64 = 256;
 
 impl Posting {
     /// Looks on DA for blobs of the range that it took although nobody said so. What it took is in a DA block a
@@ -165,16 +163,11 @@ impl Posting {
         went_back: bool,
     ) -> Result<Option<bool>, Error> {
         if self.lane == Lane::Data {
-            while self.reader.block(height)?.is_none_or(|block| block.txs().is_empty()) {
-                if height <= lowest {
-                    return Ok(None);
-                }
-                height = height.previous();
-                // A quiet chain may have millions of them.
-                if height.0.is_multiple_of(EMPTY) {
-                    tokio::task::yield_now().await;
-                }
-            }
+            let lowest = lowest.max(self.reader.first_height_with_body());
+            let Some(last) = self.last_blob.within(&self.reader, lowest..=height).await? else {
+                return Ok(None);
+            };
+            height = last;
         }
         let place = self.reader.da_height(self.lane, height)?.filter(|place| place.0 > 0);
         let (Some(place), Some(header)) = (place, self.reader.header(height)?) else { return Ok(None) };

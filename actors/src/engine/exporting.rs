@@ -1,6 +1,6 @@
 //! Taking snapshots of the engine's state, between two blocks and without holding up the next one.
 
-use actix::{Context, Handler, ResponseFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::chain::Signer;
 use baton_messages::engine::{EngineError, EnginePosition};
 use baton_messages::snapshot::{Manifest, TakeSnapshot};
@@ -10,6 +10,7 @@ use baton_storage::{Snapshots, Staging, StateExport, Store};
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
+use crate::blocking::blocking;
 use crate::p2p::snapshots::Shelf;
 
 use super::{Engine, Execution, Finish, Job, Metrics, Reply, Step};
@@ -64,6 +65,7 @@ impl SnapshotPlan {
                     bytes, records, "snapshot written: it is complete once its block is final"
                 );
             }
+            Err(SnapshotError::Store(error)) if error.is_closed() => {}
             Err(error) => warn!(%error, "failed to write a snapshot"),
         };
         self.snapshots.begin(self.store.backend(), self.store.completion(), export, at, Box::new(written))
@@ -83,6 +85,7 @@ impl SnapshotPlan {
                 metrics.snapshots_wrong.inc();
                 error!(%error, "wrong snapshot removed: check this node's engine before you use it again");
             }
+            Err(SnapshotError::Store(error)) if error.is_closed() => {}
             Err(error) => warn!(%error, "failed to complete a snapshot"),
         }
     }
@@ -112,11 +115,22 @@ impl Engine {
     }
 
     /// Blocks up to a height are final: a snapshot of one of them is complete.
-    pub(super) fn complete_snapshot(&self, height: Height) {
-        let Some(plan) = &self.snapshots else { return };
-        if plan.snapshots.pending().is_some_and(|pending| pending < height) {
-            plan.complete(&self.metrics);
+    ///
+    /// Runs beside the next blocks: it syncs files, and removes an old snapshot of any size.
+    pub(super) fn begin_completing(&mut self, height: Height, ctx: &mut Context<Self>) {
+        let is_final =
+            |plan: &&SnapshotPlan| plan.snapshots.pending().is_some_and(|pending| pending < height);
+        let Some(plan) = self.snapshots.as_ref().filter(is_final).cloned() else { return };
+        if self.completing.replace(height).is_some() {
+            return;
         }
+        let metrics = self.metrics.clone();
+        let completed = blocking(plan.store.completion(), move || plan.complete(&metrics));
+        ctx.spawn(completed.into_actor(self).map(move |(), this, ctx| {
+            if let Some(later) = this.completing.take().filter(|later| *later > height) {
+                this.begin_completing(later, ctx);
+            }
+        }));
     }
 
     /// Before everything that waits: the state is that of the last block.
@@ -164,3 +178,6 @@ impl Handler<TakeSnapshot> for Engine {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,6 +6,7 @@ use baton_messages::engine::{
     InitChain, PendingTxs, Prune, Rollback, SetFinal,
 };
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
+use baton_messages::supervisor::Shutdown;
 use baton_messages::types::{StateRoot, Tx};
 use futures::FutureExt;
 
@@ -70,9 +71,9 @@ impl Handler<SetFinal> for Engine {
             let answer = engine.set_final(message.height).await;
             (engine, answer)
         };
-        let end = move |this: &mut Self, _: &mut Context<Self>, answer: &Answer<()>| {
+        let end = move |this: &mut Self, ctx: &mut Context<Self>, answer: &Answer<()>| {
             if answer.is_ok() {
-                this.complete_snapshot(message.height);
+                this.begin_completing(message.height, ctx);
             }
         };
         self.ask(ctx, "set_final", nothing, call, end)
@@ -124,6 +125,16 @@ impl Handler<Prune> for Engine {
             (engine, answer)
         };
         self.ask(ctx, "prune", nothing, call, unchanged)
+    }
+}
+
+/// Begins no further call, and does not wait for the running one: the next start repeats what is missing.
+impl Handler<Shutdown> for Engine {
+    type Result = ();
+
+    fn handle(&mut self, _: Shutdown, _: &mut Self::Context) {
+        self.is_stopped = true;
+        self.waiting.clear();
     }
 }
 

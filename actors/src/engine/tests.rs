@@ -8,6 +8,7 @@ use baton_messages::engine::{
 use baton_messages::hint::{BuildHint, HintShared};
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::sequencer::SubmitTxs;
+use baton_messages::supervisor::Shutdown;
 use baton_messages::types::{Hash, MemberId, Role, Term};
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
@@ -292,6 +293,21 @@ async fn a_hanging_call_is_reported_refused_and_recovered_from() {
         assert_eq!(stage.execute(&first).await.unwrap().hash, first.hash());
         assert_eq!(stage.calls(), [""; 0], "and is not repeated");
         assert_eq!(stage.metrics.healthy.get(), 1);
+    })
+    .await;
+}
+
+/// A clean stop logged an error when the store was closed under the last block.
+#[tokio::test(start_paused = true)]
+async fn after_a_shutdown_nothing_is_called_or_reported() {
+    local(async {
+        let stage = Stage::new();
+        stage.script.0.failures.borrow_mut().push_back(EngineError::Unavailable("closed".into()));
+        let (running, waiting, stopped) =
+            tokio::join!(stage.position(), stage.position(), async { stage.engine.send(Shutdown).await });
+        assert!(unavailable(&running) && unavailable(&waiting) && stopped.is_ok());
+        assert_eq!(stage.position().await, Err(EngineError::Unavailable("this node is stopping".into())));
+        assert_eq!((stage.calls(), stage.health()), (vec!["position"], vec![]));
     })
     .await;
 }

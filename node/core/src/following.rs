@@ -212,7 +212,7 @@ impl Following {
             hints: None,
         };
         let (config, engine_metrics) = (settings.engine, metrics.engine);
-        let (mut prune, mut source) = (None, None);
+        let (mut prune, mut source, mut stop_engine) = (None, None, None);
         let engine_ports = match execution {
             Some(execution) => {
                 let plan = snapshots.clone();
@@ -224,6 +224,7 @@ impl Following {
                     }
                 });
                 prune = Some(port(&engine));
+                stop_engine = Some(port(&engine));
                 let taken = settings.snapshots.filter(|_| settings.forced.is_none());
                 if let (Some(config), Some(plan), Some(p2p)) = (taken, &snapshots, &p2p) {
                     let (find, fetch, import) = (port(p2p), port(p2p), port(&engine));
@@ -319,7 +320,11 @@ impl Following {
             waits: observer.clone().recipient(),
             hint,
             disk: vec![observer.recipient()],
-            shutdown: [syncer.recipient()].into_iter().chain(p2p.map(Addr::recipient)).collect(),
+            shutdown: [syncer.recipient()]
+                .into_iter()
+                .chain(p2p.map(Addr::recipient))
+                .chain(stop_engine)
+                .collect(),
             reader,
         })
     }

@@ -14,6 +14,7 @@ use baton_actors::signer::{self, Signer};
 use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::Timekeeper;
+use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_storage::Store;
 
@@ -117,6 +118,7 @@ impl Wiring {
             shutdown: [supervisor.shutdown.clone(), port(&sequencer), port(&raft)]
                 .into_iter()
                 .chain(p2p.as_ref().map(port))
+                .chain(engine.shutdown.clone())
                 .collect(),
             supervisor: supervisor.view.clone(),
             hand_off: supervisor.hand_off.clone(),
@@ -205,6 +207,7 @@ struct StartedEngine {
     state: StatePorts,
     /// Exchanges hints with the engines of other members.
     hinted: Option<Addr<Engine>>,
+    shutdown: Option<Recipient<Shutdown>>,
 }
 
 fn start_engine(
@@ -227,13 +230,14 @@ fn start_engine(
     StartedEngine {
         ports: EnginePorts { pool: Some(port(&engine)), ..EnginePorts::of(&engine) },
         state: StatePorts::of(&engine),
+        shutdown: Some(port(&engine)),
         hinted: shares_hints.then_some(engine),
     }
 }
 
 impl StartedEngine {
     fn in_place(ports: EnginePorts) -> Self {
-        Self { ports, state: StatePorts::default(), hinted: None }
+        Self { ports, state: StatePorts::default(), hinted: None, shutdown: None }
     }
 }
 
