@@ -1,6 +1,6 @@
 //! Three nodes with blocks of 10 ms over minutes: undisturbed, and with one leader killed after the other.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::client::{self, Connection};
 use crate::fleet::{Fleet, Kind};
@@ -26,13 +26,12 @@ pub fn kills(options: &Options) {
 pub fn cadence(options: &Options) {
     let fleet = Fleet::start(&Kind::Baton, 3, "10ms");
     let (leader, first) = (&fleet.nodes[fleet.leader()], fleet.stats().blocks);
+    let mut stalls = vec![];
     for minute in 1..=options.minutes {
-        let late = floor::late_slots(SLOT, Duration::from_secs(60));
+        stalls.extend(floor::late_slots(SLOT, Duration::from_secs(60)));
         let memory: Vec<f64> = fleet.nodes.iter().map(|node| process::memory(node.pid, "VmRSS")).collect();
         let backlog = &client::json(&leader.rpc, "/status")["da"]["backlog"];
-        println!(
-            "minute {minute}: {memory:.0?} MiB, DA is {backlog} blocks behind; the floor was late {late} times"
-        );
+        println!("minute {minute}: {memory:.0?} MiB, DA is {backlog} blocks behind");
     }
     let mut rpc = Connection::to(&leader.rpc).expect("the leader listens");
     let time = |height: u64| {
@@ -43,9 +42,20 @@ pub fn cadence(options: &Options) {
     let times: Vec<u64> = (first..fleet.stats().blocks).map(time).collect();
     let gaps = times.windows(2).map(|pair| (pair[1] - pair[0]) as f64 / 1e6);
     let [p50, p999, most] = [0.5, 0.999, 1.0].map(|share| quantile(gaps.clone(), share));
-    let late = gaps.filter(|gap| *gap > 2e3 * SLOT.as_secs_f64()).count();
-    println!(
-        "{} blocks, {late} late by more than a slot; ms between two: p50 {p50:.1}, p99.9 {p999:.1}, at most {most:.1}",
-        times.len()
-    );
+    println!("{} blocks; ms between two: p50 {p50:.1}, p99.9 {p999:.1}, at most {most:.1}", times.len());
+    let mut late = 0;
+    for (height, pair) in (first + 1..).zip(times.windows(2)) {
+        let [before, at] = [pair[0], pair[1]].map(|nanos| UNIX_EPOCH + Duration::from_nanos(nanos));
+        let gap = Duration::from_nanos(pair[1] - pair[0]);
+        if gap > SLOT * 2 {
+            late += 1;
+            let shared = stalls.iter().any(|stall| stall.start < at && before < stall.end);
+            let floor = if shared { "late too" } else { "on time" };
+            println!(
+                "block {height} came after {gap:.0?} ({}); the floor was {floor}",
+                jiff::Timestamp::try_from(at).expect("a time of this run")
+            );
+        }
+    }
+    println!("late by more than a slot: {late} blocks; the floor {} times", stalls.len());
 }

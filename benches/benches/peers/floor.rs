@@ -3,12 +3,17 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::sync::mpsc;
+use std::time::{Duration, Instant, SystemTime};
 
 use baton_benches::place;
+use rustix::time::{ClockId, clock_gettime};
 use tokio::io::AsyncWriteExt;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 
 use crate::client::Head;
 use crate::load::{Load, runtime};
@@ -61,47 +66,80 @@ pub fn commit(nodes: u16, bytes: usize, pause: Duration) -> Duration {
     })
 }
 
-/// An empty block: its commit, then a page of the guard overwritten and synced.
-pub fn block(nodes: u16) -> Duration {
+/// An empty block: its commit, then a page of the guard overwritten and synced. Returns its time, and its processor time.
+pub fn block(nodes: u16) -> (Duration, Duration) {
     let directory = place::directory();
+    let before = own_cpu();
     let guard = File::create(directory.path().join("guard")).expect("a new file");
     let write =
         || guard.write_all_at(&[7; 4096], 0).and_then(|()| guard.sync_data()).expect("the disk has room");
-    commit(nodes, 512, Duration::ZERO) + mean(Duration::ZERO, write)
+    let time = commit(nodes, 512, Duration::ZERO) + mean(Duration::ZERO, write);
+    (time, (own_cpu() - before) / TIMES)
 }
 
-/// Appends and syncs once in each slot. Returns how often that was late by more than a slot.
-pub fn late_slots(slot: Duration, time: Duration) -> usize {
+/// Processor time of this process so far, finer than `/proc` has it.
+fn own_cpu() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).expect("it is not negative")
+}
+
+/// Appends and syncs once in each slot. Returns the slots that ended late by more than a slot.
+pub fn late_slots(slot: Duration, time: Duration) -> Vec<Range<SystemTime>> {
     let directory = place::directory();
     let mut log = File::create(directory.path().join("log")).expect("a new file");
-    let (since, mut late) = (Instant::now(), 0);
+    let (since, mut late) = (Instant::now(), vec![]);
     while since.elapsed() < time {
-        let began = Instant::now();
+        let (began, at) = (Instant::now(), SystemTime::now());
         append(&mut log, &[7; 512]);
         std::thread::sleep(slot.saturating_sub(began.elapsed()));
-        late += usize::from(began.elapsed() > slot * 2);
+        late.extend((began.elapsed() > slot * 2).then(|| at..SystemTime::now()));
     }
     late
 }
 
-/// Transactions per second, and microseconds of processor time for each, of a server that only replies.
+/// Starts a thread that appends all waiting requests with one sync, until the sender is dropped.
+fn group_commit(mut log: File) -> mpsc::Sender<(Vec<u8>, oneshot::Sender<Vec<u8>>)> {
+    let (sender, requests) = mpsc::channel::<(Vec<u8>, oneshot::Sender<Vec<u8>>)>();
+    let runtime = Handle::current();
+    std::thread::spawn(move || {
+        let mut bytes = vec![];
+        while let Ok(first) = requests.recv() {
+            let group: Vec<_> = [first].into_iter().chain(requests.try_iter()).collect();
+            bytes.clear();
+            group.iter().for_each(|(request, _)| bytes.extend_from_slice(request));
+            append(&mut log, &bytes);
+            // One wake of the server for the whole group.
+            runtime.spawn(async { group.into_iter().for_each(|(request, done)| _ = done.send(request)) });
+        }
+    });
+    sender
+}
+
+/// Transactions per second, and microseconds of processor time for each, of a server that only appends requests to a
+/// file, syncs it, and replies.
 pub fn intake(load: Load) -> (f64, f64) {
     const TIME: Duration = Duration::from_secs(2);
     const REPLY: &[u8] = b"HTTP/1.1 202 Accepted\r\ncontent-length: 20\r\n\r\nTransaction accepted";
-    let (runtime, before) = (runtime(), process::cpu("thread-self"));
+    let (runtime, directory, before) = (runtime(), place::directory(), own_cpu());
+    let log = File::create(directory.path().join("log")).expect("a new file");
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
     runtime.spawn(async move {
+        let log = group_commit(log);
         while let Ok((mut stream, _)) = listener.accept().await {
+            let log = log.clone();
             tokio::spawn(async move {
                 let mut request = vec![];
                 while Head::read(&mut stream, &mut request).await.is_ok() {
+                    let (done, is_done) = oneshot::channel();
+                    log.send((request, done)).expect("the thread outlives its senders");
+                    request = is_done.await.unwrap_or_default();
                     let _ = stream.write_all(REPLY).await;
                 }
             });
         }
     });
-    let client = runtime.spawn_blocking(move || load.flood(&[address], TIME));
-    let accepted = runtime.block_on(client).expect("the client ends") as f64;
-    (accepted / TIME.as_secs_f64(), (process::cpu("thread-self") - before).as_secs_f64() * 1e6 / accepted)
+    let client = runtime.spawn_blocking(move || (load.flood(&[address], TIME), process::cpu("thread-self")));
+    let (accepted, client_cpu) = runtime.block_on(client).expect("the client ends");
+    let cpu = (own_cpu() - before).saturating_sub(client_cpu);
+    (accepted as f64 / TIME.as_secs_f64(), cpu.as_secs_f64() * 1e6 / accepted as f64)
 }

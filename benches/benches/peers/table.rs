@@ -7,6 +7,9 @@ use crate::fleet::{Fleet, Kind};
 use crate::load::Load;
 use crate::{Options, floor, quantile};
 
+/// Runs of a row that may fail.
+const ATTEMPTS: usize = 5;
+
 /// A chain and what is done to it; one or two lines of the table.
 struct Row {
     name: &'static str,
@@ -43,36 +46,49 @@ impl Row {
     /// The unit of each line. More is better for those per second.
     const fn units(&self) -> &'static [&'static str] {
         match self.work {
-            Work::Blocks(_) => &["blocks/s"],
+            Work::Blocks(_) => &["blocks/s", "CPU us/block"],
             Work::Posts(_) | Work::Spread(_) => &["tx/s", "CPU us/tx"],
             Work::Kill => &["ms"],
         }
     }
 
+    /// Repeats a run in which a node of ev-node ended: that one's counters are gone.
     fn measure(&self, kind: &Kind, time: Duration) -> Vec<f64> {
+        for _ in 0..ATTEMPTS {
+            if let Some(figures) = self.attempt(kind, time) {
+                return figures;
+            }
+            assert!(matches!(kind, Kind::EvNode(_)), "{}: a node of Baton ended under the load", self.name);
+            eprintln!("{}: a node of ev-node ended under the load: repeating the run", self.name);
+        }
+        panic!("{}: ev-node ended in each of {ATTEMPTS} runs", self.name);
+    }
+
+    fn attempt(&self, kind: &Kind, time: Duration) -> Option<Vec<f64>> {
         let fleet = Fleet::start(kind, self.nodes, self.block_time);
         let intakes: Vec<String> = fleet.nodes.iter().map(|node| node.intake.clone()).collect();
         let leader = fleet.leader();
         let (before, cpu, since) = (fleet.stats(), fleet.cpu(), Instant::now());
         match self.work {
-            Work::Blocks(_) => {
-                std::thread::sleep(time);
-                return vec![(fleet.stats().blocks - before.blocks) as f64 / since.elapsed().as_secs_f64()];
-            }
-            Work::Kill => return vec![fleet.kill(leader).as_secs_f64() * 1e3],
-            Work::Posts(load) => load.flood(&intakes[leader..=leader], time),
-            Work::Spread(load) => load.flood(&intakes, time),
-        };
-        let executed = (fleet.stats().executed - before.executed) as f64;
-        if !fleet.is_whole() {
-            eprintln!("{}: a node ended under the load", self.name);
+            Work::Blocks(_) => std::thread::sleep(time),
+            Work::Kill => return Some(vec![fleet.kill(leader).as_secs_f64() * 1e3]),
+            Work::Posts(load) => _ = load.flood(&intakes[leader..=leader], time),
+            Work::Spread(load) => _ = load.flood(&intakes, time),
         }
-        vec![executed / since.elapsed().as_secs_f64(), (fleet.cpu() - cpu).as_secs_f64() * 1e6 / executed]
+        let (after, took, cpu) = (fleet.stats(), since.elapsed(), fleet.cpu().saturating_sub(cpu));
+        let done = match self.work {
+            Work::Blocks(_) => after.blocks.checked_sub(before.blocks)?,
+            _ => after.executed.checked_sub(before.executed)?,
+        } as f64;
+        fleet.is_whole().then(|| vec![done / took.as_secs_f64(), cpu.as_secs_f64() * 1e6 / done])
     }
 
     fn floor(&self) -> Vec<f64> {
         match self.work {
-            Work::Blocks(most) => vec![floor::block(self.nodes).as_secs_f64().recip().min(most)],
+            Work::Blocks(most) => {
+                let (time, cpu) = floor::block(self.nodes);
+                vec![time.as_secs_f64().recip().min(most), cpu.as_secs_f64() * 1e6]
+            }
             Work::Posts(load) | Work::Spread(load) => <[f64; 2]>::from(floor::intake(load)).to_vec(),
             // The vote, the term's first entry, and the block.
             Work::Kill => vec![3e3 * floor::commit(self.nodes - 1, 512, Duration::ZERO).as_secs_f64()],
@@ -93,7 +109,7 @@ pub fn print(options: &Options) {
         println!("ev-node is not measured: BATON_EVNODE does not name its testapp (docs/interop.md)");
     }
     println!("median (least to most) of {} runs of {:?}", options.rounds, options.time);
-    println!("{:<50} {:>24} {:>26} {:>9} {:>7}", "", "ev-node", "Baton", "floor", "ratio");
+    println!("{:<53} {:>24} {:>26} {:>9} {:>7}", "", "ev-node", "Baton", "floor", "ratio");
     for row in rows {
         let ev_node = ev_node.as_ref().filter(|_| !matches!(row.work, Work::Spread(_)));
         let (mut own, mut peer, mut floor) = (vec![], vec![], vec![]);
@@ -115,7 +131,7 @@ pub fn print(options: &Options) {
                 of_peer = spread(&peer);
             }
             let (name, floor) = (row.name, figure(at(&floor, 0.5)));
-            println!("{name:<40} {unit:<9} {of_peer:>24} {:>26} {floor:>9} {ratio:>7}", spread(&own));
+            println!("{name:<40} {unit:<12} {of_peer:>24} {:>26} {floor:>9} {ratio:>7}", spread(&own));
         }
     }
 }
