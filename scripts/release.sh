@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
-say "Three steps: tools (1 min where some are missing), RocksDB (13 min, once per machine), release build (10 min, the first time)."
+say "Three steps: tools (1 min where some are missing), RocksDB (13 min, once per machine), release build (15 min, the first time)."
 step "tools" scripts/setup.sh
 exports=$(step "RocksDB" scripts/rocksdb.sh)
 eval "$exports"
