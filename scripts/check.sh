@@ -46,12 +46,16 @@ tests_check() {
     return "$status"
 }
 
+# They show that programs of earlier releases still work, so they never change.
+outside_check() { (cd tests/outside && sha256sum ./*/* | sed 's|  \./|  |' | diff <(sort -k 2 SHA256SUMS) -); }
+
 check "format" cargo fmt --all --check
 if [ "${1:-}" != --quick ]; then
     check "clippy" scripts/cargo.sh clippy --locked --workspace --all-targets --profile ci --features failpoints -- -D warnings
     check "docs" docs
 fi
 check "test files" tests_check
+check "outside crates" outside_check
 check "licences and sources" deny
 check "scripts" scripts_check
 check "hazards" scripts/check-hazards.sh

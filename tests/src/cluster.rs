@@ -24,6 +24,7 @@ mod faults;
 mod full;
 mod gate;
 mod host;
+mod observe;
 mod proposals;
 mod relay;
 mod tcp;
@@ -54,7 +55,7 @@ use bytes::Bytes;
 
 use crate::app::ChainApp;
 use crate::net::{Net, Weather};
-use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_chains};
+use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_machines};
 use crate::p2p_net::P2pNet;
 use crate::power::{Cut, Power, Touched};
 
@@ -62,7 +63,7 @@ pub(crate) use answers::Accepting;
 pub(crate) use checks::ALARM;
 use checks::{Checks, Notes};
 pub use full::Sources;
-pub(crate) use full::{FULL, FULL_NAME, Full};
+pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
 use together::Together;
 
@@ -800,9 +801,10 @@ impl Cluster {
             self.checks.followed_chain(full);
         }
         let belong = self.hosts.iter().filter(|host| !self.left_out.contains(&host.index()));
-        let machines: Vec<Machine> = belong.map(|host| host.machine()).collect();
+        let machines: Vec<(Machine, bool)> =
+            belong.map(|host| (host.machine(), host.uses_machine_guard())).collect();
         let all: Vec<MemoryAudit> = self.hosts.iter().map(|host| host.machine().audit).collect();
-        check_chains(&machines, &all);
+        check_machines(&machines, &all);
         self.check_apps();
     }
 

@@ -1,7 +1,7 @@
 //! An engine by script: the chain's app on a disk of its own, which can be slow, hang, fail,
 //! lose its state or lie. It is strict about what the protocol forbids.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,7 +11,6 @@ use baton_messages::chain::Block;
 use baton_messages::engine::{
     EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
 };
-use baton_messages::sequencer::{Outcome, Results};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::{Backend, Reader, StateExport, Store};
@@ -32,32 +31,8 @@ struct State {
     stays: bool,
     pool: Vec<Tx>,
     executed: Vec<Height>,
-    highest: Height,
     rolled_back: Vec<Height>,
     included: Height,
-    life: Life,
-}
-
-/// What the engine has shown the node since the node's last start.
-#[derive(Debug, Default)]
-struct Life {
-    /// The highest block that it had executed.
-    reached: Height,
-    /// The results of the last blocks that it executed, since it went back last: blocks that are executed again displace
-    /// what the sequencer has kept.
-    results: BTreeMap<Height, Results>,
-}
-
-/// Results of so many heights are kept: fewer than the sequencer keeps, so that it must have each of them.
-const KEPT_RESULTS: u64 = 60;
-
-impl Life {
-    fn executed(&mut self, executed: &Executed) {
-        self.reached = self.reached.max(executed.height);
-        self.results.insert(executed.height, executed.results.clone());
-        let oldest = Height(self.reached.0.saturating_sub(KEPT_RESULTS - 1));
-        self.results = self.results.split_off(&oldest);
-    }
 }
 
 /// What a `FakeEngine` shall do, and what it did. Clones are the same script.
@@ -123,8 +98,8 @@ impl Script {
         self.state().pool.push(Tx(Bytes::copy_from_slice(text.as_bytes())));
     }
 
-    /// The node's store said that blocks up to this height are included on DA. It may say less once it was
-    /// opened again; an order to make them final, which waited meanwhile, is right all the same.
+    /// Records the DA progress in the store. A reopened store may report less, but a `SetFinal` request from before the
+    /// reopening is still valid.
     pub(crate) fn saw_included(&self, height: Height) {
         let mut state = self.state();
         state.included = state.included.max(height);
@@ -134,30 +109,6 @@ impl Script {
     #[must_use]
     pub fn executed(&self) -> Vec<Height> {
         self.state().executed.clone()
-    }
-
-    /// The highest height that was ever executed.
-    pub(crate) fn highest(&self) -> Height {
-        self.state().highest
-    }
-
-    /// The highest height that it had executed at any time since the node's last start.
-    pub(crate) fn reached(&self) -> Height {
-        self.state().life.reached
-    }
-
-    /// What is wrong when a client is told that a transaction is executed, with this outcome.
-    pub(crate) fn refutes(&self, outcome: &Outcome) -> Option<String> {
-        let Outcome { place, result } = outcome;
-        let state = self.state();
-        let life = &state.life;
-        if place.height > life.reached {
-            return Some(format!("its engine has executed up to {}", life.reached));
-        }
-        // What was executed in an earlier life has no result any more.
-        let results = life.results.get(&place.height)?;
-        let own = usize::try_from(place.index).ok().and_then(|index| results.get(index));
-        (own != result.as_ref()).then(|| format!("the result was {result:?}, the engine's is {own:?}"))
     }
 
     /// The heights it was rolled back to, in order.
@@ -215,7 +166,6 @@ impl FakeEngine {
             let place = place(store);
             let inner = app.open(place.attach()).expect("the engine's state opens");
             let (app, script) = (app.clone(), script.clone());
-            script.state().life = Life::default();
             Box::new(Self { inner, place, app, reader: store.reader(), script, importing: false })
         })
     }
@@ -235,7 +185,6 @@ impl FakeEngine {
             }
             self.inner = self.app.open(self.place.attach())?;
             self.importing = false;
-            self.script.state().life.results.clear();
         }
         match self.script.state().unavailable.contains(call) {
             true => Err(EngineError::Unavailable(format!("scripted {call}"))),
@@ -282,11 +231,7 @@ impl Execution for FakeEngine {
         }
         let mut executed = self.inner.execute_block(block).await?;
         executed.root = self.root(executed.height, executed.root);
-        let mut state = self.script.state();
-        state.executed.push(executed.height);
-        state.highest = state.highest.max(executed.height);
-        state.life.executed(&executed);
-        drop(state);
+        self.script.state().executed.push(executed.height);
         Ok(executed)
     }
 
@@ -321,9 +266,6 @@ impl Execution for FakeEngine {
         self.pass("position").await?;
         let mut position = self.inner.position().await?;
         position.root = self.root(position.height, position.root);
-        let mut state = self.script.state();
-        state.life.reached = state.life.reached.max(position.height);
-        drop(state);
         Ok(position)
     }
 
@@ -332,7 +274,6 @@ impl Execution for FakeEngine {
         let stays = {
             let mut state = self.script.state();
             state.rolled_back.push(height);
-            state.life.results.clear();
             state.stays
         };
         if stays {

@@ -116,6 +116,14 @@ impl FollowingNode {
     ///
     /// When the store belongs to a node that produces.
     pub async fn start(plan: &FollowPlan) -> Option<Self> {
+        Self::start_adjusted(plan, |_| {}).await
+    }
+
+    /// Like [`Self::start`], but lets `adjust` change the wiring first.
+    pub(crate) async fn start_adjusted(
+        plan: &FollowPlan,
+        adjust: impl FnOnce(&mut Following),
+    ) -> Option<Self> {
         let machine = &plan.machine;
         let store = machine.open();
         machine.disk.set_hook(Some(hook(&plan.power)));
@@ -125,11 +133,10 @@ impl FollowingNode {
             let app = SendOnSameThread(machine.app.open(store.backend()).expect("the app's state opens"));
             Box::new(move || app.take()) as Make<_>
         });
-        let metrics = Metrics::default();
         let clock = SimClock::showing(Timestamp(START.0.saturating_add_signed(plan.clock_offset)));
-        let following = Following {
+        let mut following = Following {
             settings: settings(plan),
-            metrics: metrics.clone(),
+            metrics: Metrics::default(),
             parts: Parts {
                 world: World::bounded(Arc::new(clock), 1, MAX_CLOCK_DRIFT),
                 store: store.clone(),
@@ -155,6 +162,8 @@ impl FollowingNode {
             forks: vec![],
             integrity_stop,
         };
+        adjust(&mut following);
+        let metrics = following.metrics.clone();
         match following.start().await {
             Ok(wired) => Some(Self { wired, metrics, power: plan.power.clone(), alarms, store }),
             Err(error) => {

@@ -32,6 +32,7 @@ mod trials;
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton::following::Following;
 use baton::wiring::Wiring;
 use baton_messages::types::Hash;
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,7 @@ use serde::{Deserialize, Serialize};
 use crate::app::{ChainApp, SimApp};
 use crate::net::Weather;
 use crate::node::{QUEUE_TXS, REPLAY_WINDOW};
+use drive::Adjust;
 
 pub use crate::cluster::Sources;
 pub use coverage::{Coverage, Situation};
@@ -392,20 +394,32 @@ impl History {
     /// that ends and a cluster that makes no progress are all in the outcome.
     #[must_use]
     pub fn run(&self) -> Outcome {
-        drive::run(self, ChainApp::default(), None)
+        drive::run(self, ChainApp::default(), Adjust::default())
     }
 
     /// As `run`, with other actors: this changes the wiring of each node, by its number, before each of its starts.
     /// What is checked is the same.
     #[must_use]
     pub fn run_with(&self, adjust: impl Fn(usize, &mut Wiring) + Send + 'static) -> Outcome {
-        drive::run(self, ChainApp::default(), Some(Box::new(adjust)))
+        drive::run(self, ChainApp::default(), Adjust { member: Some(Box::new(adjust)), full: None })
+    }
+
+    /// Like [`Self::run_with`], but also changes the wiring of the full node, if the history has one. An engine with its
+    /// own state roots needs this: the full node would otherwise run the key-value app, and reject the chain.
+    #[must_use]
+    pub fn run_with_full(
+        &self,
+        adjust_member: impl Fn(usize, &mut Wiring) + Send + 'static,
+        adjust_full: impl Fn(&mut Following) + Send + 'static,
+    ) -> Outcome {
+        let adjust = Adjust { member: Some(Box::new(adjust_member)), full: Some(Box::new(adjust_full)) };
+        drive::run(self, ChainApp::default(), adjust)
     }
 
     /// As `run`, of a chain that another app executes: every node runs it, full nodes too, its clients send what it says,
     /// and in the end it looks at what every node has executed. Engines fail as always.
     #[must_use]
     pub fn run_app(&self, app: impl SimApp) -> Outcome {
-        drive::run(self, ChainApp::new(app), None)
+        drive::run(self, ChainApp::new(app), Adjust::default())
     }
 }

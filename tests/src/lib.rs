@@ -67,6 +67,7 @@ pub mod shrink;
 mod skip;
 mod stage;
 pub mod story;
+mod tap;
 pub mod threads;
 
 pub use ahead::sign_ahead;

@@ -747,6 +747,12 @@ pub fn check_chain(machine: &Machine) {
 ///
 /// When a promise is broken.
 pub fn check_chains(machines: &[Machine], audits: &[MemoryAudit]) {
+    let machines: Vec<_> = machines.iter().map(|machine| (machine.clone(), true)).collect();
+    check_machines(&machines, audits);
+}
+
+/// Like [`check_chains`]. Each machine comes with a flag that is set if its guard is to be checked.
+pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit]) {
     let mut signed: BTreeMap<Height, Hash> = BTreeMap::new();
     for line in audits.iter().flat_map(MemoryAudit::lines) {
         if let Event::Signed { height, hash, .. } | Event::SignedAgain { height, hash } = line.event {
@@ -755,24 +761,26 @@ pub fn check_chains(machines: &[Machine], audits: &[MemoryAudit]) {
         }
     }
     let mut chains: Vec<Held> = vec![];
-    for machine in machines {
+    for (machine, _) in machines {
         machine.disk.set_hook(None);
         chains.push(check_one(machine));
     }
     // One of them has everything; the others have ends of it.
     let Some(longest) = chains.iter().max_by_key(|held| held.hashes.len()) else { return };
-    for (machine, held) in machines.iter().zip(&chains) {
+    for ((machine, has_guard), held) in machines.iter().zip(&chains) {
         for (height, hash) in &held.hashes {
             let whole = longest.hashes.get(height);
             assert!(whole.is_none_or(|whole| whole == hash), "I2: two blocks at height {height}");
         }
-        check_guard(machine, &longest.hashes);
+        if *has_guard {
+            check_guard(machine, &longest.hashes);
+        }
     }
     for (height, hash) in &signed {
         let committed = longest.hashes.get(height);
         assert_eq!(committed, Some(hash), "P2: a header was signed that is not committed");
     }
-    let machine = &machines[0];
+    let (machine, _) = &machines[0];
     machine.oracle.check(&longest.places);
     for (height, hash) in machine.ledger.headers() {
         assert_eq!(longest.hashes.get(&height), Some(&hash), "P7: DA holds a header the chain does not");

@@ -4,8 +4,8 @@ pub use std::time::Duration;
 
 pub use actix::{Actor, Context, Handler, Recipient};
 pub use baton::wiring::{
-    Between, DaPorts, EnginePorts, P2pPorts, RaftPorts, SequencerPorts, SignerPorts, SupervisorPorts,
-    SyncerPorts, Wiring, finishing_producer, producer,
+    Between, DaPorts, EnginePorts, P2pPorts, RaftPorts, SequencerEvents, SequencerPorts, SignerPorts,
+    SupervisorPorts, SyncerPorts, Wiring, finishing_producer, producer,
 };
 pub use baton_messages::cluster::{ForwardError, ForwardedTxs};
 pub use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};

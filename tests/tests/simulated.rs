@@ -10,6 +10,7 @@ mod histories;
 mod light;
 mod one_node;
 mod p2p;
+mod replaced;
 mod storage_faults;
 mod swap;
 mod trace;

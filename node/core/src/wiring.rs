@@ -6,6 +6,7 @@
 
 mod ports;
 mod producers;
+mod replacing;
 mod start;
 
 use std::fmt;
@@ -33,11 +34,12 @@ use prometheus_client::registry::Registry;
 
 pub(crate) use ports::port;
 pub use ports::{
-    Between, ClusterPorts, DaPorts, EnginePorts, Hears, P2pPorts, PeerPorts, RaftPorts, SequencerPorts,
-    SignerPorts, SupervisorPorts, SyncerPorts,
+    Between, ClusterPorts, DaPorts, EnginePorts, Hears, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
+    SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
 };
 pub use producers::{checking_producer, finishing_producer, producer};
 pub(crate) use producers::{context, start_blocking};
+pub use replacing::{Links, OnStart};
 
 /// How the actors behave, one part each.
 #[derive(Clone, Debug)]
@@ -178,6 +180,8 @@ pub struct Wiring {
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// Instead of the sequencer.
     pub sequencer: Option<SequencerPorts>,
+    /// The other ports of a replaced sequencer. If both sets are given, the built-in sequencer does not run.
+    pub sequencer_events: Option<SequencerEvents>,
     /// Instead of the engine actor.
     pub engine: Option<EnginePorts>,
     /// Instead of the signer.
@@ -203,6 +207,8 @@ pub struct Wiring {
     pub leadership_audit: Vec<Recipient<LeadershipAudited>>,
     /// Keep what members post to DA; without any, members do not report it to each other.
     pub da_reports: Vec<Recipient<DaReported>>,
+    /// Callbacks that connect replaced actors: see [`Wiring::on_start`].
+    pub on_start: Vec<OnStart>,
 }
 
 /// A running node, as its RPC and its tests see it.
@@ -258,6 +264,7 @@ impl Wiring {
             members: vec![],
             blocks: vec![],
             sequencer: None,
+            sequencer_events: None,
             engine: None,
             signer: None,
             da: None,
@@ -270,6 +277,7 @@ impl Wiring {
             integrity_stop,
             leadership_audit: Vec::new(),
             da_reports: Vec::new(),
+            on_start: Vec::new(),
         }
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use baton_messages::sequencer::{AwaitTx, Level, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Height, Place, Tx};
 
+use super::observe::Executions;
 use super::{Cluster, Rc, RefCell};
 use crate::client::{Ack, Oracle};
-use crate::engine::Script;
 use crate::node::Node;
 use crate::power::Power;
 
@@ -23,8 +23,8 @@ struct Line {
     index: usize,
     oracle: Oracle,
     power: Power,
-    /// The node's engine, where it is by script: it shows what was executed.
-    engine: Option<Script>,
+    /// The progress of the node's engine.
+    engine: Executions,
 }
 
 impl Line {
@@ -33,8 +33,8 @@ impl Line {
         let waiting = AwaitTx { hash: tx.hash(), level };
         let answer = node.ports().sequencer.await_tx.send(waiting).timeout(within).await;
         let outcome = answer.ok()?.ok().filter(|_| !self.power.is_off())?;
-        if let (Level::Executed, Some(engine)) = (level, &self.engine) {
-            let refuted = engine.refutes(&outcome);
+        if level == Level::Executed {
+            let refuted = self.engine.refutes(&outcome);
             assert!(
                 refuted.is_none(),
                 "P3: n{} answered that {tx:?} at height {} is executed, but {}",
@@ -55,7 +55,7 @@ impl Cluster {
             index,
             oracle: host.with_machine(|machine| machine.oracle.clone()),
             power: host.power(),
-            engine: self.plan.observed.then(|| host.script().clone()),
+            engine: host.executions().clone(),
         }
     }
 

@@ -94,8 +94,6 @@ struct Seen {
     /// Transactions in its queue.
     queued: Option<i64>,
     included: Height,
-    /// The highest height that this machine's engine has ever executed.
-    executed: Height,
     snapshots: u64,
     members: Option<u64>,
     version: u8,
@@ -122,7 +120,7 @@ impl Checks {
             }
             self.queue(host);
             self.commits(host);
-            self.executions(host);
+            self.installed_snapshots(host);
             self.inclusions(host);
             self.signatures(host, usize::MAX);
             self.alarms(host);
@@ -203,8 +201,8 @@ impl Checks {
         let (storage, lives) = (host.storage(), host.lives());
         let generation = host.with_machine(|machine| machine.disk.generation());
         if seen.storage != storage {
-            let (audited, signed_under, executed) = (seen.audited, seen.signed_under, seen.executed);
-            *seen = Seen { storage, audited, signed_under, executed, ..Seen::default() };
+            let (audited, signed_under) = (seen.audited, seen.signed_under);
+            *seen = Seen { storage, audited, signed_under, ..Seen::default() };
         }
         if seen.lives != lives {
             seen.lives = lives;
@@ -271,14 +269,14 @@ impl Checks {
             self.logs.complete(host);
         }
         // What its engine has executed is what it can build on.
-        let executed = host.metrics().map_or(0, |metrics| metrics.engine.height.get());
-        let reached = host.tip().height.0.min(u64::try_from(executed).unwrap_or_default());
+        let executed = host.executions().reached();
+        let reached = host.tip().height.min(executed).0;
         let tip = self.committed.last_key_value().map_or(0, |(tip, _)| tip.0);
         if !host.is_witness() && tip >= reached + 2 {
             self.notes.reached(Situation::LeaderBehind);
         }
         let tip = Height(tip);
-        self.elected.insert(term, Elected { node: index, tip, executed: host.script().reached() });
+        self.elected.insert(term, Elected { node: index, tip, executed });
         self.notes.note(Some(index), || EventKind::Leads { term });
     }
 
@@ -351,14 +349,10 @@ impl Checks {
         self.notes.note(Some(host.index()), || EventKind::Applied { height: tip.0 });
     }
 
-    /// How far a machine's engine has ever been, and B13: from which snapshot it goes on is durable
-    /// before anybody is told that it does.
-    fn executions(&mut self, host: &Host) {
+    /// B13: a Raft snapshot is durable before the node reports it as installed.
+    fn installed_snapshots(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
         let seen = self.seen.entry(host.index()).or_default();
-        let executed = u64::try_from(metrics.engine.height.get()).unwrap_or_default();
-        // What an engine loses again at once is never seen in the metric.
-        seen.executed = seen.executed.max(Height(executed)).max(host.script().highest());
         let snapshots = metrics.raft.snapshots_installed.get();
         if std::mem::replace(&mut seen.snapshots, snapshots) < snapshots {
             let covered = u64::try_from(metrics.raft.snapshot_index.get()).unwrap_or_default();
@@ -379,6 +373,7 @@ impl Checks {
         if included > seen.included {
             seen.included = included;
             host.script().saw_included(included);
+            host.executions().record_included(included);
             self.notes.note(Some(host.index()), || EventKind::Included { height: included.0 });
         }
     }
@@ -413,7 +408,8 @@ impl Checks {
                     seen.signed_under = term;
                     let guarded = guarded();
                     assert!(
-                        guarded.is_some_and(|(at, what)| at > height || (at == height && what == hash)),
+                        guarded.is_some_and(|(at, what)| at > height || (at == height && what == hash))
+                            || !host.uses_machine_guard(),
                         "I11: n{index} signed {height} while its guard is at {guarded:?}"
                     );
                     self.notes.note(Some(index), || EventKind::Signed { height: height.0, term: term.0 });
@@ -453,7 +449,7 @@ impl Checks {
             assert_eq!(committed, Some(hash), "I3: DA holds a header of {height} that is not committed");
             assert!(self.signed.contains_key(height), "I3: DA holds a header of {height} nobody signed");
             let Some(poster) = hosts.iter().find(|host| host.storage() == *poster) else { continue };
-            let executed = self.seen.get(&poster.index()).map_or(Height(0), |seen| seen.executed);
+            let executed = poster.executions().highest();
             assert!(
                 *height <= executed,
                 "P10: n{} posted block {height}, and its engine was never beyond {executed}",
@@ -496,7 +492,7 @@ impl Checks {
                 self.signed.contains_key(&height),
                 "I3: n{index} told peers of block {height}, which nobody signed"
             );
-            let executed = self.seen.get(&index).map_or(Height(0), |seen| seen.executed);
+            let executed = teller.executions().highest();
             assert!(
                 height <= executed,
                 "P10: n{index} told peers of block {height}, and its engine was never beyond {executed}"

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use baton::following::Following;
 use baton_messages::types::{Height, Tip};
 use baton_storage::LeftOut;
 use baton_storage::memory::Keep;
@@ -34,6 +35,9 @@ pub struct Sources {
     pub da: bool,
 }
 
+/// Changes the wiring of the full node before each start.
+pub(crate) type AdjustFull = Box<dyn Fn(&mut Following) + Send>;
+
 /// Something for the running full node to do.
 type Job = Box<dyn FnOnce(Rc<FollowingNode>) -> LocalBoxFuture<'static, ()>>;
 
@@ -60,6 +64,7 @@ pub(crate) struct Full {
     da_cut: Arc<AtomicBool>,
     /// What it had when it was last looked at.
     last: Cell<Tip>,
+    adjust: Option<AdjustFull>,
 }
 
 impl Full {
@@ -170,7 +175,8 @@ async fn live(full: Rc<Full>) {
     *full.jobs.borrow_mut() = Some(jobs);
     full.lives.set(full.lives.get() + 1);
     // Without power it does not start; whoever looks for lost power finds that.
-    let Some(node) = FollowingNode::start(&full.plan()).await else { return };
+    let adjust = |following: &mut Following| full.adjust.iter().for_each(|adjust| adjust(following));
+    let Some(node) = FollowingNode::start_adjusted(&full.plan(), adjust).await else { return };
     let node = Rc::new(node);
     *full.node.borrow_mut() = Some(node.clone());
     full.touched.touch();
@@ -186,6 +192,11 @@ impl Cluster {
     ///
     /// Over simulated TCP, or before there is a member.
     pub fn add_full(&mut self, sources: Sources, light: bool) {
+        self.add_adjusted_full(sources, light, None);
+    }
+
+    /// Like [`Self::add_full`], with a function that changes the node's wiring before each start.
+    pub(crate) fn add_adjusted_full(&mut self, sources: Sources, light: bool, adjust: Option<AdjustFull>) {
         let Ground::Together(together) = &self.ground else { panic!("full nodes run on the common clock") };
         let full = Full {
             machine: self.hosts[0].machine().another(FULL),
@@ -204,6 +215,7 @@ impl Cluster {
             lives: Cell::new(0),
             da_cut: Arc::default(),
             last: Cell::default(),
+            adjust,
         };
         self.full = Some(Rc::new(full));
     }

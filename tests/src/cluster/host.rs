@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, Addr};
-use baton::wiring::{Between, DaPorts, Metrics, RaftPorts, SupervisorPorts, Wiring};
-use baton_actors::da::Da;
+use actix::Addr;
+use baton::wiring::{Metrics, Wiring};
 use baton_actors::raft::Bootstrap;
+use baton_actors::signer::slot::Slots;
 use baton_actors::world::World;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::types::{Member, MemberId, Tip};
@@ -22,9 +22,9 @@ use tokio::time::Instant;
 
 use super::faults::FIRST_GUEST;
 use super::gate::Gate;
-use super::proposals::Proposals;
+use super::observe::{Executions, Observers, adjust_history};
 use super::relay::{Late, Relay};
-use super::{AdjustNode, ClusterPlan, Way, member, name, tcp};
+use super::{ClusterPlan, Way, member, name, tcp};
 use crate::engine::{FakeEngine, Script};
 use crate::net::Net;
 use crate::node::{Machine, Node, Plan, START};
@@ -67,8 +67,8 @@ pub(crate) struct Host {
     disciplined: Cell<bool>,
     /// What its node counts in this life.
     metrics: RefCell<Option<Rc<Metrics>>>,
-    /// Its DA adapter in this life.
-    da: RefCell<Option<DaPorts>>,
+    /// The progress of its engine, whichever engine is wired in.
+    executions: Executions,
     /// Between Raft and its supervisor.
     relay: Rc<RefCell<Option<Addr<Relay>>>>,
     lives: Cell<u64>,
@@ -123,7 +123,7 @@ impl Host {
             skew: Cell::new(0),
             disciplined: Cell::new(false),
             metrics: RefCell::default(),
-            da: RefCell::default(),
+            executions: Executions::default(),
             relay: Rc::default(),
             lives: Cell::new(0),
             audited_before: Cell::new(0),
@@ -218,7 +218,6 @@ impl Host {
         *self.node.borrow_mut() = None;
         *self.jobs.borrow_mut() = None;
         *self.metrics.borrow_mut() = None;
-        *self.da.borrow_mut() = None;
     }
 
     pub(super) fn storage(&self) -> uuid::Uuid {
@@ -246,8 +245,13 @@ impl Host {
         self.metrics.borrow().clone()
     }
 
-    pub(crate) fn da(&self) -> Option<DaPorts> {
-        self.da.borrow().clone()
+    pub(crate) const fn executions(&self) -> &Executions {
+        &self.executions
+    }
+
+    /// Returns whether the node's signer uses the machine's guard. A replaced signer may have its own.
+    pub(super) fn uses_machine_guard(&self) -> bool {
+        self.plan.adjust.is_none() || self.machine.borrow().guard.slots() != Slots::Missing
     }
 
     pub(super) fn boot(&self) -> u64 {
@@ -344,29 +348,24 @@ impl Host {
         self.machine.borrow_mut().disk = disk;
     }
 
-    /// Looks at a wiring before it starts: what it counts, and its DA adapter.
-    fn look_at(&self, wiring: &mut Wiring) {
-        *self.metrics.borrow_mut() = Some(Rc::new(wiring.metrics.clone()));
-        if self.plan.observed
-            && let Some(layer) = wiring.parts.da.clone()
-        {
-            let da = Da::new(layer, wiring.settings.da.clone(), wiring.metrics.da.clone()).start();
-            let ports = DaPorts::of(&da);
-            *self.da.borrow_mut() = Some(ports.clone());
-            wiring.da = Some(ports);
+    /// Lets the test adjust the wiring, then attaches the checks to the result.
+    fn wire(&self, wiring: &mut Wiring) {
+        match &self.plan.adjust {
+            Some(adjust) if self.plan.observed => adjust_history(wiring, |wiring| adjust(self.index, wiring)),
+            Some(adjust) => adjust(self.index, wiring),
+            None => {}
         }
+        *self.metrics.borrow_mut() = Some(Rc::new(wiring.metrics.clone()));
+        let observers = Observers {
+            index: self.index,
+            power: self.power(),
+            executions: self.executions.clone(),
+            audit: self.machine.borrow().audit.clone(),
+            relay: self.relay.clone(),
+        };
+        observers.attach(wiring);
         if self.plan.observed {
-            let here = self.relay.clone();
-            wiring.supervisor = Some(Between::new(move |ports: SupervisorPorts| {
-                let relay = Relay::new(ports.leadership.clone()).start();
-                *here.borrow_mut() = Some(relay.clone());
-                SupervisorPorts { leadership: relay.recipient(), ..ports }
-            }));
-            let index = self.index;
-            wiring.proposals = Some(Between::new(move |ports: RaftPorts| {
-                let propose = Proposals::new(index, ports.propose).start().recipient();
-                RaftPorts { propose, ..ports }
-            }));
+            observers.intercept(wiring);
         }
     }
 
@@ -448,14 +447,8 @@ pub(super) async fn live(host: Rc<Host>) {
     let counted = host.wall_rate().counted(host.elapsed());
     let elapsed = i64::try_from(counted.as_nanos()).unwrap_or(i64::MAX);
     let clock_offset = elapsed.saturating_add(host.skew.get());
-    let adjust: Option<AdjustNode> = host.plan.adjust.clone();
-    let (index, looking) = (host.index, host.clone());
-    let adjust = move |wiring: &mut Wiring| {
-        looking.look_at(wiring);
-        if let Some(adjust) = &adjust {
-            adjust(index, wiring);
-        }
-    };
+    let wired_host = host.clone();
+    let adjust = move |wiring: &mut Wiring| wired_host.wire(wiring);
     if host.alone.get() {
         (member.name, member.address) = ("baton".to_owned(), String::new());
     }

@@ -18,7 +18,7 @@ use super::operator::Operator;
 use super::sinks::{Asked, Refusals};
 use super::{Broken, Coverage, Deed, EventKind, History, Left, Outcome, Situation, What, forced, panics};
 use crate::app::ChainApp;
-use crate::cluster::{ALARM, AdjustNode, Cluster, ClusterPlan};
+use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan};
 use crate::net::Weather;
 use crate::p2p_net::P2pNet;
 use crate::rate::Rate;
@@ -26,10 +26,17 @@ use crate::rate::Rate;
 /// Longer than this no history runs, in real time.
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// Changes the wiring of a node before it starts.
-pub(super) type Adjust = Box<dyn Fn(usize, &mut Wiring) + Send>;
+/// Changes the wiring of a member before each start.
+type AdjustMember = Box<dyn Fn(usize, &mut Wiring) + Send>;
 
-pub(super) fn run(history: &History, app: ChainApp, adjust: Option<Adjust>) -> Outcome {
+/// Replacements of actors in a history.
+#[derive(Default)]
+pub(super) struct Adjust {
+    pub(super) member: Option<AdjustMember>,
+    pub(super) full: Option<AdjustFull>,
+}
+
+pub(super) fn run(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     let (sender, receiver) = mpsc::channel();
     let history = history.clone();
     let inherit = inherit();
@@ -51,7 +58,7 @@ pub(super) fn run(history: &History, app: ChainApp, adjust: Option<Adjust>) -> O
     }
 }
 
-fn in_thread(history: &History, app: ChainApp, adjust: Option<Adjust>) -> Outcome {
+fn in_thread(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     let mut drive = Drive::new(history, app, adjust);
     let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drive.go(history)));
     let at = drive.cluster.elapsed();
@@ -123,7 +130,7 @@ pub(super) struct Drive {
 }
 
 impl Drive {
-    fn new(history: &History, app: ChainApp, adjust: Option<Adjust>) -> Self {
+    fn new(history: &History, app: ChainApp, adjust: Adjust) -> Self {
         let shape = &history.shape;
         let usual = shape.weather.weather();
         let knows: BTreeMap<usize, u8> = match shape.older.is_empty() {
@@ -143,7 +150,7 @@ impl Drive {
             fsync: Duration::from_millis(shape.fsync_ms),
             witness: shape.witness.then(|| shape.voters.saturating_sub(1)),
             observed: true,
-            adjust: adjust.map(|adjust| Rc::new(adjust) as AdjustNode),
+            adjust: adjust.member.map(|adjust| Rc::new(adjust) as AdjustNode),
             command_versions: knows.clone(),
             rates_ppm: shape.rates_ppm.clone(),
             app,
@@ -162,7 +169,7 @@ impl Drive {
             cluster.restart(index);
         }
         if let Some(full) = shape.full {
-            cluster.add_full(full.sources, full.light);
+            cluster.add_adjusted_full(full.sources, full.light, adjust.full);
         }
         Self {
             cluster,

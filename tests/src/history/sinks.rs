@@ -91,7 +91,7 @@ impl Drive {
     pub(super) fn ask_sinks(&mut self, leader: usize) -> Option<()> {
         let host = self.cluster.host(leader);
         let term = host.vote().map(|vote| vote.leader_id.term)?;
-        let da = host.da()?;
+        let da = host.node().filter(|_| !host.is_witness())?.ports().da.clone();
         let lines = host.machine().audit.lines();
         let signed = lines.iter().rev().find_map(|line| match line.event {
             Audit::Signed { height, term, .. } => Some((height, term)),

@@ -24,7 +24,8 @@ use baton_messages::raft::{
     TermApplied,
 };
 use baton_messages::sequencer::{
-    AwaitTx, AwaitTxs, DropTxs, FindTxs, GetQueueView, NextBatch, PostTxs, SubmitTxs,
+    AwaitTx, AwaitTxs, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch, PostEach, PostTxs,
+    SubmitTxs, WhichWait,
 };
 use baton_messages::signer::{
     CheckGuard, GetSignerView, NoteSigned, SignAgain, SignData, SignEnvelope, SignHeader,
@@ -82,6 +83,23 @@ ports! {
         await_tx: AwaitTx,
         find: FindTxs,
         view: GetQueueView,
+    }
+}
+
+ports! {
+    /// The sequencer's events, and its requests that are not in [`SequencerPorts`].
+    SequencerEvents {
+        applied: Applied,
+        executed: BlockExecuted,
+        followed: ExecutionFollowed,
+        leadership: LeadershipChanged,
+        standing: StandingChanged,
+        disk: DiskHealthChanged,
+        hold_txs: HoldTxs,
+        count_accepted: CountAccepted,
+        post_each: PostEach,
+        which_wait: WhichWait,
+        shutdown: Shutdown,
     }
 }
 

@@ -58,8 +58,8 @@ impl Producers {
         [Some(da_submitter), Some(executor), reaper].into_iter().flatten().collect()
     }
 
-    fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
-        let links = executor::Links {
+    pub(super) fn executor_links(&self) -> executor::Links {
+        executor::Links {
             next_batch: self.sequencer.next_batch.clone(),
             await_txs: self.sequencer.await_txs.clone(),
             drop_txs: self.sequencer.drop_txs.clone(),
@@ -82,7 +82,11 @@ impl Producers {
                 .as_ref()
                 .map(|p2p| executor::Publish { block: p2p.publish.clone(), tail: p2p.publish_tail.clone() }),
             inbox: self.inbox.clone(),
-        };
+        }
+    }
+
+    fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
+        let links = self.executor_links();
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
         checking_producer("executor", move |grant| {
             Executor::new(
@@ -97,17 +101,20 @@ impl Producers {
         })
     }
 
-    fn reaper(&self, config: reaper::Config, metrics: &Metrics) -> Producer {
-        let links = reaper::Links {
+    pub(super) fn reaper_links(&self) -> reaper::Links {
+        reaper::Links {
             pending_txs: self.engine.pending_txs.clone(),
             submit_txs: self.sequencer.submit_txs.clone(),
-        };
-        let metrics = metrics.reaper.clone();
+        }
+    }
+
+    fn reaper(&self, config: reaper::Config, metrics: &Metrics) -> Producer {
+        let (links, metrics) = (self.reaper_links(), metrics.reaper.clone());
         producer("reaper", move |_| Reaper::new(config.clone(), links.clone(), metrics.clone()))
     }
 
-    fn da_submitter(&self, config: da_submitter::Config, metrics: &Metrics) -> Producer {
-        let links = da_submitter::Links {
+    pub(super) fn da_submitter_links(&self) -> da_submitter::Links {
+        da_submitter::Links {
             submit: self.da.submit.clone(),
             get: self.da.get.clone(),
             head: self.da.head.clone(),
@@ -117,7 +124,11 @@ impl Producers {
             record: self.raft.record.clone(),
             state: self.supervisor.da_state.clone(),
             report: self.report.clone(),
-        };
+        }
+    }
+
+    fn da_submitter(&self, config: da_submitter::Config, metrics: &Metrics) -> Producer {
+        let links = self.da_submitter_links();
         let (metrics, world, reader) =
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
         producer("da submitter", move |grant| {

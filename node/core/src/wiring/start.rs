@@ -19,9 +19,11 @@ use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_storage::Store;
 
 use super::producers::{Producers, context, start_blocking};
+use super::replacing::report_executions;
 use super::{
-    Between, ClusterPorts, DaPorts, EnginePorts, Make, Node, P2pPorts, Parts, RaftPorts, SequencerPorts,
-    Settings, SignerPorts, StatePorts, SupervisorPorts, SyncerPorts, Threads, Wiring, port,
+    Between, ClusterPorts, DaPorts, EnginePorts, Links, Make, Node, OnStart, P2pPorts, Parts, RaftPorts,
+    SequencerEvents, SequencerPorts, Settings, SignerPorts, StatePorts, SupervisorPorts, SyncerPorts,
+    Threads, Wiring, port,
 };
 use crate::witness::Absent;
 
@@ -38,16 +40,20 @@ impl Wiring {
         let raft_ctx = context::<Raft>();
         let syncer_ctx = context::<Syncer>();
         let supervisor_ctx = context::<Supervisor>();
-        let (sequencer, raft) = (sequencer_ctx.address(), raft_ctx.address());
+        let raft = raft_ctx.address();
+        let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
+        let sequencer =
+            self.sequencer_events.unwrap_or_else(|| SequencerEvents::of(&sequencer_ctx.address()));
         let supervisor = between(self.supervisor, SupervisorPorts::of(&supervisor_ctx.address()));
         let is_swapped = self.syncer.is_some();
         let syncer = self.syncer.unwrap_or_else(|| SyncerPorts::of(&syncer_ctx.address()));
 
+        let executed = vec![sequencer.executed, supervisor.executed.clone()];
         let engine = match self.engine {
-            Some(ports) => StartedEngine::in_place(ports),
+            Some(ports) => StartedEngine::in_place(report_executions(ports, executed)),
             None => {
                 let links = engine::Links {
-                    executed: vec![port(&sequencer), supervisor.executed.clone()],
+                    executed,
                     health: supervisor.engine_health.clone(),
                     hints: settings.engine.hints.then(|| port(&raft)),
                 };
@@ -89,8 +95,8 @@ impl Wiring {
             inbox,
             reader: reader.clone(),
             engine: engine.ports.clone(),
-            sequencer: self.sequencer.unwrap_or_else(|| SequencerPorts::of(&sequencer)),
-            hold_txs: port(&sequencer),
+            sequencer: self.sequencer.unwrap_or_else(|| SequencerPorts::of(&sequencer_ctx.address())),
+            hold_txs: sequencer.hold_txs,
             raft: between(self.proposals, raft_ports.clone()),
             signer,
             da,
@@ -107,15 +113,15 @@ impl Wiring {
             pause: port(&raft),
             resume: port(&raft),
             sequencer: producers.sequencer.clone(),
-            post_each: port(&sequencer),
-            which_wait: port(&sequencer),
+            post_each: sequencer.post_each,
+            which_wait: sequencer.which_wait,
             engine: engine.ports.clone(),
             state: engine.state.clone(),
             signer: producers.signer.clone(),
             da: producers.da.clone(),
             p2p: producers.p2p.clone(),
             // Leadership first, then the clients that wait, then the log.
-            shutdown: [supervisor.shutdown.clone(), port(&sequencer), port(&raft)]
+            shutdown: [supervisor.shutdown.clone(), sequencer.shutdown, port(&raft)]
                 .into_iter()
                 .chain(p2p.as_ref().map(port))
                 .chain(engine.shutdown.clone())
@@ -123,7 +129,7 @@ impl Wiring {
             supervisor: supervisor.view.clone(),
             hand_off: supervisor.hand_off.clone(),
             prepare_stop: supervisor.prepare_stop.clone(),
-            disk: vec![port(&sequencer), supervisor.disk.clone()],
+            disk: vec![sequencer.disk, supervisor.disk.clone()],
             reader: reader.clone(),
         };
 
@@ -154,35 +160,54 @@ impl Wiring {
         };
         let identity = settings.da_submitter.signer.clone();
         Notary::new(notary::Config::default(), links, reader.clone(), identity).start();
-        sequencer_ctx.run(Sequencer::new(
-            settings.sequencer.clone(),
-            sequencer::Links { forward: Some(port(&raft)) },
-            metrics.sequencer.clone(),
-            &producers.world,
-            reader.clone(),
-            store.queue(),
-        ));
-        if !is_swapped {
-            let followed = [supervisor.followed.clone(), port(&sequencer)];
-            let followed = followed.into_iter().chain(p2p.as_ref().map(port)).collect();
-            let trouble = supervisor.execution_trouble.clone();
-            let links = syncer_links(&node, &settings, &store, snapshots.as_ref(), &raft, followed, trouble);
-            syncer_ctx.run(Syncer::new(settings.syncer.clone(), links, metrics.syncer.clone(), reader));
+        let followed = [supervisor.followed.clone(), sequencer.followed];
+        let followed = followed.into_iter().chain(p2p.as_ref().map(port)).collect();
+        let trouble = supervisor.execution_trouble.clone();
+        let links = Links {
+            executor: producers.executor_links(),
+            da_submitter: producers.da_submitter_links(),
+            reaper: producers.reaper_links(),
+            sequencer: sequencer::Links { forward: Some(port(&raft)) },
+            syncer: syncer_links(&node, &settings, &store, snapshots.as_ref(), &raft, followed, trouble),
+            engine_health: supervisor.engine_health.clone(),
+            raft: RaftPorts::of(&raft),
+            p2p: p2p.as_ref().map(P2pPorts::of),
+        };
+        for OnStart(connect) in self.on_start {
+            connect(&links);
         }
-        let leadership = [supervisor.leadership.clone(), port(&sequencer)].into_iter();
+        if runs_sequencer {
+            sequencer_ctx.run(Sequencer::new(
+                settings.sequencer.clone(),
+                links.sequencer,
+                metrics.sequencer.clone(),
+                &producers.world,
+                reader.clone(),
+                store.queue(),
+            ));
+        }
+        if !is_swapped {
+            syncer_ctx.run(Syncer::new(
+                settings.syncer.clone(),
+                links.syncer,
+                metrics.syncer.clone(),
+                reader,
+            ));
+        }
+        let leadership = [supervisor.leadership.clone(), sequencer.leadership].into_iter();
         let leadership = leadership.chain(p2p.as_ref().map(port)).chain(engine.hinted.as_ref().map(port));
         let links = raft::Links {
             leadership: leadership.collect(),
             term_applied: vec![syncer.term_applied, supervisor.term_applied],
             lease: supervisor.lease,
-            applied: vec![port(&sequencer), syncer.applied, supervisor.applied, port(&timekeeper)],
+            applied: vec![sequencer.applied, syncer.applied, supervisor.applied, port(&timekeeper)],
             health: supervisor.raft_health,
             told: self.told.unwrap_or(supervisor.told),
             members: [vec![supervisor.members], self.members].concat(),
             blocks: self.blocks,
             forwarded: node.sequencer.forwarded.clone(),
-            accepted: port(&sequencer),
-            standing: vec![port(&sequencer), supervisor.standing],
+            accepted: sequencer.count_accepted,
+            standing: vec![sequencer.standing, supervisor.standing],
             da_head: reads_da.then(|| node.da.head.clone()),
             da_reports: self.da_reports,
             hints: engine.hinted.as_ref().map(port),

@@ -1,0 +1,83 @@
+//! Connects actors that replace built-in ones.
+//!
+//! A replacement receives messages through the ports that are set in [`Wiring`], and sends messages through the
+//! [`Links`] that [`Wiring::on_start`] provides.
+
+use std::fmt;
+
+use actix::{Actor, ActorFutureExt, Context, Handler, Recipient, ResponseActFuture, WrapFuture};
+use baton_actors::{da_submitter, executor, reaper, sequencer, syncer};
+use baton_messages::engine::{BlockExecuted, EngineError, EngineHealthChanged, ExecuteBlock, Executed};
+use baton_messages::types::Hash;
+
+use super::{EnginePorts, P2pPorts, RaftPorts, Wiring, context};
+
+/// The outgoing links of each replaceable actor.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Links {
+    pub executor: executor::Links,
+    pub da_submitter: da_submitter::Links,
+    pub reaper: reaper::Links,
+    pub sequencer: sequencer::Links,
+    pub syncer: syncer::Links,
+    /// Receives the engine's health. The wiring itself reports the blocks that a replaced engine executes.
+    pub engine_health: Recipient<EngineHealthChanged>,
+    /// The built-in Raft actor. It always runs, because it owns the log.
+    pub raft: RaftPorts,
+    /// The built-in peer-to-peer actor, if the node has a network.
+    pub p2p: Option<P2pPorts>,
+}
+
+/// A callback registered with [`Wiring::on_start`].
+pub struct OnStart(pub(super) Box<dyn FnOnce(&Links)>);
+
+impl fmt::Debug for OnStart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OnStart(..)")
+    }
+}
+
+impl Wiring {
+    /// Calls `connect` when the node starts, before any producer is created.
+    pub fn on_start(&mut self, connect: impl FnOnce(&Links) + 'static) {
+        self.on_start.push(OnStart(Box::new(connect)));
+    }
+}
+
+/// Wraps the ports of a replaced engine, so that `listeners` receive each executed block and its results.
+pub(super) fn report_executions(
+    engine: EnginePorts,
+    listeners: Vec<Recipient<BlockExecuted>>,
+) -> EnginePorts {
+    let reporter = ExecutionReporter { execute: engine.execute, listeners, last_reported: None };
+    EnginePorts { execute: context().run(reporter).recipient(), ..engine }
+}
+
+struct ExecutionReporter {
+    execute: Recipient<ExecuteBlock>,
+    listeners: Vec<Recipient<BlockExecuted>>,
+    /// On the leader, both the executor and the syncer request each block. It is reported once.
+    last_reported: Option<Hash>,
+}
+
+impl Actor for ExecutionReporter {
+    type Context = Context<Self>;
+}
+
+impl Handler<ExecuteBlock> for ExecutionReporter {
+    type Result = ResponseActFuture<Self, Result<Executed, EngineError>>;
+
+    /// Has no timeout: the caller has its own, and a late execution must still be reported.
+    fn handle(&mut self, message: ExecuteBlock, _: &mut Context<Self>) -> Self::Result {
+        Box::pin(self.execute.send(message).into_actor(self).map(|reply, this, _| {
+            let executed = reply.map_err(|error| EngineError::Unavailable(error.to_string()))??;
+            if this.last_reported.replace(executed.hash) != Some(executed.hash) {
+                for listener in &this.listeners {
+                    listener.do_send(BlockExecuted(executed.clone()));
+                }
+            }
+            Ok(executed)
+        }))
+    }
+}

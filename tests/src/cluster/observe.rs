@@ -1,0 +1,96 @@
+//! Attaches the checks to a node's wiring.
+//!
+//! Observers are attached after a test has adjusted the wiring, at the ports of the actors. The checks therefore hold for
+//! any replacement: they never query a stand-in that the test may have removed.
+
+mod engine;
+mod signer;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use actix::{Actor, Addr};
+use baton::wiring::{Between, DaPorts, RaftPorts, SupervisorPorts, Wiring};
+use baton_actors::da::Da;
+use baton_actors::signer::audit::MemoryAudit;
+
+use super::proposals::Proposals;
+use super::relay::Relay;
+use crate::power::Power;
+
+pub(crate) use engine::Executions;
+
+/// The observers of one machine.
+pub(super) struct Observers {
+    pub(super) index: usize,
+    pub(super) power: Power,
+    pub(super) executions: Executions,
+    /// Receives every signature, whichever signer made it.
+    pub(super) audit: MemoryAudit,
+    /// Receives the relay between Raft and the supervisor, when the node starts.
+    pub(super) relay: Rc<RefCell<Option<Addr<Relay>>>>,
+}
+
+impl Observers {
+    /// Observes the engine and the signer. Every simulated cluster needs these two.
+    pub(super) fn attach(&self, wiring: &mut Wiring) {
+        self.executions.observe(wiring);
+        signer::observe(wiring, &self.audit, &self.power);
+    }
+
+    /// Observes proposals, and lets a history delay leadership notifications. Interceptors of the test stay in place.
+    pub(super) fn intercept(&self, wiring: &mut Wiring) {
+        let (slot, index) = (self.relay.clone(), self.index);
+        wrap(&mut wiring.supervisor, move |ports| {
+            let relay = Relay::new(ports.leadership.clone()).start();
+            *slot.borrow_mut() = Some(relay.clone());
+            SupervisorPorts { leadership: relay.recipient(), ..ports }
+        });
+        wrap(&mut wiring.proposals, move |ports| RaftPorts {
+            propose: Proposals::new(index, ports.propose).start().recipient(),
+            ..ports
+        });
+    }
+}
+
+/// Adds an interceptor in front of the existing one.
+fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 'static) {
+    let inner = slot.take();
+    *slot = Some(Between::new(move |ports| match inner {
+        Some(Between(inner)) => outer(inner(ports)),
+        None => outer(ports),
+    }));
+}
+
+/// Lets a test adjust the wiring of a history.
+///
+/// The test finds a running DA adapter in `wiring.da`, which it can wrap or replace. If it changes only the adapter's
+/// layer or settings, the node starts a new adapter with those.
+///
+/// If the test discards the simulated engine, state snapshots are switched off: the store does not contain the state of
+/// its replacement.
+pub(super) fn adjust_history(wiring: &mut Wiring, adjust: impl FnOnce(&mut Wiring)) {
+    let adapter = wiring.parts.da.clone().map(|layer| {
+        DaPorts::of(&Da::new(layer, wiring.settings.da.clone(), wiring.metrics.da.clone()).start())
+    });
+    wiring.da.clone_from(&adapter);
+    let engine_token = Arc::new(());
+    if let Some(make) = wiring.parts.execution.take() {
+        let token = engine_token.clone();
+        wiring.parts.execution = Some(Box::new(move || {
+            drop(token);
+            make()
+        }));
+    }
+
+    adjust(wiring);
+
+    let ports = |da: &DaPorts| (da.submit.clone(), da.get.clone(), da.head.clone());
+    if wiring.da.as_ref().map(ports) == adapter.as_ref().map(ports) {
+        wiring.da = None;
+    }
+    if Arc::strong_count(&engine_token) == 1 {
+        wiring.parts.snapshots = None;
+    }
+}

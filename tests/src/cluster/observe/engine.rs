@@ -1,0 +1,245 @@
+//! Records the replies of any engine, and checks the requests that it receives (P5, P7).
+//!
+//! The built-in engine actor is observed at its `Execution`, and a replaced one at its ports.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use baton::wiring::{EnginePorts, Wiring};
+use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
+use baton_messages::chain::Block;
+use baton_messages::engine::{
+    EngineError, EnginePosition, ExecuteBlock, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain,
+    PendingTxs, SetFinal,
+};
+use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
+use baton_messages::types::{Height, StateRoot, Tx};
+use baton_storage::{Backend, Reader, StateExport};
+
+use crate::tap::tap;
+
+/// Number of blocks with recorded results. The sequencer caches more blocks, so it must have each of these results.
+const RESULT_BLOCKS: u64 = 60;
+
+#[derive(Debug, Default)]
+struct State {
+    /// Highest height that the engine reported in any boot.
+    highest: Height,
+    /// Highest height that the store reported as included on DA in any boot.
+    included: Height,
+    /// Highest height that the engine reported in this boot.
+    reached: Height,
+    /// Height in the engine's latest reply.
+    current: Height,
+    /// Results of the latest blocks of this boot.
+    results: BTreeMap<Height, Results>,
+}
+
+impl State {
+    fn move_to(&mut self, height: Height) {
+        // Blocks that are executed again displace older results from the sequencer's cache.
+        if height < self.current {
+            self.results.clear();
+        }
+        self.current = height;
+        self.reached = self.reached.max(height);
+        self.highest = self.highest.max(height);
+    }
+}
+
+/// The progress of one machine's engine. Clones share the record.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Executions(Arc<Mutex<State>>);
+
+impl Executions {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the highest height that the engine has ever reached.
+    pub(crate) fn highest(&self) -> Height {
+        self.state().highest
+    }
+
+    /// Returns the highest height that the engine has reached since the node started.
+    pub(crate) fn reached(&self) -> Height {
+        self.state().reached
+    }
+
+    /// Records the DA progress in the store. A reopened store may report less, but a `SetFinal` request from before the
+    /// reopening is still valid.
+    pub(crate) fn record_included(&self, height: Height) {
+        let mut state = self.state();
+        state.included = state.included.max(height);
+    }
+
+    /// Returns the reason why a client must not have received this outcome as *executed*, if there is one (P3).
+    pub(crate) fn refutes(&self, Outcome { place, result }: &Outcome) -> Option<String> {
+        let state = self.state();
+        if place.height > state.reached {
+            return Some(format!("its engine has executed up to {}", state.reached));
+        }
+        // Results do not survive a restart.
+        let results = state.results.get(&place.height)?;
+        let own = usize::try_from(place.index).ok().and_then(|index| results.get(index));
+        (own != result.as_ref()).then(|| format!("the result was {result:?}, the engine's is {own:?}"))
+    }
+
+    /// Begins a new boot, and observes the engine in this wiring.
+    pub(super) fn observe(&self, wiring: &mut Wiring) {
+        let mut state = self.state();
+        *state = State { highest: state.highest, included: state.included, ..State::default() };
+        drop(state);
+        let observer = Observer { executions: self.clone(), reader: wiring.parts.store.reader() };
+        if let Some(ports) = wiring.engine.take() {
+            wiring.engine = Some(observer.tap(ports));
+        } else if let Some(make) = wiring.parts.execution.take() {
+            wiring.parts.execution = Some(Box::new(move || Box::new(Observed { inner: make(), observer })));
+        }
+    }
+}
+
+#[derive(Clone)]
+struct Observer {
+    executions: Executions,
+    reader: Reader,
+}
+
+impl Observer {
+    fn check_committed(&self, block: &Block) {
+        if let Ok(committed) = self.reader.hash(block.height()) {
+            assert_eq!(committed, Some(block.hash()), "P5: the engine was given an uncommitted block");
+        }
+    }
+
+    fn check_included(&self, height: Height) {
+        let included = self.reader.da_progress().included.max(self.executions.state().included);
+        assert!(height <= included, "P7: {height} was made final, {included} is included");
+    }
+
+    fn record_executed(&self, reply: &Result<Executed, EngineError>) {
+        let Ok(executed) = reply else { return };
+        let mut state = self.executions.state();
+        state.move_to(executed.height);
+        // An engine may answer a repeated request without results.
+        if !executed.results.is_empty() {
+            state.results.insert(executed.height, executed.results.clone());
+        }
+        let oldest = Height(state.reached.0.saturating_sub(RESULT_BLOCKS - 1));
+        state.results.retain(|height, _| *height >= oldest);
+    }
+
+    fn record_position(&self, reply: &Result<EnginePosition, EngineError>) {
+        if let Ok(position) = reply {
+            self.executions.state().move_to(position.height);
+        }
+    }
+
+    fn tap(self, ports: EnginePorts) -> EnginePorts {
+        let [execute, position, rollback, set_final] = [(); 4].map(|()| self.clone());
+        EnginePorts {
+            execute: tap(ports.execute, move |ExecuteBlock { block }, reply| {
+                // A store that was reopened during the call may not have applied the block again yet.
+                if block.height() <= execute.reader.tip().height {
+                    execute.check_committed(block);
+                }
+                execute.record_executed(reply);
+                true
+            }),
+            position: tap(ports.position, move |_, reply| {
+                position.record_position(reply);
+                true
+            }),
+            rollback: tap(ports.rollback, move |_, reply| {
+                rollback.record_position(reply);
+                true
+            }),
+            set_final: tap(ports.set_final, move |SetFinal { height }, _| {
+                set_final.check_included(*height);
+                true
+            }),
+            ..ports
+        }
+    }
+}
+
+/// An engine whose calls pass through an observer.
+struct Observed {
+    inner: Box<dyn Execution>,
+    observer: Observer,
+}
+
+#[async_trait(?Send)]
+impl Execution for Observed {
+    async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError> {
+        self.inner.init_chain(genesis).await
+    }
+
+    async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError> {
+        self.inner.pending_txs(request).await
+    }
+
+    async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
+        self.inner.filter_txs(request).await
+    }
+
+    async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
+        self.observer.check_committed(&block);
+        let reply = self.inner.execute_block(block).await;
+        self.observer.record_executed(&reply);
+        reply
+    }
+
+    async fn execute_shared(
+        &mut self,
+        block: Arc<Block>,
+        sharing: &mut Sharing,
+    ) -> Result<Executed, EngineError> {
+        self.observer.check_committed(&block);
+        let reply = self.inner.execute_shared(block, sharing).await;
+        self.observer.record_executed(&reply);
+        reply
+    }
+
+    async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
+        self.observer.check_included(height);
+        self.inner.set_final(height).await
+    }
+
+    async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
+        self.inner.execution_info().await
+    }
+
+    async fn position(&mut self) -> Result<EnginePosition, EngineError> {
+        let reply = self.inner.position().await;
+        self.observer.record_position(&reply);
+        reply
+    }
+
+    async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
+        let reply = self.inner.rollback(height).await;
+        self.observer.record_position(&reply);
+        reply
+    }
+
+    async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
+        self.inner.prune(height).await
+    }
+
+    async fn submit_txs(&mut self, txs: Vec<Tx>) -> Result<Vec<Receipt>, SubmitError> {
+        self.inner.submit_txs(txs).await
+    }
+
+    async fn export_state(&mut self) -> Result<StateExport, EngineError> {
+        self.inner.export_state().await
+    }
+
+    async fn import_state(
+        &mut self,
+        store: &dyn Backend,
+        step: ImportStep,
+    ) -> Result<ImportProgress, EngineError> {
+        self.inner.import_state(store, step).await
+    }
+}

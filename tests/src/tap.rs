@@ -1,0 +1,56 @@
+//! Taps: actors that forward the messages of one port and inspect the replies.
+
+use std::rc::Rc;
+
+use actix::dev::{MessageResponse, OneshotSender};
+use actix::{Actor, Context, Handler, Message, Recipient};
+use futures::future::LocalBoxFuture;
+
+/// Inspects a request and its reply. Returns whether the reply is delivered.
+type Inspect<M> = Rc<dyn Fn(&M, &<M as Message>::Result) -> bool>;
+
+struct Tap<M: Message<Result: Send> + Send> {
+    port: Recipient<M>,
+    inspect: Inspect<M>,
+}
+
+impl<M: Message<Result: Send> + Send + 'static> Actor for Tap<M> {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        // The actor behind the tap applies its own bound.
+        ctx.set_mailbox_capacity(0);
+    }
+}
+
+/// A reply that may never arrive. The caller then sees a closed mailbox, as it would without the tap.
+struct PendingReply<T>(LocalBoxFuture<'static, Option<T>>);
+
+impl<M: Message<Result: Send> + Send + 'static> MessageResponse<Tap<M>, M> for PendingReply<M::Result> {
+    fn handle(self, _: &mut Context<Tap<M>>, caller: Option<OneshotSender<M::Result>>) {
+        tokio::task::spawn_local(async move {
+            if let (Some(reply), Some(caller)) = (self.0.await, caller) {
+                // The caller may have timed out.
+                let _ = caller.send(reply);
+            }
+        });
+    }
+}
+
+impl<M: Message<Result: Send> + Clone + Send + 'static> Handler<M> for Tap<M> {
+    type Result = PendingReply<M::Result>;
+
+    fn handle(&mut self, request: M, _: &mut Context<Self>) -> Self::Result {
+        let (reply, inspect) = (self.port.send(request.clone()), self.inspect.clone());
+        PendingReply(Box::pin(async move { reply.await.ok().filter(|reply| inspect(&request, reply)) }))
+    }
+}
+
+/// Returns a port that forwards to `port`. `inspect` sees each request with its reply, and returns whether the caller
+/// receives that reply.
+pub(crate) fn tap<M>(port: Recipient<M>, inspect: impl Fn(&M, &M::Result) -> bool + 'static) -> Recipient<M>
+where
+    M: Message<Result: Send> + Clone + Send + 'static,
+{
+    Tap { port, inspect: Rc::new(inspect) }.start().recipient()
+}
