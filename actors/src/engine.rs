@@ -1,9 +1,11 @@
-//! The engine executes committed blocks, one call at a time.
+//! The engine actor executes committed blocks, one call at a time.
 //!
-//! One `Execution` adapter per kind of engine does the work; this actor keeps the calls in
-//! order, gives the recorded answer when a block is asked for again, and tells when the
-//! engine stops answering. It never cancels a call: what an engine does after a cancelled
-//! one is anybody's guess. While a call hangs, everything else is refused, so nothing piles up.
+//! An `Execution` adapter does the work; there is one for each kind of engine. The actor queues the requests
+//! in `handlers.rs` and replies to a repeated `ExecuteBlock` from a cache. It sends `BlockExecuted` after
+//! each block and `EngineHealthChanged` when the engine fails or recovers.
+//!
+//! The actor never cancels a call, because the engine's state would be undefined afterwards. While a call is
+//! past its timeout, the actor refuses all other requests so that no backlog builds up.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -51,34 +53,36 @@ pub use hints::Sharing;
 use importing::{IMPORT, Importing};
 pub use importing::{ImportProgress, ImportStep, Importer, import_records};
 pub use metrics::Metrics;
-use record::Record;
+use record::ResultCache;
 
 use crate::timer::Timer;
 
-/// What an engine does, one adapter per kind.
+/// Adapter for one kind of engine.
 ///
-/// The actor calls one method at a time and waits for it to return. A method must return at
-/// some point: an adapter that talks to another process puts a limit on each exchange. Errors
-/// have the meaning of `EngineError`; in particular `Poison` only for what would fail on
-/// every member, always (P10), and `Unavailable` for everything that may pass.
+/// The actor calls one method at a time and waits for it to return. Every method must return eventually, so
+/// an adapter for another process needs a timeout on each request.
+///
+/// Return `EngineError::Poison` only for a failure that would always occur on every member (P10). Return
+/// `EngineError::Unavailable` for any failure that may be temporary.
 #[async_trait(?Send)]
 pub trait Execution: 'static {
-    /// Prepares the state before the first block. Idempotent; returns the root before the
-    /// first block, also when blocks have been executed since.
+    /// Prepares the genesis state and returns its root. Idempotent: later calls return the same root, even
+    /// after blocks have been executed.
     async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError>;
 
-    /// Lists transactions of the engine's own pool, without those that are said to be in the chain. Consumes nothing.
+    /// Lists the transactions in the engine's pool, except those that `request` reports as already in the
+    /// chain. Does not consume the listed transactions.
     async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError>;
 
-    /// Classifies transactions for the next block, one status for each.
+    /// Classifies transactions for the next block. Returns one status per transaction.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError>;
 
-    /// Executes the block that follows the last executed one. For the last executed block
-    /// itself it returns the same height, hash and root, with or without results.
+    /// Executes the next block. If `block` is the last executed block, returns the same height, hash and root
+    /// as before; the transaction results may then be omitted.
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError>;
 
-    /// As `execute_block`, for engines that verify a built block faster than they build one: see [`Sharing`]. Called in its
-    /// place where [`Config::hints`] is set.
+    /// Executes a block with hints from the leader: see [`Sharing`]. Intended for engines that verify a built
+    /// block faster than they build one. Replaces `execute_block` if [`Config::hints`] is set.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,
@@ -88,40 +92,45 @@ pub trait Execution: 'static {
         self.execute_block(block).await
     }
 
-    /// Marks a height as final. Idempotent; a lower height than before changes nothing.
+    /// Marks a height as final. Idempotent; a height below the current final height is ignored.
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError>;
 
-    /// Limits the engine puts on blocks.
+    /// Returns the engine's limits for a block.
     async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError>;
 
-    /// How far the engine is.
+    /// Returns the engine's last executed block and its state root.
     async fn position(&mut self) -> Result<EnginePosition, EngineError>;
 
-    /// Goes back to the state after a height.
+    /// Reverts the state to the end of block `height`.
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError>;
 
-    /// Forgets what is only needed to go back below a height.
+    /// Deletes the data that is only needed to roll back below `height`.
     async fn prune(&mut self, height: Height) -> Result<(), EngineError>;
 
-    /// Takes transactions into the engine's own pool, in memory: a crash loses them. Only
-    /// engines with such a pool do.
+    /// Adds transactions to the engine's in-memory pool, which does not survive a crash. The default
+    /// implementation refuses them, for engines without a pool.
     async fn submit_txs(&mut self, txs: Vec<Tx>) -> Result<Vec<Receipt>, SubmitError> {
         let _ = txs;
         Err(SubmitError::NotReady("this engine has no pool: submit transactions to the sequencer".into()))
     }
 
-    /// Says what of the store is the state after the last executed block, for a snapshot. By default everything in
-    /// the families `KvState`, `KvTree`, `KvUndo` and `KvMeta`: right for an engine that keeps all of its state there.
+    /// Selects the stored records that make up the state after the last executed block, for a snapshot.
+    ///
+    /// The default selects the whole column families `KvState`, `KvTree`, `KvUndo` and `KvMeta`. This is
+    /// correct for an engine that keeps all of its state there.
     async fn export_state(&mut self) -> Result<StateExport, EngineError> {
         Ok(StateExport::everything())
     }
 
-    /// Takes a part of a snapshot into `store`: four families like the engine's own, empty at first. They take the
-    /// place of the engine's when the root is right; its `generation` is another one then.
+    /// Performs one step of a snapshot import into `store`.
     ///
-    /// By default records are written as they are, and the root is compared only after that, with the one of
-    /// `position`. An engine that computes the root here never gives up a good state for a wrong one. `Corrupt` means
-    /// that the snapshot is wrong.
+    /// `store` is a staging area with the same four column families as the engine's store, initially empty.
+    /// If the imported root is correct, the staged families replace the engine's, and the `generation` of the
+    /// engine's store changes.
+    ///
+    /// The default writes the records unchanged, so the root can only be checked after the replacement,
+    /// through `position`. An engine that computes the root during the import never loses a good state to a
+    /// bad snapshot. Return `Corrupt` if the snapshot is invalid.
     async fn import_state(
         &mut self,
         store: &dyn Backend,
@@ -131,20 +140,21 @@ pub trait Execution: 'static {
     }
 }
 
-/// The request of clients, by its name in metrics.
+/// Call name of client submissions. They have a lower priority than the node's own requests.
 const SUBMIT: &str = "submit_txs";
 
-/// What can be set.
+/// Settings of the engine actor.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// A call that takes longer hangs: the engine counts as unhealthy until it returns.
+    /// Time after which a running call is considered hung. The engine is unhealthy until that call returns.
     pub call_timeout: Duration,
-    /// Most requests that wait for their turn; more are refused. Clients' transactions get half of the places: the
-    /// node's own requests are few, and no client keeps it from making blocks.
+    /// Maximum number of queued requests; further requests are refused. Client submissions may fill only half
+    /// of the queue, so that clients cannot block the node's own requests.
     pub max_waiting: usize,
-    /// Results of so many of the last blocks stay in memory, for who asks again.
+    /// Number of recent blocks whose results are cached for repeated requests.
     pub results_kept: usize,
-    /// Members share what the leader's engine builds: `Execution::execute_shared` is called.
+    /// Whether the leader shares the blocks that its engine builds. If set, the actor calls
+    /// `Execution::execute_shared`.
     pub hints: bool,
 }
 
@@ -154,14 +164,14 @@ impl Default for Config {
     }
 }
 
-/// Everything the engine says, and to whom.
+/// The engine actor's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Learn of each executed block.
+    /// Notified of each executed block.
     pub executed: Vec<Recipient<BlockExecuted>>,
-    /// Learns when the engine stops answering, and when it answers again.
+    /// Notified when the engine becomes unhealthy and when it recovers.
     pub health: Recipient<EngineHealthChanged>,
-    /// Sends what the engine builds to the other members; `None` where there are none, or where `Config::hints` is off.
+    /// Sends built blocks to the other members. `None` on a single node or if `Config::hints` is off.
     pub hints: Option<Recipient<ShareHint>>,
 }
 
@@ -169,43 +179,43 @@ pub struct Engine {
     config: Config,
     links: Links,
     metrics: Metrics,
-    /// Away while a call runs.
+    /// The adapter. `None` while a running call owns it.
     execution: Option<Box<dyn Execution>>,
     waiting: VecDeque<Job>,
     running: Option<Running>,
-    record: Record,
+    record: ResultCache,
     hints: Hints,
     health: Health,
-    /// How snapshots are taken; `None`: this node has none.
+    /// Snapshot settings. `None` if this node has no snapshots.
     snapshots: Option<SnapshotPlan>,
-    /// While a snapshot is being completed: the last final height.
+    /// The latest final height. `Some` only while a snapshot is being completed.
     completing: Option<Height>,
-    /// A snapshot that becomes the engine's state.
+    /// The snapshot import in progress, if any.
     importing: Importing,
-    /// The node is stopping, and closes the store next.
+    /// Set by `Shutdown`. The node closes the store next.
     is_stopped: bool,
 }
 
-/// One call, from request to reply.
+/// A queued request.
 struct Job {
     name: &'static str,
     run: Run,
-    /// Drops the sender of the reply: who asked is answered "unavailable".
+    /// Drops the reply sender, so that the caller receives `Unavailable`.
     abandon: Box<dyn FnOnce()>,
 }
 
-/// Takes its turn.
+/// Starts a job when it reaches the front of the queue.
 type Run = Box<dyn FnOnce(&mut Engine, Box<dyn Execution>) -> Step>;
 
-/// What a job does in its turn.
+/// The outcome of starting a job.
 enum Step {
-    /// It was answered from memory.
+    /// The reply came from the cache. The adapter is handed back unused.
     Answered(Box<dyn Execution>),
-    /// The engine has to be asked.
+    /// A call to the engine, which yields the adapter when it ends.
     Call(LocalBoxFuture<'static, (Box<dyn Execution>, Finish)>),
 }
 
-/// Takes over the result of a call: state changes here, not in the future.
+/// Applies the result of a call to the actor. The call's future has no access to the actor's state.
 type Finish = Box<dyn FnOnce(&mut Engine, &mut Context<Engine>)>;
 
 struct Running {
@@ -216,7 +226,7 @@ struct Running {
 
 type Answer<T> = Result<T, EngineError>;
 
-/// The sender of a reply, shared by the job and by whoever has to drop it.
+/// A reply sender, shared between a job's `run` and `abandon` closures.
 struct Reply<T>(Rc<RefCell<Option<oneshot::Sender<Answer<T>>>>>);
 
 impl<T> Clone for Reply<T> {
@@ -232,17 +242,17 @@ impl<T> Reply<T> {
 
     fn send(&self, answer: Answer<T>) {
         if let Some(sender) = self.0.borrow_mut().take() {
-            // The caller may have given up: the effect is recorded, asking again is safe.
+            // The caller may have timed out. The effect is recorded, so a retry is safe.
             sender.send(answer).ok();
         }
     }
 }
 
 impl Engine {
-    /// Puts the actor together; `start` it where blocking it does no harm (an arbiter of its own).
+    /// Creates the actor. Start it on its own arbiter, because engine calls may block the thread.
     #[must_use]
     pub fn new(execution: Box<dyn Execution>, config: Config, links: Links, metrics: Metrics) -> Self {
-        let record = Record::new(config.results_kept);
+        let record = ResultCache::new(config.results_kept);
         Self {
             config,
             links,
@@ -260,10 +270,11 @@ impl Engine {
         }
     }
 
-    /// Queues a call and returns the future of its answer.
+    /// Queues a call and returns a future of its result.
     ///
-    /// `lookup` may answer from memory when its turn comes; `end` takes the result over.
-    fn ask<T: 'static, F>(
+    /// When the call reaches the front of the queue, `lookup` may supply a cached result. Otherwise `call`
+    /// runs, and `end` applies its result to the actor.
+    fn queue_call<T: 'static, F>(
         &mut self,
         ctx: &mut Context<Self>,
         name: &'static str,
@@ -310,7 +321,7 @@ impl Engine {
         })
     }
 
-    /// Why a new request is not taken, when it is not.
+    /// Returns the reason for refusing a new request, or `None` if the request can be queued.
     fn refusal(&self, name: &str) -> Option<String> {
         if self.is_stopped {
             return Some("this node is stopping".to_owned());
@@ -326,10 +337,10 @@ impl Engine {
         (waiting >= places).then(|| busy(waiting))
     }
 
-    /// Starts the next call, if none runs.
+    /// Starts the next queued call, unless a call is running.
     fn begin_calls(&mut self, ctx: &mut Context<Self>) {
         while let Some(execution) = self.execution.take() {
-            // What clients submit waits for the node's own requests.
+            // The node's own requests take priority over client submissions.
             let own = self.waiting.iter().position(|job| job.name != SUBMIT).unwrap_or(0);
             let Some(job) = self.waiting.remove(own) else {
                 self.execution = Some(execution);
@@ -353,7 +364,7 @@ impl Engine {
         if let Some(running) = this.running.take() {
             running.limit.cancel(ctx);
         }
-        // The call may have failed only because the store was closed meanwhile.
+        // During shutdown, a call may fail just because the store was closed. Ignore its result.
         if this.is_stopped {
             return;
         }
@@ -362,7 +373,8 @@ impl Engine {
         this.begin_calls(ctx);
     }
 
-    /// The running call takes too long: everybody who waits is answered, nobody else may wait.
+    /// Handles the timeout of the running call. Fails that request and all queued ones, and marks the engine
+    /// as hung.
     fn hang(&mut self, _: &mut Context<Self>) {
         if planted(Mutation::HangingEngineIsWell) {
             return;
@@ -373,7 +385,7 @@ impl Engine {
             abandon();
         }
         let refused = self.waiting.len() as u64 + 1;
-        // Dropping a job drops the sender of its reply.
+        // Dropping a job drops its reply sender.
         self.waiting.clear();
         self.metrics.waiting.set(0);
         self.metrics.refused.inc_by(refused);
@@ -387,7 +399,8 @@ impl Engine {
             None => info!("the engine responds again"),
         }
         self.metrics.healthy.set(i64::from(trouble.is_none()));
-        // Reports stay in order and are few; `do_send` keeps both true with a full mailbox.
+        // `do_send` preserves the order of reports even if the mailbox is full. Reports are rare, so
+        // bypassing the mailbox limit is safe.
         self.links.health.do_send(EngineHealthChanged { trouble });
     }
 
@@ -406,7 +419,7 @@ impl Engine {
         };
         self.health.executed();
         self.metrics.duration.observe(began.elapsed().as_secs_f64());
-        self.show(executed.height);
+        self.set_height_gauge(executed.height);
         self.metrics.blocks.inc();
         let skipped = executed.results.iter().filter(|result| matches!(result, TxResult::Skipped(_))).count();
         self.metrics.skipped.inc_by(skipped as u64);
@@ -419,9 +432,9 @@ impl Engine {
             match link.try_send(BlockExecuted(executed.clone())) {
                 Ok(()) => {}
                 Err(SendError::Full(executed)) => {
-                    let told = link.send(executed).timeout(self.config.call_timeout);
-                    ctx.spawn(told.into_actor(self).map(|told, this, _| {
-                        if let Err(error) = told {
+                    let delivery = link.send(executed).timeout(self.config.call_timeout);
+                    ctx.spawn(delivery.into_actor(self).map(|delivery, this, _| {
+                        if let Err(error) = delivery {
                             this.metrics.lost.inc();
                             warn!(%error, "failed to notify an actor of an executed block");
                         }
@@ -435,27 +448,28 @@ impl Engine {
         }
     }
 
-    /// An engine that was restarted may have lost its last executions: what it does not have is
-    /// not answered from memory either, or it would never be replayed.
+    /// Drops cached results above the engine's position. A restarted engine may have lost its last blocks,
+    /// and a cache hit would prevent their replay.
     fn end_position(&mut self, answer: &Answer<EnginePosition>) {
         if let Ok(position) = answer {
             self.record.keep_to(position.height);
-            self.show(position.height);
+            self.set_height_gauge(position.height);
         }
     }
 
-    /// Also before the first block of a life: how far the engine is does not begin with zero.
-    fn show(&self, height: Height) {
+    /// Updates the height gauge. Also called with the engine's position, so that the gauge is correct after a
+    /// restart, before any block is executed.
+    fn set_height_gauge(&self, height: Height) {
         self.metrics.height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
     }
 
     fn end_rollback(&mut self, answer: &Answer<EnginePosition>) {
-        // Also after an error: a rollback may have gone part of the way.
+        // A failed rollback may have reverted some blocks, so it also invalidates the cache.
         match answer {
             Ok(position) => {
                 self.health.rolled_back();
                 self.record.keep_to(position.height);
-                self.show(position.height);
+                self.set_height_gauge(position.height);
                 info!(height = position.height.0, root = %position.root, "rolled back the engine");
             }
             Err(error) => {
@@ -466,7 +480,7 @@ impl Engine {
     }
 }
 
-/// Why requests are refused when so many wait.
+/// Formats the reason for refusing a request when the queue is full.
 fn busy(waiting: usize) -> String {
     format!("{waiting} requests are waiting for it")
 }

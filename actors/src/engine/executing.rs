@@ -1,4 +1,4 @@
-//! Executing a block: when its hint is here, or will not arrive.
+//! Handles `ExecuteBlock`. A follower may first wait for a hint: the block as the leader's engine built it.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,16 +12,16 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::hints::{End, Sharing};
-use super::record::Asked;
+use super::hints::{HintOutcome, Sharing};
+use super::record::BlockId;
 use super::{Answer, Engine, Execution};
 
-/// What one call to the engine gets and leaves.
+/// State shared by the `lookup`, `call` and `end` steps of one execution.
 struct Call {
     began: Cell<Instant>,
-    /// `None`: members share nothing.
+    /// `None` if hints are disabled.
     sharing: Cell<Option<Sharing>>,
-    end: Cell<Option<End>>,
+    end: Cell<Option<HintOutcome>>,
 }
 
 impl Handler<ExecuteBlock> for Engine {
@@ -31,7 +31,7 @@ impl Handler<ExecuteBlock> for Engine {
         let height = message.block.height();
         let wait = self.links.hints.as_ref().and_then(|_| self.hints.wait(height, Instant::now()));
         let Some((longest, hinted)) = wait else { return self.execute(message, ctx) };
-        // The engine answers other requests meanwhile.
+        // Wait outside the call queue, so that other requests are served in the meantime.
         let (sender, receiver) = oneshot::channel();
         let waited = tokio::time::timeout(longest, hinted).into_actor(self);
         ctx.spawn(waited.map(move |waited, this, ctx| {
@@ -40,7 +40,7 @@ impl Handler<ExecuteBlock> for Engine {
                 this.hints.missed(height);
             }
             let answer = this.execute(message, ctx);
-            // The caller may have given up.
+            // The caller may have timed out.
             ctx.spawn(async move { drop(sender.send(answer.await)) }.into_actor(this));
         }));
         Box::pin(async move {
@@ -57,19 +57,19 @@ impl Engine {
         message: ExecuteBlock,
         ctx: &mut Context<Self>,
     ) -> ResponseFuture<Answer<Executed>> {
-        let asked = Asked { height: message.block.height(), hash: message.block.hash() };
+        let block_id = BlockId { height: message.block.height(), hash: message.block.hash() };
         let call = Call { began: Cell::new(Instant::now()), sharing: Cell::default(), end: Cell::default() };
         let (call, looked_up, ended) = {
             let call = Rc::new(call);
             (Rc::clone(&call), Rc::clone(&call), call)
         };
         let lookup = move |this: &mut Self| {
-            let answer = this.record.answer(asked);
+            let answer = this.record.answer(block_id);
             if answer.is_none() {
-                // The hint may have arrived while the block waited for its turn.
+                // Read the hint only now: it may have arrived while the request was queued.
                 looked_up
                     .sharing
-                    .set(this.links.hints.as_ref().map(|share| this.hints.sharing(asked, share)));
+                    .set(this.links.hints.as_ref().map(|share| this.hints.sharing(block_id, share)));
             }
             answer
         };
@@ -91,7 +91,7 @@ impl Engine {
             }
             this.end_execute(ctx, ended.began.get(), answer);
         };
-        self.ask(ctx, "execute_block", lookup, call, end)
+        self.queue_call(ctx, "execute_block", lookup, call, end)
     }
 }
 
@@ -103,7 +103,7 @@ impl Handler<HintShared> for Engine {
     }
 }
 
-/// No hint arrives from a leader that is gone.
+/// Stops waiting for hints from the previous leader.
 impl Handler<LeadershipChanged> for Engine {
     type Result = ();
 

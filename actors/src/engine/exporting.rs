@@ -1,4 +1,7 @@
-//! Taking snapshots of the engine's state, between two blocks and without holding up the next one.
+//! Takes snapshots of the engine's state.
+//!
+//! The state is captured between two blocks and written in the background. A written snapshot stays pending
+//! until the block after it is final, and is then completed.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::chain::Signer;
@@ -15,29 +18,30 @@ use crate::p2p::snapshots::Shelf;
 
 use super::{Engine, Execution, Finish, Job, Metrics, Reply, Step};
 
-/// Snapshots of the engine's state: when they are taken, and what they need.
+/// The snapshot schedule, and the resources needed to export and import snapshots.
 #[derive(Clone, Debug)]
 pub struct SnapshotPlan {
-    /// Where they are kept.
+    /// Storage for the snapshots.
     pub snapshots: Snapshots,
-    /// Where one is put together that becomes the engine's state.
+    /// Staging area in which an imported snapshot is assembled.
     pub staging: Staging,
     /// The store that holds the engine's state.
     pub store: Store,
     /// The signer of the chain's headers.
     pub signer: Signer,
-    /// One is taken at each height that is a multiple of this; zero: only when asked for.
+    /// Interval between snapshots, in blocks: one is taken at each multiple of this value. Zero means only on
+    /// request.
     pub every: u64,
 }
 
 impl SnapshotPlan {
-    /// Snapshots of the engine in this store.
+    /// Creates a plan for the engine whose state is in `store`.
     #[must_use]
     pub fn new(snapshots: Snapshots, store: Store, signer: Signer, every: u64) -> Self {
         Self { snapshots, staging: store.staging(), store, signer, every }
     }
 
-    /// The snapshots, for the peer-to-peer actor to serve.
+    /// Returns the handle through which the p2p actor serves the snapshots.
     #[must_use]
     pub fn shelf(&self) -> Shelf {
         Shelf { snapshots: self.snapshots.clone(), completion: self.store.completion() }
@@ -47,7 +51,7 @@ impl SnapshotPlan {
         self.every > 0 && height.0.is_multiple_of(self.every)
     }
 
-    /// Holds the state of an engine as it is now and begins to write it.
+    /// Captures the engine's current state and starts writing it in the background.
     async fn begin(&self, engine: &mut dyn Execution) -> Result<Height, EngineError> {
         let at = engine.position().await?;
         if at.hash.is_none() {
@@ -73,7 +77,7 @@ impl SnapshotPlan {
 
     fn complete(&self, metrics: &Metrics) {
         let reader = self.store.reader();
-        // A node that follows learns the signer's key from the headers.
+        // A full node learns the signer's key from the headers.
         let signer = reader.follow().map(|follow| follow.signer).filter(|signer| !signer.pub_key.is_empty());
         match self.snapshots.complete(&reader, signer.as_ref().unwrap_or(&self.signer)) {
             Ok(None) => {}
@@ -92,14 +96,15 @@ impl SnapshotPlan {
 }
 
 impl Engine {
-    /// Takes snapshots, and takes the engine's state from one when asked to.
+    /// Enables the export and import of snapshots.
     #[must_use]
     pub fn with_snapshots(mut self, plan: SnapshotPlan) -> Self {
         self.snapshots = Some(plan);
         self
     }
 
-    /// A block was executed: the next one waits while its state is held, where a snapshot is due.
+    /// Queues a snapshot if one is due at the height just executed. The next block waits only until the state
+    /// is captured.
     pub(super) fn snapshot_if_due(&mut self, height: Height) {
         let Some(plan) = self.snapshots.as_ref().filter(|plan| plan.is_due(height)) else { return };
         match plan.snapshots.pending() {
@@ -114,9 +119,9 @@ impl Engine {
         }
     }
 
-    /// Blocks up to a height are final: a snapshot of one of them is complete.
+    /// Completes the pending snapshot if it is below the final height `height`.
     ///
-    /// Runs beside the next blocks: it syncs files, and removes an old snapshot of any size.
+    /// Runs in the background, because it syncs files and deletes an old snapshot, which may be large.
     pub(super) fn begin_completing(&mut self, height: Height, ctx: &mut Context<Self>) {
         let is_final =
             |plan: &&SnapshotPlan| plan.snapshots.pending().is_some_and(|pending| pending < height);
@@ -133,7 +138,8 @@ impl Engine {
         }));
     }
 
-    /// Before everything that waits: the state is that of the last block.
+    /// Queues a snapshot ahead of all other requests, so that it captures the state after the last executed
+    /// block.
     fn queue_snapshot(&mut self, reply: Option<Reply<Height>>) {
         let Some(plan) = self.snapshots.clone() else { return };
         let dropped = reply.clone();

@@ -1,4 +1,4 @@
-//! What the engine is asked, one handler per message.
+//! Handlers for the engine actor's simple requests. Each one queues a call to the adapter, except `Shutdown`.
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::engine::{
@@ -12,12 +12,12 @@ use futures::FutureExt;
 
 use super::{Answer, Engine, Execution};
 
-/// Looks nothing up.
-fn nothing<T>(_: &mut Engine) -> Option<Answer<T>> {
+/// The `lookup` step of calls whose results are not cached.
+fn no_lookup<T>(_: &mut Engine) -> Option<Answer<T>> {
     None
 }
 
-/// Takes nothing over.
+/// The `end` step of calls that do not change the actor's state.
 fn unchanged<T>(_: &mut Engine, _: &mut Context<Engine>, _: &Answer<T>) {}
 
 impl Handler<InitChain> for Engine {
@@ -28,7 +28,7 @@ impl Handler<InitChain> for Engine {
             let answer = engine.init_chain(message).await;
             (engine, answer)
         };
-        self.ask(ctx, "init_chain", nothing, call, unchanged)
+        self.queue_call(ctx, "init_chain", no_lookup, call, unchanged)
     }
 }
 
@@ -40,7 +40,7 @@ impl Handler<PendingTxs> for Engine {
             let answer = engine.pending_txs(message).await;
             (engine, answer)
         };
-        self.ask(ctx, "pending_txs", nothing, call, unchanged)
+        self.queue_call(ctx, "pending_txs", no_lookup, call, unchanged)
     }
 }
 
@@ -49,17 +49,17 @@ impl Handler<FilterTxs> for Engine {
 
     fn handle(&mut self, message: FilterTxs, ctx: &mut Self::Context) -> Self::Result {
         let call = |mut engine: Box<dyn Execution>| async move {
-            let asked = message.txs.len();
+            let tx_count = message.txs.len();
             let answer = match engine.filter_txs(message).await {
-                Ok(statuses) if statuses.len() != asked => Err(EngineError::Unavailable(format!(
-                    "the engine classified {} of {asked} transactions",
+                Ok(statuses) if statuses.len() != tx_count => Err(EngineError::Unavailable(format!(
+                    "the engine classified {} of {tx_count} transactions",
                     statuses.len()
                 ))),
                 answer => answer,
             };
             (engine, answer)
         };
-        self.ask(ctx, "filter_txs", nothing, call, unchanged)
+        self.queue_call(ctx, "filter_txs", no_lookup, call, unchanged)
     }
 }
 
@@ -76,7 +76,7 @@ impl Handler<SetFinal> for Engine {
                 this.begin_completing(message.height, ctx);
             }
         };
-        self.ask(ctx, "set_final", nothing, call, end)
+        self.queue_call(ctx, "set_final", no_lookup, call, end)
     }
 }
 
@@ -88,7 +88,7 @@ impl Handler<GetExecutionInfo> for Engine {
             let answer = engine.execution_info().await;
             (engine, answer)
         };
-        self.ask(ctx, "execution_info", nothing, call, unchanged)
+        self.queue_call(ctx, "execution_info", no_lookup, call, unchanged)
     }
 }
 
@@ -100,7 +100,7 @@ impl Handler<GetPosition> for Engine {
             let answer = engine.position().await;
             (engine, answer)
         };
-        self.ask(ctx, "position", nothing, call, |this, _, answer| this.end_position(answer))
+        self.queue_call(ctx, "position", no_lookup, call, |this, _, answer| this.end_position(answer))
     }
 }
 
@@ -112,7 +112,7 @@ impl Handler<Rollback> for Engine {
             let answer = engine.rollback(message.height).await;
             (engine, answer)
         };
-        self.ask(ctx, "rollback", nothing, call, |this, _, answer| this.end_rollback(answer))
+        self.queue_call(ctx, "rollback", no_lookup, call, |this, _, answer| this.end_rollback(answer))
     }
 }
 
@@ -124,11 +124,12 @@ impl Handler<Prune> for Engine {
             let answer = engine.prune(message.height).await;
             (engine, answer)
         };
-        self.ask(ctx, "prune", nothing, call, unchanged)
+        self.queue_call(ctx, "prune", no_lookup, call, unchanged)
     }
 }
 
-/// Begins no further call, and does not wait for the running one: the next start repeats what is missing.
+/// Drops the queued calls and does not wait for the running one. Unfinished work is repeated after the
+/// restart.
 impl Handler<Shutdown> for Engine {
     type Result = ();
 
@@ -138,8 +139,8 @@ impl Handler<Shutdown> for Engine {
     }
 }
 
-/// For engines with a pool of their own: RPC hands transactions to the engine instead of to
-/// the sequencer, and the reaper brings them there.
+/// Adds transactions to the engine's pool, if it has one. With such an engine, RPC submits here, and the
+/// reaper moves the transactions to the sequencer.
 impl Handler<SubmitTxs> for Engine {
     type Result = ResponseFuture<Result<Vec<Receipt>, SubmitError>>;
 
@@ -148,7 +149,7 @@ impl Handler<SubmitTxs> for Engine {
             let answer = engine.submit_txs(message.txs).await;
             (engine, Ok(answer))
         };
-        let answer = self.ask(ctx, super::SUBMIT, nothing, call, unchanged);
+        let answer = self.queue_call(ctx, super::SUBMIT, no_lookup, call, unchanged);
         let refused = |error: EngineError| Err(SubmitError::NotReady(error.to_string()));
         Box::pin(answer.map(move |answer| answer.unwrap_or_else(refused)))
     }

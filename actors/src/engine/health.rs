@@ -1,38 +1,38 @@
-//! How the engine is doing, from what its calls returned.
+//! Derives the engine's health from the results of its calls.
 
 use std::time::Duration;
 
 use baton_messages::engine::EngineError;
 
-/// How the trouble begins while a call runs for too long; its name and the limit follow.
+/// Prefix of the health report for a hung call. The call's name and the timeout follow it.
 pub const HANGS: &str = "the engine has not responded to";
 
-/// Decides when there is something to report.
+/// The engine's current problems, and the last one that was reported.
 #[derive(Debug, Default)]
 pub(super) struct Health {
-    /// A call has not returned in time.
+    /// Set while a call is past its timeout.
     hung: Option<String>,
-    /// The last call said "unavailable".
+    /// Set if the last call returned `Unavailable`.
     unavailable: Option<String>,
-    /// A block fails on every member; passes when a block was executed or taken back.
+    /// Set if a block fails on every member. Cleared by a successful execution or a rollback.
     poison: Option<String>,
-    /// The engine's state is damaged; stays.
+    /// Set if the engine's state is damaged. Never cleared.
     corrupt: Option<String>,
-    told: Option<String>,
+    reported: Option<String>,
 }
 
 impl Health {
-    /// A call has been running for longer than the limit.
+    /// Records that a call has exceeded its timeout.
     pub(super) fn hangs(&mut self, call: &str, limit: Duration) {
         self.hung = Some(format!("{HANGS} {call} for {limit:?}"));
     }
 
-    /// What hangs, if something does.
+    /// Returns a description of the hung call, if there is one.
     pub(super) fn hung(&self) -> Option<&str> {
         self.hung.as_deref()
     }
 
-    /// A call returned, with or without an error.
+    /// Records that a call returned, with its error if it failed.
     pub(super) fn answered(&mut self, error: Option<&EngineError>) {
         self.hung = None;
         self.unavailable = None;
@@ -49,24 +49,25 @@ impl Health {
         }
     }
 
-    /// A block was executed.
+    /// Records a successful execution.
     pub(super) fn executed(&mut self) {
         self.poison = None;
     }
 
-    /// Blocks were taken back.
+    /// Records a successful rollback.
     pub(super) fn rolled_back(&mut self) {
         self.poison = None;
     }
 
-    /// The trouble to report, when it is not what was reported last.
+    /// Returns the most severe problem if it differs from the last report. `Some(None)` means that the engine
+    /// has recovered.
     pub(super) fn changed(&mut self) -> Option<Option<String>> {
         let trouble = [&self.corrupt, &self.poison, &self.hung, &self.unavailable];
         let trouble = trouble.into_iter().flatten().next().cloned();
-        if trouble == self.told {
+        if trouble == self.reported {
             return None;
         }
-        self.told.clone_from(&trouble);
+        self.reported.clone_from(&trouble);
         Some(trouble)
     }
 }

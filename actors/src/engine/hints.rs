@@ -1,8 +1,9 @@
-//! What the leader's engine built, for engines that verify a built block faster than they build one.
+//! Tracks hints. A hint is a block as the leader's engine built it. Some engines verify such a block faster
+//! than they build it themselves.
 //!
-//! Only engines with `Config::hints` take part. A hint arrives a little after the commit, so a follower's block waits for it,
-//! but only while hints can be expected: the leader is known and has sent them lately. The wait ends with a time-out, with
-//! another leader, or when the leader reports that it has no hint for the block.
+//! Hints are used only if `Config::hints` is set. A hint arrives shortly after the commit, so a follower
+//! delays execution for it, provided that the leader is known and has sent hints recently. The wait ends
+//! early if the leader changes or reports that it has no hint for the block. Otherwise a timeout ends it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,34 +16,34 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::record::Asked;
+use super::record::BlockId;
 
-/// Hints of so many of the last blocks stay in memory, for an engine that is a little behind.
-const KEPT: usize = 64;
-/// A block waits for at least this long, where it waits at all: a full block may follow empty ones.
-const AT_LEAST: Duration = Duration::from_secs(2);
-/// A leader whose hints take longer is not waited for.
-const AT_MOST: Duration = Duration::from_secs(4);
-/// Most blocks that wait. The syncer asks for one at a time.
-const WAITING: usize = 4;
+/// Number of recent hints kept in memory, for an engine that lags slightly.
+const MAX_HINTS: usize = 64;
+/// Minimum timeout for a hint. Recent delays can be misleading, because a full block may follow empty ones.
+const MIN_HINT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum timeout for a hint. If the leader's hints take longer, the follower stops waiting for them.
+const MAX_HINT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Maximum number of requests waiting for a hint. The syncer sends one request at a time.
+const MAX_WAITING_REQUESTS: usize = 4;
 
-/// What is known of hints here.
+/// Received hints, and the requests that are waiting for one.
 #[derive(Debug, Default)]
 pub(super) struct Hints {
     known: BTreeMap<Height, BuildHint>,
     leads: bool,
     leader: Option<MemberId>,
-    /// The leader sends hints in time.
+    /// Whether the leader has been sending hints in time.
     expected: bool,
-    /// The block that was requested last, and when.
+    /// Height and time of the last execution request.
     requested: Option<(Height, Instant)>,
-    /// How long after the request the last hints arrived.
+    /// Recent delay between a request and its hint: a maximum that halves with each new hint.
     delay: Duration,
     waiting: Vec<(Height, oneshot::Sender<()>)>,
 }
 
 impl Hints {
-    /// Another member leads, or none, or this one.
+    /// Records the current leader. `leads` is true if this node is the leader.
     pub(super) fn led_by(&mut self, leader: Option<MemberId>, leads: bool) {
         if leader == self.leader && leads == self.leads {
             return;
@@ -52,47 +53,47 @@ impl Hints {
         self.waiting.clear();
     }
 
-    /// The leader has sent a hint.
+    /// Stores a hint from the leader and releases the requests up to its height.
     pub(super) fn shared(&mut self, hint: BuildHint, now: Instant) {
         let height = hint.height;
         let late = self.requested.filter(|(requested, _)| *requested == height).map(|(_, at)| now - at);
         self.delay = late.unwrap_or_default().max(self.delay / 2);
-        self.expected = self.leader.is_some() && !self.leads && late.unwrap_or_default() <= AT_MOST;
+        self.expected = self.leader.is_some() && !self.leads && late.unwrap_or_default() <= MAX_HINT_TIMEOUT;
         self.known.insert(height, hint);
-        while self.known.len() > KEPT {
+        while self.known.len() > MAX_HINTS {
             self.known.pop_first();
         }
         self.waiting.retain(|(waiting, _)| *waiting > height);
     }
 
-    /// A block is requested. Returns how long it waits for its hint at most, and what ends the wait earlier; `None`: it does
-    /// not wait.
+    /// Registers an execution request. Returns the timeout for its hint and a receiver that resolves when the
+    /// wait ends early. Returns `None` if the block should be executed at once.
     pub(super) fn wait(&mut self, height: Height, now: Instant) -> Option<(Duration, oneshot::Receiver<()>)> {
         self.requested = Some((height, now));
         let newest = self.known.last_key_value().map_or(Height(0), |(height, _)| *height);
-        if !self.expected || height <= newest || self.waiting.len() >= WAITING {
+        if !self.expected || height <= newest || self.waiting.len() >= MAX_WAITING_REQUESTS {
             return None;
         }
         let (sender, receiver) = oneshot::channel();
         self.waiting.push((height, sender));
-        Some(((self.delay * 2).clamp(AT_LEAST, AT_MOST), receiver))
+        Some(((self.delay * 2).clamp(MIN_HINT_TIMEOUT, MAX_HINT_TIMEOUT), receiver))
     }
 
-    /// No hint arrived in time. The next blocks do not wait until one arrives again.
+    /// Records a timeout. Later requests do not wait until the leader sends a hint again.
     pub(super) fn missed(&mut self, height: Height) {
         self.expected = false;
         self.waiting.retain(|(waiting, _)| *waiting != height);
     }
 
-    /// What the engine gets with a block.
-    pub(super) fn sharing(&self, asked: Asked, share: &Recipient<ShareHint>) -> Sharing {
-        let Asked { height, hash: block } = asked;
+    /// Builds the `Sharing` that is passed to the adapter with a block.
+    pub(super) fn sharing(&self, block_id: BlockId, share: &Recipient<ShareHint>) -> Sharing {
+        let BlockId { height, hash: block } = block_id;
         if self.leads {
             let share = share.clone();
             return Sharing::leading(move |built| {
                 let mut hint = BuildHint { height, block, built };
                 hint.shorten();
-                // A hint that finds no room is lost.
+                // The hint is dropped if the mailbox is full.
                 let _ = share.try_send(ShareHint(hint));
             });
         }
@@ -101,29 +102,30 @@ impl Hints {
     }
 }
 
-/// How a block was executed, as far as hints are concerned.
+/// How a hint was used in the execution of a block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum End {
-    /// This node leads and gets no hints.
+pub(super) enum HintOutcome {
+    /// This node is the leader and receives no hints.
     #[default]
     Leads,
     /// There was no hint.
     Missing,
     /// The engine refused the hint and built the block.
     Refused,
-    /// The engine verified what the leader's engine built.
+    /// The engine verified the hint instead of building the block.
     Used,
 }
 
-/// What members share about the execution of one block.
+/// The hint exchange for one block. On the leader, the adapter shares the block that it built. On a follower,
+/// the adapter receives that block as a hint.
 #[derive(Default)]
 pub struct Sharing {
     hint: Option<Bytes>,
     share: Option<Share>,
-    end: End,
+    end: HintOutcome,
 }
 
-/// Sends what the engine built, or that there is nothing to wait for.
+/// Sends the built block to the other members. `None` notifies them that no hint will follow.
 type Share = Box<dyn FnOnce(Option<Bytes>)>;
 
 impl fmt::Debug for Sharing {
@@ -133,52 +135,54 @@ impl fmt::Debug for Sharing {
 }
 
 impl Sharing {
-    /// On the leader. `share` is called once: with what the engine built, or with `None`.
+    /// Creates the leader's side. `share` is called once, with the built block or with `None`.
     pub fn leading(share: impl FnOnce(Option<Bytes>) + 'static) -> Self {
         Self { share: Some(Box::new(share)), ..Self::default() }
     }
 
-    /// On another member, with the hint if there is one.
+    /// Creates a follower's side, with the leader's hint if it has arrived.
     #[must_use]
     pub fn following(hint: Option<Bytes>) -> Self {
-        Self { hint, share: None, end: End::Missing }
+        Self { hint, share: None, end: HintOutcome::Missing }
     }
 
-    /// What the leader's engine built, as it was given to [`share`](Self::share) there. Nothing in it is verified.
+    /// Takes the hint: the bytes that the leader passed to [`share`](Self::share). The caller must verify
+    /// them.
     pub fn hint(&mut self) -> Option<Bytes> {
         let hint = self.hint.take();
         if hint.is_some() {
-            self.end = End::Refused;
+            self.end = HintOutcome::Refused;
         }
         hint
     }
 
-    /// The hint was right, and the block is executed with it.
+    /// Records that the hint was valid and that the block was executed with it.
     pub const fn used(&mut self) {
-        self.end = End::Used;
+        self.end = HintOutcome::Used;
     }
 
-    /// Whether the hint was right.
+    /// Returns whether the block was executed with the hint.
     #[must_use]
     pub const fn is_used(&self) -> bool {
-        matches!(self.end, End::Used)
+        matches!(self.end, HintOutcome::Used)
     }
 
-    /// Whether the other members can use what this engine builds.
+    /// Returns whether the adapter should share the block that it builds.
     #[must_use]
     pub const fn is_wanted(&self) -> bool {
         self.share.is_some()
     }
 
-    /// Sends what this engine built to the other members. Best before it is executed here: they begin at the same time.
+    /// Sends the built block to the other members. Call this before executing the block, so that all members
+    /// execute it in parallel.
     pub fn share(&mut self, built: Bytes) {
         if let Some(share) = self.share.take() {
             share(Some(built));
         }
     }
 
-    /// The call has ended. Where nothing was shared, the other members stop waiting.
-    pub(super) fn end(self) -> End {
+    /// Ends the exchange. If the leader shared nothing, notifies the other members so that they stop waiting.
+    pub(super) fn end(self) -> HintOutcome {
         if let Some(share) = self.share {
             share(None);
         }
@@ -255,9 +259,9 @@ mod tests {
         (1..=1_000).for_each(|height| hints.shared(hint(height), start));
         assert_eq!(
             (hints.known.len(), hints.known.first_key_value().map(|(height, _)| height.0)),
-            (KEPT, Some(937))
+            (MAX_HINTS, Some(937))
         );
         let ends: Vec<_> = (0..10).filter_map(|_| hints.wait(Height(1_001), start)).collect();
-        assert_eq!(ends.len(), WAITING);
+        assert_eq!(ends.len(), MAX_WAITING_REQUESTS);
     }
 }

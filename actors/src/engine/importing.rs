@@ -1,5 +1,8 @@
-//! Taking a snapshot into the engine: every part is checked, and the engine keeps its state until the root of the
-//! new one is the one that the chain commits to.
+//! Imports a snapshot into the engine.
+//!
+//! Each chunk is checked against the manifest and written to a staging area. If the adapter can compute the
+//! root of the staged state, the engine keeps its old state until that root matches the manifest's. Otherwise
+//! the root is checked after the replacement, and a mismatch leaves the engine empty.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,35 +21,36 @@ use tracing::info;
 
 use super::{Answer, Engine, Execution};
 
-/// The request, by its name in metrics.
+/// Call name of the import steps.
 pub(super) const IMPORT: &str = "import_state";
 
-/// What is asked of an engine while it takes a snapshot in.
+/// One step of a snapshot import, passed to the adapter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImportStep {
-    /// The first one. Nothing is in the given store.
+    /// The first step. The staging store is empty.
     Begin,
-    /// The next records, as `export_state` named them.
+    /// The next records, as selected by `export_state`.
     Records(Vec<Record>),
-    /// There are no more records. Asked again while the answer is `More`.
+    /// All records have been passed. Repeated as long as the adapter returns `More`.
     Finish,
 }
 
-/// How far an engine is with a snapshot.
+/// The adapter's reply to an import step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImportProgress {
     /// Ready for the next step.
     More,
-    /// The state is complete. Where the engine is with it, and the root that follows from the records; `None`: this
-    /// engine cannot tell before it uses the state.
+    /// The staged state is complete. Holds its position, with the root computed from the records. `None` if
+    /// the adapter cannot compute the root before it switches to the new state.
     Done(Option<EnginePosition>),
 }
 
-/// Writes records as they are, which is all that an engine needs whose state is nothing but records.
+/// Writes the records to `store` unchanged. Sufficient for an engine whose state consists only of these
+/// records.
 ///
 /// # Errors
 ///
-/// `Unavailable` when the device fails.
+/// Returns `Unavailable` if the disk fails or is full, and `Corrupt` if the store is damaged.
 pub fn import_records(store: &dyn Backend, step: ImportStep) -> Result<ImportProgress, EngineError> {
     match step {
         ImportStep::Begin => Ok(ImportProgress::More),
@@ -67,7 +71,8 @@ fn failed(error: StoreError) -> EngineError {
     }
 }
 
-/// What an engine finds wrong with a snapshot is the fault of its source: the engine's own state is not read.
+/// Blames `Corrupt` on the snapshot rather than on the engine: an import does not read the engine's own
+/// state.
 fn refused(error: EngineError) -> ImportError {
     match error {
         EngineError::Corrupt(reason) => ImportError::Refused(reason),
@@ -75,7 +80,7 @@ fn refused(error: EngineError) -> ImportError {
     }
 }
 
-/// A snapshot on its way into an engine.
+/// A snapshot import in progress.
 pub struct Importer {
     staging: Staging,
     manifest: Manifest,
@@ -85,11 +90,11 @@ pub struct Importer {
 }
 
 enum Stage {
-    /// Chunks are taken.
+    /// Chunks are being written to the staging area.
     Filling,
-    /// The root was checked.
+    /// The staged state was accepted and is replacing the engine's state.
     Replacing(Replacement),
-    /// The store failed meanwhile: the engine has half a state, which has to go.
+    /// The store failed during the replacement. The engine's state is incomplete and must be cleared.
     Failed,
 }
 
@@ -100,11 +105,11 @@ impl std::fmt::Debug for Importer {
 }
 
 impl Importer {
-    /// Begins with the snapshot of this manifest.
+    /// Starts importing the snapshot that `manifest` describes.
     ///
     /// # Errors
     ///
-    /// `ImportError` when the store fails.
+    /// Returns an error if the store or the engine fails.
     pub async fn begin(
         engine: &mut dyn Execution,
         staging: Staging,
@@ -115,11 +120,12 @@ impl Importer {
         Ok(Self { staging, manifest, staged, chunks: 0, stage: Stage::Filling })
     }
 
-    /// Takes the next chunk.
+    /// Imports the next chunk.
     ///
     /// # Errors
     ///
-    /// `Refused` when it is not the one that the manifest names, or nothing of this engine's.
+    /// Returns `Refused` if the chunk's hash differs from the manifest's, or if its records are invalid for
+    /// this engine.
     pub async fn take(&mut self, engine: &mut dyn Execution, chunk: &Bytes) -> Result<(), ImportError> {
         let wanted = self.manifest.chunks.get(self.chunks);
         if wanted != Some(&Hash::of(chunk)) {
@@ -130,11 +136,12 @@ impl Importer {
         engine.import_state(&*self.staged, ImportStep::Records(records)).await.map(drop).map_err(refused)
     }
 
-    /// Does the next part of what follows the last chunk. Returns the engine's new position at the end.
+    /// Performs the next step of finishing the import. Call it after the last chunk, and repeat until it
+    /// returns the engine's new position.
     ///
     /// # Errors
     ///
-    /// `Refused` when the state has another root than its manifest.
+    /// Returns `Refused` if chunks are missing or the imported state does not match the manifest.
     pub async fn finish(
         &mut self,
         engine: &mut dyn Execution,
@@ -165,14 +172,14 @@ impl Importer {
         self.stage = Stage::Filling;
         let position = engine.position().await?;
         if let Err(wrong) = self.compare(&position) {
-            // Only an engine that could not tell before.
+            // Reached only if the adapter could not compute the root before the replacement.
             self.staging.clear_engine().map_err(failed)?;
             return Err(wrong);
         }
         Ok(Some(position))
     }
 
-    /// Whether an engine with this state is where the manifest says.
+    /// Checks that `found` has the manifest's height, block hash and root.
     fn compare(&self, found: &EnginePosition) -> Result<(), ImportError> {
         let Manifest { height, hash, root, .. } = &self.manifest;
         let is_same_block = found.height == *height && found.hash.is_none_or(|found| found == *hash);
@@ -186,7 +193,8 @@ impl Importer {
         Err(ImportError::Refused(reason))
     }
 
-    /// The engine's own state is gone, and the new one is not whole yet.
+    /// Returns whether the engine's state is partly replaced. After a failed replacement, first tries to
+    /// clear that state.
     fn is_replacing(&mut self) -> bool {
         if matches!(self.stage, Stage::Failed) && self.staging.clear_engine().is_ok() {
             self.stage = Stage::Filling;
@@ -195,12 +203,12 @@ impl Importer {
     }
 }
 
-/// The import that the engine actor is busy with, shared with its calls.
+/// The import in progress, shared between the actor and its calls.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Importing(Rc<RefCell<Option<Importer>>>);
 
 impl Importing {
-    /// Whether anything else has to wait until the state is whole.
+    /// Returns whether the engine's state is partly replaced. Other requests are refused during that time.
     pub(super) fn is_replacing(&self) -> bool {
         self.0.borrow_mut().as_mut().is_some_and(Importer::is_replacing)
     }
@@ -211,7 +219,7 @@ impl Importing {
         staging: Staging,
         message: ImportState,
     ) -> Result<Option<EnginePosition>, ImportError> {
-        // Calls come one at a time: nobody else looks for it meanwhile.
+        // Calls run one at a time, so no other call needs the importer while it is taken out.
         let before = self.0.borrow_mut().take();
         if let ImportState::Begin(manifest) = message {
             let importer = Importer::begin(engine, staging, *manifest).await?;
@@ -241,7 +249,7 @@ impl Handler<ImportState> for Engine {
         };
         let importing = self.importing.clone();
         let call = move |mut engine: Box<dyn Execution>| async move {
-            // What is refused is no trouble of the engine.
+            // A refused snapshot must not affect the engine's health.
             let answer = match importing.step(engine.as_mut(), staging, message).await {
                 Err(ImportError::Engine(error)) => Err(error),
                 other => Ok(other),
@@ -254,10 +262,10 @@ impl Handler<ImportState> for Engine {
             if let Ok(Ok(Some(position))) = answer {
                 info!(height = position.height.0, root = %position.root, "the engine continues from a snapshot");
                 this.record.clear();
-                this.show(position.height);
+                this.set_height_gauge(position.height);
             }
         };
-        let answer = self.ask(ctx, IMPORT, |_| None, call, end);
+        let answer = self.queue_call(ctx, IMPORT, |_| None, call, end);
         Box::pin(answer.map(|answer| answer.unwrap_or_else(|error| Err(error.into()))))
     }
 }

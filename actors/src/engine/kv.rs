@@ -1,12 +1,12 @@
-//! The key-value app: the engine that is built in.
+//! The built-in engine: a key-value app.
 //!
-//! A transaction is `key=value` bytes, as in ev-node's testapp (wire section 7.1). A transaction that
-//! is none is skipped, always and everywhere, so no block is ever poison (P10). The state root
-//! comes from a hash tree that is updated, not rebuilt (ADR 0004).
+//! A transaction is the bytes `key=value`, as in testapp, ev-node's example application. Every node skips
+//! malformed transactions in the same way, so no block can fail with `Poison` (P10). The state root comes
+//! from an incrementally updated hash tree (ADR 0004).
 //!
-//! Everything a block changes goes into one batch, unsynced: state, tree, the way back and the
-//! position. It follows the block in the store's write-ahead log, so after a crash the
-//! engine may be behind the blocks but never ahead of them (P4), and is replayed.
+//! Each block is written as one unsynced batch with the values, the tree nodes, the undo record and the
+//! position. That batch follows the block itself in the store's write-ahead log. After a crash the engine can
+//! therefore be behind the stored blocks, but never ahead of them (P4). The missing blocks are replayed.
 
 use std::sync::Arc;
 
@@ -42,19 +42,19 @@ pub use pool::Limits as PoolLimits;
 use pool::Pool;
 use testapp::Testapp;
 pub use view::{Listing, Stats, View};
-use written::Written;
+use written::WriteCache;
 
-/// Most bytes of replaced values that are kept for the way back from one block: all of them are in memory at a time,
-/// and a record above 64 MiB could not be read again.
-const MOST_UNDO: usize = 16 << 20;
+/// Maximum bytes of old values in one block's undo record. The whole record is held in memory, and a record
+/// above 64 MiB could not be decoded.
+const MAX_UNDO_BYTES: usize = 16 << 20;
 
-/// What the state roots are. The same on every node of a chain, for ever.
+/// How state roots are computed. Must be the same on all nodes and must never change for a chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Roots {
     /// The root of a hash tree, 32 bytes (ADR 0004).
     #[default]
     Tree,
-    /// What ev-node's testapp computes: the text of everything that was ever set.
+    /// The root of ev-node's testapp: the concatenated text of all assignments since genesis.
     Testapp,
 }
 
@@ -67,15 +67,15 @@ impl std::fmt::Display for Roots {
     }
 }
 
-/// What can be set.
+/// Settings of the key-value app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// What the state roots are.
+    /// How state roots are computed.
     pub roots: Roots,
-    /// So many of the last blocks can be taken back.
+    /// Number of recent blocks that can be rolled back.
     pub undo_blocks: u64,
-    /// With a pool, transactions go to the engine and the reaper brings them to the sequencer.
-    /// Without, the sequencer takes them, durably.
+    /// Limits of the engine's in-memory pool, from which the reaper moves transactions to the sequencer. With
+    /// `None`, clients submit directly to the sequencer's durable queue.
     pub pool: Option<PoolLimits>,
 }
 
@@ -91,21 +91,23 @@ pub struct Kv {
     config: Config,
     /// `None` before `init_chain`.
     head: Option<Head>,
-    /// A write failed: what is stored is read again before anything else.
-    doubtful: bool,
-    /// The store's generation that the head was read in.
+    /// Set while memory may differ from the store, as after a failed write. The next call then reloads the
+    /// head.
+    needs_reload: bool,
+    /// The store's generation when the head was loaded. It changes when the store is reopened or a snapshot
+    /// is imported.
     generation: u64,
     pool: Option<Pool>,
-    /// All entries, where roots are testapp's.
+    /// The entries that make up the root. `Some` only with `Roots::Testapp`.
     testapp: Option<Testapp>,
-    /// The root of what has entered the tree of a snapshot.
+    /// Root of the partial tree during a snapshot import.
     imported: Hash,
-    /// The upper levels of the tree.
-    upper: tree::Upper,
-    written: Written,
+    /// Cache of the tree's upper levels.
+    upper: tree::UpperCache,
+    written: WriteCache,
 }
 
-/// What each failure of the store means to who asks the engine.
+/// Converts a store error to an engine error.
 fn failed(error: StoreError) -> EngineError {
     match error {
         StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
@@ -113,32 +115,33 @@ fn failed(error: StoreError) -> EngineError {
     }
 }
 
-/// Why the app's state cannot be used.
+/// The reason why the app's state cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// It cannot be read.
+    /// The state cannot be read.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// It was made with roots of the other kind. With these, it and the chain would be ruined.
+    /// The state was created with the other kind of roots. Continuing would corrupt both the state and the
+    /// chain.
     #[error(
         "the state in this store has roots of the kind {has}, but engine.kv_roots is {set}: it must stay as it was when the \
          chain began (in evnode.yaml, or given at every start)"
     )]
     Roots {
-        /// What it was made with.
+        /// The kind of the stored state.
         has: Roots,
-        /// What is set.
+        /// The configured kind.
         set: Roots,
     },
 }
 
 impl Kv {
-    /// Opens the app's state in a store; a new store is empty.
+    /// Opens the app's state in a store. A new store gives an empty state.
     ///
     /// # Errors
     ///
-    /// `Engine` with `Unavailable` when the device fails, with `Corrupt` when the position cannot be read; `Roots`
-    /// when the state was made with another setting.
+    /// Returns `Engine(Unavailable)` if the disk fails, and `Engine(Corrupt)` if the stored position is
+    /// damaged. Returns `Roots` if the state was created with a different `config.roots`.
     pub fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Self, OpenError> {
         let generation = backend.generation();
         let head = Head::load(backend.as_ref()).map_err(failed)?;
@@ -156,17 +159,17 @@ impl Kv {
             backend,
             config,
             head,
-            doubtful: false,
+            needs_reload: false,
             generation,
             pool,
             testapp,
             imported,
-            upper: tree::Upper::default(),
-            written: Written::default(),
+            upper: tree::UpperCache::default(),
+            written: WriteCache::default(),
         })
     }
 
-    /// The root of the newest state, which has this hash.
+    /// Returns the current state root, given the hash stored in the head.
     fn state_root(&self, root: Hash) -> StateRoot {
         self.testapp.as_ref().map_or_else(|| StateRoot(root.to_bytes()), Testapp::root)
     }
@@ -182,44 +185,44 @@ impl Kv {
         if self.testapp.is_some() { Hash::of(&[]) } else { tree::empty_root() }
     }
 
-    /// The read side.
+    /// Returns a read-only view of the state.
     #[must_use]
     pub fn view(&self) -> View {
         View::new(Arc::clone(&self.backend))
     }
 
-    /// Where the app stands, if the chain has begun.
-    fn begun(&mut self) -> Result<Option<&Head>, EngineError> {
-        // A store that was opened again may have lost the last executions.
+    /// Returns the head, or `None` before `init_chain`. Reloads it first if it may be stale.
+    fn current_head(&mut self) -> Result<Option<&Head>, EngineError> {
+        // A reopened store may have lost the last executed blocks.
         let generation = self.backend.generation();
-        if self.doubtful || generation != self.generation {
+        if self.needs_reload || generation != self.generation {
             self.head = Head::load(self.backend.as_ref()).map_err(failed)?;
             self.testapp = load_testapp(self.config, self.backend.as_ref())?;
-            self.doubtful = false;
+            self.needs_reload = false;
             self.generation = generation;
         }
         Ok(self.head.as_ref())
     }
 
     fn head(&mut self) -> Result<Head, EngineError> {
-        let head = self.begun()?.cloned();
+        let head = self.current_head()?.cloned();
         head.ok_or_else(|| EngineError::Unavailable("the chain is not initialised".into()))
     }
 
-    /// Writes a batch with the new head; only then the head holds.
+    /// Writes the batch together with the new head. Updates the in-memory head only if the write succeeds.
     fn commit(&mut self, mut batch: Batch, head: Head) -> Result<(), EngineError> {
         head.store(&mut batch);
         batch.only_in = Some(self.generation);
-        self.doubtful = true;
+        self.needs_reload = true;
         fail::fail_point!("engine.before_write");
         self.backend.write(batch).map_err(failed)?;
         fail::fail_point!("engine.after_write");
         self.head = Some(head);
-        self.doubtful = false;
+        self.needs_reload = false;
         Ok(())
     }
 
-    /// Brings values and tree from one state to another; returns the new root.
+    /// Adds the value changes and the resulting tree nodes to the batch. Returns the new root.
     fn change<'a>(
         &mut self,
         batch: &mut Batch,
@@ -241,15 +244,17 @@ impl Kv {
         tree::update(self.backend.as_ref(), &mut self.upper, batch, root, &changes).map_err(failed)
     }
 
-    /// The values that changes replace; changes without an effect are removed. `None` when the values are too large to
-    /// keep: a small block may replace values of any size.
+    /// Reads the old values of the changed keys for the undo record, and removes no-op changes from
+    /// `changes`.
+    ///
+    /// Returns `None` if the old values exceed the undo limit. Even a small block can overwrite large values.
     fn replaced(
         &self,
         after: Option<Hash>,
         changes: &mut Vec<(Bytes, Bytes)>,
     ) -> Result<Option<Replaced>, StoreError> {
         let (mut old, mut bytes) = (Vec::with_capacity(changes.len()), 0);
-        // One by one: each may be as large as a block.
+        // Read the values one by one, because each may be as large as a block.
         for (key, new) in changes.iter() {
             let value = match self.written.get(after, key) {
                 Some(value) => Some(value.clone()),
@@ -259,7 +264,7 @@ impl Kv {
                 bytes += value.as_ref().map_or(0, Bytes::len);
                 old.push((key.clone(), value));
             }
-            if bytes > MOST_UNDO {
+            if bytes > MAX_UNDO_BYTES {
                 return Ok(None);
             }
         }
@@ -309,8 +314,8 @@ impl Kv {
         let new = changed.iter().map(|(key, value)| (key, Some(value)));
         let mut root = self.change(&mut batch, before.root, new)?;
         if let Some(testapp) = &mut self.testapp {
-            // Until the batch is written, what is in memory may be ahead.
-            self.doubtful = true;
+            // The in-memory entries are ahead of the store until the batch is written.
+            self.needs_reload = true;
             root = testapp.execute(&mut batch, height, &sets);
         }
         head.mark =
@@ -318,11 +323,11 @@ impl Kv {
         match values {
             Some(values) => {
                 Undo { before, values }.store(&mut batch, height);
-                forget(&mut batch, &mut head, Height(height.0.saturating_sub(self.config.undo_blocks)));
+                prune_undo(&mut batch, &mut head, Height(height.0.saturating_sub(self.config.undo_blocks)));
             }
             None => {
-                warn!(%height, at_least = MOST_UNDO, "too many changes to undo: the engine cannot roll back past this block");
-                forget(&mut batch, &mut head, height);
+                warn!(%height, at_least = MAX_UNDO_BYTES, "too many changes to undo: the engine cannot roll back past this block");
+                prune_undo(&mut batch, &mut head, height);
             }
         }
         self.commit(batch, head)?;
@@ -333,8 +338,9 @@ impl Kv {
         Ok(Executed { height, hash, root: self.state_root(root), results: Arc::new(results) })
     }
 
-    /// What looks damaged while the store is opened again is read anew.
-    fn settled<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
+    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call. The
+    /// apparent damage may come from a stale head.
+    fn retry_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
                 Err(EngineError::Unavailable(format!("the store was reopened: {reason}")))
@@ -343,7 +349,7 @@ impl Kv {
         }
     }
 
-    /// Takes the last block back.
+    /// Rolls back the last block.
     fn step_back(&mut self) -> Result<(), EngineError> {
         let mut head = self.head()?;
         let height = head.mark.height;
@@ -352,7 +358,7 @@ impl Kv {
         let old = undo.values.iter().map(|(key, value)| (key, value.as_ref()));
         let mut root = self.change(&mut batch, head.mark.root, old)?;
         if let Some(testapp) = &mut self.testapp {
-            self.doubtful = true;
+            self.needs_reload = true;
             root = testapp.step_back(self.backend.as_ref(), &mut batch, height).map_err(failed)?;
         }
         if root != undo.before.root || undo.before.height != height.previous() {
@@ -368,7 +374,8 @@ impl Kv {
     }
 }
 
-/// Of which kind a stored root is; `None`: of neither, so the state is damaged.
+/// Determines the kind of a stored root. Returns `None` if neither kind matches, which means that the state
+/// is damaged.
 fn kind(backend: &dyn Backend, testapp: Option<&Testapp>, root: Hash) -> Result<Option<Roots>, StoreError> {
     if tree::has(backend, root)? {
         return Ok(Some(Roots::Tree));
@@ -387,8 +394,8 @@ fn load_testapp(config: Config, backend: &dyn Backend) -> Result<Option<Testapp>
     }
 }
 
-/// Removes the way back below a height, which is at most the head's.
-fn forget(batch: &mut Batch, head: &mut Head, height: Height) {
+/// Deletes the undo records up to and including `height`, which must not be above the head.
+fn prune_undo(batch: &mut Batch, head: &mut Head, height: Height) {
     if height > head.oldest {
         Undo::delete(batch, head.oldest.next(), height);
         head.oldest = height;
@@ -399,7 +406,7 @@ fn forget(batch: &mut Batch, head: &mut Head, height: Height) {
 impl Execution for Kv {
     async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError> {
         let InitChain { initial_height, chain_id, .. } = genesis;
-        if let Some(head) = self.begun()? {
+        if let Some(head) = self.current_head()? {
             if head.chain_id != chain_id || head.initial_height != initial_height {
                 return Err(EngineError::Corrupt(format!(
                     "the engine's state is of chain {} from height {}, not of {chain_id} from height {initial_height}",
@@ -422,10 +429,12 @@ impl Execution for Kv {
         Ok(pool.pending(request.max_bytes))
     }
 
-    /// Empty transactions and those that no block can hold are removed; from the first that does not
-    /// fit the rest is postponed, so the order stays. Malformed transactions were accepted and get
-    /// their place in the chain (P3); execution skips them. Nobody accepted what was forced: with
-    /// testapp's roots it is removed as testapp does it, or a chain of ev-node would be judged wrongly.
+    /// Removes empty transactions and those too large for any block. Once a transaction does not fit,
+    /// postpones all later ones too, to preserve the order.
+    ///
+    /// Malformed transactions stay in the block, because they were accepted (P3); execution skips them.
+    /// Forced transactions were never accepted, so with `Roots::Testapp` the malformed ones are removed, as
+    /// testapp does. Otherwise this node would wrongly accuse an ev-node proposer of omitting them.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let mut left = Some(request.max_bytes);
         let strict = if self.testapp.is_some() { request.forced } else { 0 };
@@ -442,7 +451,7 @@ impl Execution for Kv {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         let executed = self.execute(&block);
-        self.settled(executed)
+        self.retry_if_reopened(executed)
     }
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
@@ -462,7 +471,7 @@ impl Execution for Kv {
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
-        let Some(Head { mark, final_height, .. }) = self.begun()?.cloned() else {
+        let Some(Head { mark, final_height, .. }) = self.current_head()?.cloned() else {
             return Ok(EnginePosition::default());
         };
         let root = self.state_root(mark.root);
@@ -478,10 +487,10 @@ impl Execution for Kv {
         if height > at {
             return Err(EngineError::NotNext { asked: height, at });
         }
-        // One batch per block: each is a whole state, and memory stays bounded.
+        // One batch per block: each batch leaves a consistent state, and memory use stays bounded.
         for _ in height.0..at.0 {
             let stepped = self.step_back();
-            self.settled(stepped)?;
+            self.retry_if_reopened(stepped)?;
         }
         if let Some(pool) = &mut self.pool {
             pool.rolled_back(height);
@@ -496,7 +505,7 @@ impl Execution for Kv {
         }
         let mut batch = Batch::default();
         let height = height.min(head.mark.height);
-        forget(&mut batch, &mut head, height);
+        prune_undo(&mut batch, &mut head, height);
         self.commit(batch, head)
     }
 

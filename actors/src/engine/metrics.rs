@@ -1,13 +1,13 @@
-//! What the engine counts and measures.
+//! Metrics of the engine actor.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use super::hints::End;
+use super::hints::HintOutcome;
 
-/// What the engine counts and measures.
+/// Metrics of the engine actor.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// The last executed height.
@@ -18,25 +18,25 @@ pub struct Metrics {
     pub applied: Counter,
     /// Transactions that were invalid and skipped.
     pub skipped: Counter,
-    /// How long blocks take.
+    /// Execution time per block, in seconds.
     pub duration: Histogram,
-    /// Requests that wait for their turn.
+    /// Queued requests.
     pub waiting: Gauge,
-    /// Requests refused because a call hung or too many waited.
+    /// Requests refused because a call hung or the queue was full.
     pub refused: Counter,
-    /// One while the engine answers, otherwise zero.
+    /// 1 while the engine is healthy, otherwise 0.
     pub healthy: Gauge,
-    /// Announcements of executed blocks that did not reach their receiver.
+    /// `BlockExecuted` notifications that could not be delivered.
     pub lost: Counter,
-    /// The height of the last snapshot that is complete.
+    /// Height of the last complete snapshot.
     pub snapshot: Gauge,
-    /// Snapshots of this node's state that are not what the chain commits to.
+    /// Snapshots taken by this node whose state root differs from the chain's.
     pub snapshots_wrong: Counter,
-    /// Blocks of other leaders that the engine verified instead of building them.
+    /// Blocks that this follower verified with the leader's hint instead of building them.
     pub hints_used: Counter,
-    /// Blocks of other leaders that were built here because there was no hint.
+    /// Blocks that this follower built because it had no hint.
     pub hints_missing: Counter,
-    /// Blocks of other leaders that were built here because the hint was wrong.
+    /// Blocks that this follower built because the hint was wrong.
     pub hints_refused: Counter,
 }
 
@@ -64,12 +64,12 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    pub(super) fn count(&self, end: End) {
+    pub(super) fn count(&self, end: HintOutcome) {
         match end {
-            End::Leads => return,
-            End::Missing => &self.hints_missing,
-            End::Refused => &self.hints_refused,
-            End::Used => &self.hints_used,
+            HintOutcome::Leads => return,
+            HintOutcome::Missing => &self.hints_missing,
+            HintOutcome::Refused => &self.hints_refused,
+            HintOutcome::Used => &self.hints_used,
         }
         .inc();
     }

@@ -1,41 +1,42 @@
-//! The answers to the last blocks, for whoever asks again: executor and syncer both do.
+//! Cache of recent execution results. The executor and the syncer may both request the same block.
 
 use std::collections::BTreeMap;
 
 use baton_messages::engine::{EngineError, Executed};
 use baton_messages::types::{Hash, Height};
 
-/// Which block is asked for.
+/// Identifies a requested block.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
+pub(super) struct BlockId {
     pub height: Height,
     pub hash: Hash,
 }
 
-/// A bounded window of answers, consecutive in height.
+/// A bounded cache of the results of consecutive blocks.
 #[derive(Debug)]
-pub(super) struct Record {
+pub(super) struct ResultCache {
     keep: usize,
     answers: BTreeMap<Height, Executed>,
 }
 
-impl Record {
-    /// Keeps the answers to so many blocks, at least one.
+impl ResultCache {
+    /// Creates a cache for `keep` results, with a minimum of one.
     pub(super) fn new(keep: usize) -> Self {
         Self { keep: keep.max(1), answers: BTreeMap::new() }
     }
 
-    /// The recorded answer; `None` when the engine has to be asked.
-    pub(super) fn answer(&self, asked: Asked) -> Option<Result<Executed, EngineError>> {
-        let known = self.answers.get(&asked.height)?;
-        if known.hash == asked.hash {
+    /// Returns the cached result, or `None` on a cache miss. The result is an error if a different block was
+    /// executed at this height.
+    pub(super) fn answer(&self, block_id: BlockId) -> Option<Result<Executed, EngineError>> {
+        let known = self.answers.get(&block_id.height)?;
+        if known.hash == block_id.hash {
             return Some(Ok(known.clone()));
         }
-        let Asked { height, hash } = asked;
+        let BlockId { height, hash } = block_id;
         Some(Err(EngineError::OtherBlock { height, executed: known.hash, asked: hash }))
     }
 
-    /// Adds an answer and forgets the oldest ones.
+    /// Adds a result and evicts the oldest ones beyond the capacity.
     pub(super) fn push(&mut self, executed: Executed) {
         self.answers.insert(executed.height, executed);
         while self.answers.len() > self.keep {
@@ -43,12 +44,11 @@ impl Record {
         }
     }
 
-    /// Forgets everything above a height.
+    /// Removes all results above `height`.
     pub(super) fn keep_to(&mut self, height: Height) {
         self.answers.split_off(&height.next());
     }
 
-    /// Forgets everything.
     pub(super) fn clear(&mut self) {
         self.answers.clear();
     }

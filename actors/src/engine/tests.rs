@@ -1,3 +1,5 @@
+//! Tests the engine actor with a scripted adapter: ordering, caching, timeouts, health and hints.
+
 use std::cell::Cell;
 
 use actix::{Addr, Handler};
@@ -17,22 +19,22 @@ use tokio::task::LocalSet;
 
 use super::*;
 
-/// An engine that does what the test says.
+/// An adapter whose behaviour the test controls.
 #[derive(Clone, Default)]
-struct Script(Rc<Play>);
+struct Script(Rc<ScriptState>);
 
 #[derive(Default)]
-struct Play {
+struct ScriptState {
     /// Each call waits for a permit while this is set.
     hang: Cell<bool>,
     permit: Notify,
-    /// What the next calls fail with.
+    /// Errors that the next calls return.
     failures: RefCell<VecDeque<EngineError>>,
     /// Names of the calls, in order.
     calls: RefCell<Vec<&'static str>>,
     busy: Cell<bool>,
     height: Cell<Height>,
-    /// The hints that came with blocks.
+    /// The hint passed with each block.
     hints: RefCell<Vec<Option<Bytes>>>,
 }
 
@@ -43,7 +45,7 @@ impl Script {
         if self.0.hang.get() {
             self.0.permit.notified().await;
         }
-        // Long enough for other requests to come in between.
+        // Leaves time for other requests to arrive during the call.
         tokio::time::sleep(Duration::from_millis(10)).await;
         self.0.busy.set(false);
         self.0.failures.borrow_mut().pop_front().map_or(Ok(()), Err)
@@ -116,19 +118,19 @@ impl Execution for Script {
     }
 }
 
-/// Writes down what the engine says.
+/// Records the actor's outgoing messages.
 #[derive(Clone, Default)]
-struct Ears {
+struct Recorder {
     executed: Rc<RefCell<Vec<Executed>>>,
     health: Rc<RefCell<Vec<Option<String>>>>,
     shared: Rc<RefCell<Vec<BuildHint>>>,
 }
 
-impl Actor for Ears {
+impl Actor for Recorder {
     type Context = Context<Self>;
 }
 
-impl Handler<BlockExecuted> for Ears {
+impl Handler<BlockExecuted> for Recorder {
     type Result = ();
 
     fn handle(&mut self, message: BlockExecuted, _: &mut Self::Context) {
@@ -136,7 +138,7 @@ impl Handler<BlockExecuted> for Ears {
     }
 }
 
-impl Handler<EngineHealthChanged> for Ears {
+impl Handler<EngineHealthChanged> for Recorder {
     type Result = ();
 
     fn handle(&mut self, message: EngineHealthChanged, _: &mut Self::Context) {
@@ -144,7 +146,7 @@ impl Handler<EngineHealthChanged> for Ears {
     }
 }
 
-impl Handler<ShareHint> for Ears {
+impl Handler<ShareHint> for Recorder {
     type Result = ();
 
     fn handle(&mut self, message: ShareHint, _: &mut Self::Context) {
@@ -152,30 +154,30 @@ impl Handler<ShareHint> for Ears {
     }
 }
 
-struct Stage {
+struct Fixture {
     script: Script,
-    ears: Ears,
+    recorder: Recorder,
     engine: Addr<Engine>,
     metrics: Metrics,
 }
 
-impl Stage {
+impl Fixture {
     fn new() -> Self {
         Self::sharing(false)
     }
 
-    /// With an engine whose builds members share, or without.
+    /// Starts the actor with hints enabled or disabled.
     fn sharing(hints: bool) -> Self {
-        let (script, ears, metrics) = (Script::default(), Ears::default(), Metrics::default());
-        let heard = ears.clone().start();
+        let (script, recorder, metrics) = (Script::default(), Recorder::default(), Metrics::default());
+        let recorder_addr = recorder.clone().start();
         let links = Links {
-            executed: vec![heard.clone().recipient()],
-            health: heard.clone().recipient(),
-            hints: hints.then(|| heard.recipient()),
+            executed: vec![recorder_addr.clone().recipient()],
+            health: recorder_addr.clone().recipient(),
+            hints: hints.then(|| recorder_addr.recipient()),
         };
         let config = Config { call_timeout: Duration::from_secs(1), max_waiting: 4, results_kept: 2, hints };
         let engine = Engine::new(Box::new(script.clone()), config, links, metrics.clone()).start();
-        Self { script, ears, engine, metrics }
+        Self { script, recorder, engine, metrics }
     }
 
     async fn execute(&self, block: &Arc<Block>) -> Result<Executed, EngineError> {
@@ -191,11 +193,11 @@ impl Stage {
     }
 
     fn health(&self) -> Vec<Option<String>> {
-        self.ears.health.borrow().clone()
+        self.recorder.health.borrow().clone()
     }
 
-    fn heard(&self) -> Vec<Height> {
-        self.ears.executed.borrow().iter().map(|executed| executed.height).collect()
+    fn notified_heights(&self) -> Vec<Height> {
+        self.recorder.executed.borrow().iter().map(|executed| executed.height).collect()
     }
 }
 
@@ -219,13 +221,13 @@ async fn local(test: impl Future<Output = ()>) {
 #[tokio::test(start_paused = true)]
 async fn calls_run_one_at_a_time_in_the_order_of_asking() {
     local(async {
-        let stage = Stage::new();
-        let (first, second, third) = (block(1, "a"), block(2, "b"), stage.position());
-        let (one, two, position) = tokio::join!(stage.execute(&first), stage.execute(&second), third);
+        let fixture = Fixture::new();
+        let (first, second, third) = (block(1, "a"), block(2, "b"), fixture.position());
+        let (one, two, position) = tokio::join!(fixture.execute(&first), fixture.execute(&second), third);
         assert_eq!((one.unwrap().height, two.unwrap().height), (Height(1), Height(2)));
         assert_eq!(position.unwrap().height, Height(2));
-        assert_eq!(stage.calls(), ["execute_block", "execute_block", "position"]);
-        assert_eq!(stage.heard(), [Height(1), Height(2)]);
+        assert_eq!(fixture.calls(), ["execute_block", "execute_block", "position"]);
+        assert_eq!(fixture.notified_heights(), [Height(1), Height(2)]);
     })
     .await;
 }
@@ -233,17 +235,17 @@ async fn calls_run_one_at_a_time_in_the_order_of_asking() {
 #[tokio::test(start_paused = true)]
 async fn executor_and_syncer_get_the_same_answer_to_one_execution() {
     local(async {
-        let stage = Stage::new();
+        let fixture = Fixture::new();
         let first = block(1, "a");
-        let (one, two) = tokio::join!(stage.execute(&first), stage.execute(&first));
+        let (one, two) = tokio::join!(fixture.execute(&first), fixture.execute(&first));
         assert_eq!(one, two);
         assert_eq!(one.unwrap().results[..], [TxResult::Applied(Bytes::from_static(b"a"))]);
-        assert_eq!(stage.calls(), ["execute_block"]);
-        assert_eq!(stage.heard(), [Height(1)], "told once");
+        assert_eq!(fixture.calls(), ["execute_block"]);
+        assert_eq!(fixture.notified_heights(), [Height(1)], "told once");
         let other = block(1, "b");
         let refused =
             EngineError::OtherBlock { height: Height(1), executed: first.hash(), asked: other.hash() };
-        assert_eq!(stage.execute(&other).await, Err(refused));
+        assert_eq!(fixture.execute(&other).await, Err(refused));
     })
     .await;
 }
@@ -251,20 +253,20 @@ async fn executor_and_syncer_get_the_same_answer_to_one_execution() {
 #[tokio::test(start_paused = true)]
 async fn only_the_last_answers_are_kept_and_a_rollback_forgets_them() {
     local(async {
-        let stage = Stage::new();
+        let fixture = Fixture::new();
         let blocks = [block(1, "a"), block(2, "b"), block(3, "c")];
         for block in &blocks {
-            stage.execute(block).await.unwrap();
+            fixture.execute(block).await.unwrap();
         }
-        stage.calls();
-        stage.execute(&blocks[1]).await.unwrap();
-        assert_eq!(stage.calls(), [""; 0], "from memory");
-        stage.execute(&blocks[0]).await.unwrap();
-        assert_eq!(stage.calls(), ["execute_block"], "the engine decides");
-        let back = stage.engine.send(Rollback { height: Height(2) }).await.unwrap().unwrap();
+        fixture.calls();
+        fixture.execute(&blocks[1]).await.unwrap();
+        assert_eq!(fixture.calls(), [""; 0], "from memory");
+        fixture.execute(&blocks[0]).await.unwrap();
+        assert_eq!(fixture.calls(), ["execute_block"], "the engine decides");
+        let back = fixture.engine.send(Rollback { height: Height(2) }).await.unwrap().unwrap();
         assert_eq!(back.height, Height(2));
         let other = block(3, "d");
-        assert_eq!(stage.execute(&other).await.unwrap().hash, other.hash());
+        assert_eq!(fixture.execute(&other).await.unwrap().hash, other.hash());
     })
     .await;
 }
@@ -272,42 +274,42 @@ async fn only_the_last_answers_are_kept_and_a_rollback_forgets_them() {
 #[tokio::test(start_paused = true)]
 async fn a_hanging_call_is_reported_refused_and_recovered_from() {
     local(async {
-        let stage = Stage::new();
-        stage.script.0.hang.set(true);
+        let fixture = Fixture::new();
+        fixture.script.0.hang.set(true);
         let first = block(1, "a");
-        let (executed, waiting) = tokio::join!(stage.execute(&first), stage.position());
+        let (executed, waiting) = tokio::join!(fixture.execute(&first), fixture.position());
         assert!(unavailable(&executed) && unavailable(&waiting), "{executed:?} {waiting:?}");
-        let health = stage.health();
+        let health = fixture.health();
         let [Some(trouble)] = &health[..] else { panic!("{health:?}") };
         assert!(trouble.starts_with(&format!("{HANGS} execute_block ")), "{trouble}");
-        assert_eq!(stage.metrics.healthy.get(), 0);
+        assert_eq!(fixture.metrics.healthy.get(), 0);
 
-        assert_eq!(stage.position().await, Err(EngineError::Unavailable(trouble.clone())), "at once");
-        assert_eq!(stage.calls(), ["execute_block"], "nothing was queued");
+        assert_eq!(fixture.position().await, Err(EngineError::Unavailable(trouble.clone())), "at once");
+        assert_eq!(fixture.calls(), ["execute_block"], "nothing was queued");
 
-        stage.script.0.hang.set(false);
-        stage.script.0.permit.notify_one();
+        fixture.script.0.hang.set(false);
+        fixture.script.0.permit.notify_one();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(stage.health().last(), Some(&None));
-        assert_eq!(stage.heard(), [Height(1)], "the late execution counts");
-        assert_eq!(stage.execute(&first).await.unwrap().hash, first.hash());
-        assert_eq!(stage.calls(), [""; 0], "and is not repeated");
-        assert_eq!(stage.metrics.healthy.get(), 1);
+        assert_eq!(fixture.health().last(), Some(&None));
+        assert_eq!(fixture.notified_heights(), [Height(1)], "the late execution counts");
+        assert_eq!(fixture.execute(&first).await.unwrap().hash, first.hash());
+        assert_eq!(fixture.calls(), [""; 0], "and is not repeated");
+        assert_eq!(fixture.metrics.healthy.get(), 1);
     })
     .await;
 }
 
-/// A clean stop logged an error when the store was closed under the last block.
+/// A clean stop must not log an error if the store closes during the last call.
 #[tokio::test(start_paused = true)]
 async fn after_a_shutdown_nothing_is_called_or_reported() {
     local(async {
-        let stage = Stage::new();
-        stage.script.0.failures.borrow_mut().push_back(EngineError::Unavailable("closed".into()));
+        let fixture = Fixture::new();
+        fixture.script.0.failures.borrow_mut().push_back(EngineError::Unavailable("closed".into()));
         let (running, waiting, stopped) =
-            tokio::join!(stage.position(), stage.position(), async { stage.engine.send(Shutdown).await });
+            tokio::join!(fixture.position(), fixture.position(), async { fixture.engine.send(Shutdown).await });
         assert!(unavailable(&running) && unavailable(&waiting) && stopped.is_ok());
-        assert_eq!(stage.position().await, Err(EngineError::Unavailable("this node is stopping".into())));
-        assert_eq!((stage.calls(), stage.health()), (vec!["position"], vec![]));
+        assert_eq!(fixture.position().await, Err(EngineError::Unavailable("this node is stopping".into())));
+        assert_eq!((fixture.calls(), fixture.health()), (vec!["position"], vec![]));
     })
     .await;
 }
@@ -315,13 +317,13 @@ async fn after_a_shutdown_nothing_is_called_or_reported() {
 #[tokio::test(start_paused = true)]
 async fn more_requests_than_the_limit_are_refused() {
     local(async {
-        let stage = Stage::new();
-        let answers = futures::future::join_all((0..8).map(|_| stage.position())).await;
+        let fixture = Fixture::new();
+        let answers = futures::future::join_all((0..8).map(|_| fixture.position())).await;
         let refused = answers.iter().filter(|answer| unavailable(answer)).count();
         assert_eq!(refused, 3, "one runs, four wait");
-        assert_eq!(stage.metrics.refused.get(), 3);
-        assert_eq!(stage.calls().len(), 5);
-        assert_eq!(stage.health(), [], "being busy is not being ill");
+        assert_eq!(fixture.metrics.refused.get(), 3);
+        assert_eq!(fixture.calls().len(), 5);
+        assert_eq!(fixture.health(), [], "being busy is not being ill");
     })
     .await;
 }
@@ -329,17 +331,17 @@ async fn more_requests_than_the_limit_are_refused() {
 #[tokio::test(start_paused = true)]
 async fn clients_leave_places_for_the_nodes_own_requests() {
     local(async {
-        let stage = Stage::new();
-        let submit = || async { stage.engine.send(SubmitTxs { txs: vec![] }).await.unwrap() };
+        let fixture = Fixture::new();
+        let submit = || async { fixture.engine.send(SubmitTxs { txs: vec![] }).await.unwrap() };
         let submitted = futures::future::join_all((0..8).map(|_| submit()));
-        let asked = futures::future::join_all((0..2).map(|_| stage.position()));
-        let (submitted, asked) = futures::future::join(submitted, asked).await;
+        let positions = futures::future::join_all((0..2).map(|_| fixture.position()));
+        let (submitted, positions) = futures::future::join(submitted, positions).await;
         let busy = EngineError::Unavailable(busy(2)).to_string();
         let is_busy = |answer: &&Result<_, SubmitError>| {
             matches!(answer, Err(SubmitError::NotReady(reason)) if *reason == busy)
         };
         assert_eq!(submitted.iter().filter(is_busy).count(), 5, "one runs, two wait");
-        assert!(!asked.iter().any(unavailable), "a client kept the node from its engine");
+        assert!(!positions.iter().any(unavailable), "a client kept the node from its engine");
     })
     .await;
 }
@@ -347,17 +349,17 @@ async fn clients_leave_places_for_the_nodes_own_requests() {
 #[tokio::test(start_paused = true)]
 async fn a_poison_block_is_told_until_it_is_taken_back() {
     local(async {
-        let stage = Stage::new();
+        let fixture = Fixture::new();
         let first = block(1, "a");
         let poison =
             EngineError::Poison { height: Height(1), index: Some(0), reason: "divides by zero".into() };
-        stage.script.0.failures.borrow_mut().push_back(poison.clone());
-        assert_eq!(stage.execute(&first).await, Err(poison.clone()));
-        stage.position().await.unwrap();
-        assert_eq!(stage.health(), [Some(poison.to_string())], "other calls do not cure it");
-        assert_eq!(stage.heard(), []);
-        stage.engine.send(Rollback { height: Height(0) }).await.unwrap().unwrap();
-        assert_eq!(stage.health().last(), Some(&None));
+        fixture.script.0.failures.borrow_mut().push_back(poison.clone());
+        assert_eq!(fixture.execute(&first).await, Err(poison.clone()));
+        fixture.position().await.unwrap();
+        assert_eq!(fixture.health(), [Some(poison.to_string())], "other calls do not cure it");
+        assert_eq!(fixture.notified_heights(), []);
+        fixture.engine.send(Rollback { height: Height(0) }).await.unwrap().unwrap();
+        assert_eq!(fixture.health().last(), Some(&None));
     })
     .await;
 }
@@ -365,13 +367,13 @@ async fn a_poison_block_is_told_until_it_is_taken_back() {
 #[tokio::test(start_paused = true)]
 async fn an_engine_that_is_away_is_reported_until_it_answers() {
     local(async {
-        let stage = Stage::new();
+        let fixture = Fixture::new();
         let away = EngineError::Unavailable("connection refused".into());
-        stage.script.0.failures.borrow_mut().extend([away.clone(), away.clone()]);
-        assert_eq!(stage.position().await, Err(away.clone()));
-        assert_eq!(stage.position().await, Err(away.clone()));
-        stage.position().await.unwrap();
-        assert_eq!(stage.health(), [Some(away.to_string()), None]);
+        fixture.script.0.failures.borrow_mut().extend([away.clone(), away.clone()]);
+        assert_eq!(fixture.position().await, Err(away.clone()));
+        assert_eq!(fixture.position().await, Err(away.clone()));
+        fixture.position().await.unwrap();
+        assert_eq!(fixture.health(), [Some(away.to_string()), None]);
     })
     .await;
 }
@@ -379,7 +381,7 @@ async fn an_engine_that_is_away_is_reported_until_it_answers() {
 #[tokio::test(start_paused = true)]
 async fn every_request_reaches_the_engine() {
     local(async {
-        let Stage { engine, script, .. } = Stage::new();
+        let Fixture { engine, script, .. } = Fixture::new();
         let genesis = InitChain {
             time: baton_messages::types::Timestamp(1),
             initial_height: Height(1),
@@ -405,7 +407,7 @@ async fn every_request_reaches_the_engine() {
 
 #[tokio::test(start_paused = true)]
 async fn a_receiver_with_a_full_mailbox_still_learns_of_every_block() {
-    /// Holds its mailbox shut for a while after each message.
+    /// A receiver that stops reading its mailbox for a while after each message.
     #[derive(Default)]
     struct Slow(Rc<RefCell<Vec<Height>>>);
 
@@ -429,7 +431,7 @@ async fn a_receiver_with_a_full_mailbox_still_learns_of_every_block() {
     local(async {
         let heights = Rc::new(RefCell::new(vec![]));
         let slow = Slow(Rc::clone(&heights)).start();
-        let health = Ears::default().start().recipient();
+        let health = Recorder::default().start().recipient();
         let links = Links { executed: vec![slow.recipient()], health, hints: None };
         let script = Box::new(Script::default());
         let config = Config { call_timeout: Duration::from_secs(5), ..Config::default() };
@@ -458,7 +460,7 @@ fn every_metric_is_registered_once_under_the_engine() {
     assert!(helps.iter().all(|help| help.starts_with("# HELP engine_")));
 }
 
-/// This node's role, and the leader.
+/// Builds a `LeadershipChanged` with this node's role and the leader's id.
 fn led(role: Role, leader: Option<u64>) -> LeadershipChanged {
     LeadershipChanged { term: Term(1), role, leader: leader.map(MemberId), handed_over: false }
 }
@@ -471,22 +473,22 @@ fn hint(block: &Arc<Block>) -> HintShared {
 #[tokio::test(start_paused = true)]
 async fn a_leader_shares_what_its_engine_builds() {
     local(async {
-        let stage = Stage::sharing(true);
-        stage.engine.send(led(Role::Leader, Some(1))).await.unwrap();
+        let fixture = Fixture::sharing(true);
+        fixture.engine.send(led(Role::Leader, Some(1))).await.unwrap();
         let (first, empty) = (block(1, "a"), Block::shared(block(2, "").header().clone(), Data::default()));
-        stage.execute(&first).await.unwrap();
-        // Asked again, it is answered from memory.
-        stage.execute(&first).await.unwrap();
-        stage.execute(&empty).await.unwrap();
+        fixture.execute(&first).await.unwrap();
+        // The repeated request is served from the cache.
+        fixture.execute(&first).await.unwrap();
+        fixture.execute(&empty).await.unwrap();
         tokio::time::sleep(Duration::from_millis(1)).await;
-        let shared = stage.ears.shared.take();
+        let shared = fixture.recorder.shared.take();
         let shared: Vec<_> = shared.iter().map(|hint| (hint.height.0, hint.built.clone())).collect();
         assert_eq!(
             shared,
             [(1, Some(first.hash().to_bytes())), (2, None)],
             "or that there is nothing to wait for"
         );
-        assert_eq!(stage.script.0.hints.take(), [None, None]);
+        assert_eq!(fixture.script.0.hints.take(), [None, None]);
     })
     .await;
 }
@@ -494,26 +496,26 @@ async fn a_leader_shares_what_its_engine_builds() {
 #[tokio::test(start_paused = true)]
 async fn a_block_waits_for_its_hint_and_never_for_long() {
     local(async {
-        let stage = Stage::sharing(true);
+        let fixture = Fixture::sharing(true);
         let blocks: Vec<_> = (0..8).map(|height| block(height, "a")).collect();
-        stage.engine.send(led(Role::Follower, Some(1))).await.unwrap();
+        fixture.engine.send(led(Role::Follower, Some(1))).await.unwrap();
         let took = async |height: usize| {
             let began = Instant::now();
-            stage.execute(&blocks[height]).await.unwrap();
+            fixture.execute(&blocks[height]).await.unwrap();
             began.elapsed().as_millis()
         };
         let after = async |millis: u64, height: usize| {
             tokio::time::sleep(Duration::from_millis(millis)).await;
-            stage.engine.send(hint(&blocks[height])).await.unwrap();
+            fixture.engine.send(hint(&blocks[height])).await.unwrap();
         };
-        // The script takes ten milliseconds.
+        // Each call to the scripted adapter takes 10 ms.
         assert_eq!(took(1).await, 10, "nobody knows whether this leader sends hints");
         after(0, 1).await;
         assert_eq!(tokio::join!(took(2), after(50, 2)).0, 60);
         // Other requests do not wait.
         let position = async {
             let began = Instant::now();
-            stage.position().await.unwrap();
+            fixture.position().await.unwrap();
             began.elapsed().as_millis()
         };
         assert_eq!(tokio::join!(took(3), position), (2_010, 10), "the hint is lost");
@@ -521,13 +523,13 @@ async fn a_block_waits_for_its_hint_and_never_for_long() {
         after(0, 4).await;
         let change = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            stage.engine.send(led(Role::Candidate, None)).await.unwrap();
+            fixture.engine.send(led(Role::Candidate, None)).await.unwrap();
         };
         assert_eq!(tokio::join!(took(5), change).0, 210, "no hint comes from a leader that is gone");
-        let hinted: Vec<bool> = stage.script.0.hints.take().iter().map(Option::is_some).collect();
+        let hinted: Vec<bool> = fixture.script.0.hints.take().iter().map(Option::is_some).collect();
         assert_eq!(hinted, [false, true, false, false, false]);
-        assert_eq!((stage.metrics.hints_used.get(), stage.metrics.hints_missing.get()), (1, 4));
-        assert!(stage.ears.shared.take().is_empty(), "only the leader shares");
+        assert_eq!((fixture.metrics.hints_used.get(), fixture.metrics.hints_missing.get()), (1, 4));
+        assert!(fixture.recorder.shared.take().is_empty(), "only the leader shares");
     })
     .await;
 }

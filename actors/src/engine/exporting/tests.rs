@@ -1,4 +1,4 @@
-//! Snapshots beside blocks, on real threads.
+//! Tests on real threads that completing a snapshot does not delay blocks.
 
 use std::io;
 use std::sync::{Arc, Mutex, mpsc};
@@ -18,7 +18,7 @@ use crate::engine::kv::{self, Kv};
 use crate::engine::{Config, Links};
 use crate::test_chain::TestChain;
 
-/// Files of which the one that completes a snapshot is written only once the gate is dropped.
+/// Snapshot files that block the write of the completing file until the gate's sender is dropped.
 struct Gated {
     files: MemoryFiles,
     gate: Mutex<mpsc::Receiver<()>>,
@@ -37,7 +37,7 @@ impl SnapshotFiles for Gated {
     fn write(&self, height: Height, name: &str, bytes: &[u8]) -> io::Result<()> {
         if name == "next" {
             self.reached.send_replace(true);
-            // The time-out ends a test whose own thread waits here.
+            // The timeout prevents a deadlock if this runs on the test's own thread.
             let _ = self.gate.lock().expect("no panic").recv_timeout(Duration::from_secs(60));
         }
         self.files.write(height, name, bytes)
@@ -91,7 +91,7 @@ async fn blocks_are_executed_while_a_snapshot_is_completed() {
             }));
         }
         chain.apply(Command::Included(height));
-        // The snapshot may still be written at first.
+        // Retry, because the snapshot may still be being written.
         while !*is_reached.borrow() {
             engine.send(SetFinal { height }).await.unwrap().unwrap();
         }

@@ -1,4 +1,4 @@
-//! Snapshots from one engine into another, honest and forged.
+//! Tests the import of valid and forged snapshots from another engine.
 
 use std::sync::Arc;
 
@@ -25,7 +25,8 @@ fn genesis() -> InitChain {
     InitChain { time: Timestamp(1), initial_height: Height(1), chain_id: "kv".into() }
 }
 
-/// Three keys that change, one that does not, and one that nobody can parse.
+/// Builds a block that updates one key, adds one, rewrites one with the same value, and has one invalid
+/// transaction.
 fn block(height: u64) -> Arc<Block> {
     let texts =
         [format!("a={height}"), format!("{height}=b"), "same=value".to_owned(), "nonsense".to_owned()];
@@ -49,7 +50,7 @@ fn node(roots: Roots, blocks: u64) -> Node {
     Node { store, kv }
 }
 
-/// What a node would serve of its state.
+/// Takes a snapshot and returns the manifest and chunks that a node would serve.
 fn snapshot(engine: &mut dyn Execution, store: &Store) -> (Manifest, Vec<Bytes>) {
     let snapshots = Snapshots::open(Arc::new(MemoryFiles::default()), Hash::default(), 1).expect("memory");
     let (export, at) = (now(engine.export_state()), now(engine.position()));
@@ -85,10 +86,10 @@ fn take(
     })
 }
 
-/// A snapshot in which one record is another one, with hashes that fit.
+/// Changes one record of a snapshot and recomputes the chunk hashes.
 fn forged(manifest: &Manifest, chunks: &[Bytes], change: impl Fn(&mut Record)) -> (Manifest, Vec<Bytes>) {
     let mut records = records_in(&chunks[0]).expect("honest");
-    // Testapp's roots follow from its entries, and say nothing of the current values.
+    // In testapp mode, the root depends on the `KvTree` entries and not on the current values.
     let entry = records.iter().position(|record| record.family == baton_storage::Family::KvTree);
     change(&mut records[entry.unwrap_or(0)]);
     let store = Store::create_in_memory(&Disk::new(), options("kv"), Uuid::nil()).expect("an empty disk");
@@ -160,7 +161,7 @@ fn a_forged_snapshot_is_refused_and_the_engine_keeps_its_state() {
     }
 }
 
-/// An engine of somebody else: its state is in the store, and it has no code for snapshots.
+/// A third-party engine that keeps its state in the store and uses the default snapshot methods.
 struct Plain(Kv);
 
 #[async_trait(?Send)]
@@ -213,7 +214,8 @@ fn an_engine_without_code_for_snapshots_gives_and_takes_them() {
     assert_eq!(position.root, manifest.root);
     let next = [&mut source, &mut target].map(|engine| now(engine.execute_block(block(10))));
     assert_eq!(next[0], next[1]);
-    // It cannot tell a wrong state before it has it; it is left with none, and begins anew.
+    // This engine detects a wrong state only after the replacement. It is left empty and restarts from
+    // genesis.
     let other = Manifest { root: StateRoot::default(), ..manifest };
     assert!(matches!(take(&mut target, &store, &other, &chunks), Err(ImportError::Refused(_))));
     assert_eq!(now(target.position()).map(|position| position.height), Ok(Height(0)));

@@ -1,4 +1,4 @@
-//! What the key-value app stores about itself: where it stands, and the way back.
+//! The key-value app's stored metadata: its position and its undo log.
 
 use baton_messages::codec;
 use baton_messages::types::{Hash, Height};
@@ -8,38 +8,38 @@ use serde::{Deserialize, Serialize};
 
 pub(super) const HEAD: &[u8] = b"head";
 
-/// Where the app stands. Written with every block, in the block's batch.
+/// The app's position. Written in the same batch as each block's changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Head {
     pub chain_id: String,
     pub initial_height: Height,
     pub mark: Mark,
     pub final_height: Height,
-    /// The lowest height to which there is a way back.
+    /// The lowest height that a rollback can reach.
     pub oldest: Height,
 }
 
-/// A state the app was in.
+/// A summary of the state after one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Mark {
     pub height: Height,
-    /// The block; `None` before the first.
+    /// The block's hash. `None` before the first block.
     pub hash: Option<Hash>,
     pub root: Hash,
-    /// Executed blocks since the first.
+    /// Number of blocks executed since genesis.
     pub blocks: u64,
-    /// Transactions that took effect since the first block.
+    /// Number of transactions that took effect since genesis.
     pub txs: u64,
 }
 
-/// The way back from a block to the one before.
+/// The undo record of a block: the data needed to restore the state before it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Undo {
     pub before: Mark,
     pub values: Replaced,
 }
 
-/// Keys that a block changed, with the values they had.
+/// The keys that a block changed, with their previous values.
 pub(super) type Replaced = Vec<(Bytes, Option<Bytes>)>;
 
 impl Head {
@@ -62,7 +62,7 @@ impl Undo {
         height.0.to_be_bytes()
     }
 
-    /// The way back from a height.
+    /// Loads the undo record of the block at `height`.
     pub(super) fn load(backend: &dyn Backend, height: Height) -> Result<Self, StoreError> {
         let damaged = |what: &dyn std::fmt::Display| {
             StoreError::Corrupt(format!("the engine's undo record of height {height}: {what}"))
@@ -75,7 +75,7 @@ impl Undo {
         batch.put(Family::KvUndo, Bytes::copy_from_slice(&Self::key(height)), codec::encode(self));
     }
 
-    /// Removes the way back from `first` to `last`, both included.
+    /// Deletes the undo records of the heights `first..=last`.
     pub(super) fn delete(batch: &mut Batch, first: Height, last: Height) {
         let key = |height| Bytes::copy_from_slice(&Self::key(height));
         if first == last {

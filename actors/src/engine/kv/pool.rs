@@ -1,23 +1,23 @@
-//! The key-value app's own pool, for chains that feed the sequencer through the reaper.
+//! The key-value app's optional transaction pool. The reaper moves its transactions to the sequencer.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use baton_messages::sequencer::{Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Place, Tx};
 
-/// Bounds of the pool.
+/// Limits of the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Most transactions.
+    /// Maximum number of transactions.
     pub txs: usize,
-    /// Most bytes of all transactions.
+    /// Maximum total size of all transactions, in bytes.
     pub bytes: usize,
-    /// Most bytes of one transaction.
+    /// Maximum size of one transaction, in bytes.
     pub tx_bytes: usize,
-    /// A transaction that is in none of so many blocks is dropped: the sequencer has
-    /// refused it, as a duplicate from before a restart for example.
+    /// Number of blocks after which a pending transaction is dropped. The sequencer has presumably refused
+    /// it, for example as a duplicate from before a restart.
     pub max_age: u64,
-    /// Places of so many executed transactions are remembered, to answer duplicates.
+    /// Number of executed transactions whose position in the chain is cached, for replies to duplicates.
     pub remembered: usize,
 }
 
@@ -32,7 +32,7 @@ struct Entry {
     since: Height,
 }
 
-/// Transactions in order of arrival. In memory only: a crash empties it.
+/// Pending transactions in order of arrival. The pool is in memory only and does not survive a crash.
 pub(super) struct Pool {
     limits: Limits,
     next: u64,
@@ -58,7 +58,7 @@ impl Pool {
         }
     }
 
-    /// Takes all or none.
+    /// Adds all transactions, or none if any is refused.
     pub(super) fn submit(&mut self, txs: Vec<Tx>) -> Result<Vec<Receipt>, SubmitError> {
         let mut receipts = Vec::with_capacity(txs.len());
         let mut fresh: BTreeMap<Hash, Tx> = BTreeMap::new();
@@ -94,7 +94,7 @@ impl Pool {
         Ok(receipts)
     }
 
-    /// What comes first, as long as it fits. Nothing is taken.
+    /// Returns the oldest transactions that fit into `max_bytes`, without removing them.
     pub(super) fn pending(&self, max_bytes: usize) -> Vec<Tx> {
         let mut bytes = 0;
         let fits = |entry: &&Entry| {
@@ -104,7 +104,7 @@ impl Pool {
         self.entries.values().take_while(fits).map(|entry| entry.tx.clone()).collect()
     }
 
-    /// Forgets what is in a committed block, and what has waited for too long.
+    /// Removes the transactions of an executed block, and those older than `max_age`.
     pub(super) fn executed(&mut self, height: Height, header_hash: Hash, txs: &[Tx]) {
         self.height = height;
         for (index, tx) in (0_u32..).zip(txs) {
@@ -119,7 +119,8 @@ impl Pool {
         }
     }
 
-    /// A transaction is in the chain: it waits no more, and duplicates are told where it is.
+    /// Records that a transaction is in the chain. Removes it from the pool and caches its position for
+    /// replies to duplicates.
     pub(super) fn found(&mut self, hash: Hash, place: Place) {
         if let Some(number) = self.numbers.remove(&hash) {
             self.remove(number);
@@ -134,7 +135,7 @@ impl Pool {
         }
     }
 
-    /// Places above a height are places no more.
+    /// Drops the cached positions above `height`.
     pub(super) fn rolled_back(&mut self, height: Height) {
         self.height = height;
         self.places.retain(|_, place| place.height <= height);
@@ -184,8 +185,9 @@ mod tests {
         assert_eq!(pool.submit(vec![tx("b=1")]), Ok(vec![Receipt::Queued(tx("b=1").hash())]));
     }
 
-    /// After a restart it does not know what is in the chain, and the sequencer does, for as long as its window
-    /// reaches: listed until then, it would run again (P3).
+    /// After a restart, only the sequencer knows which transactions are in the chain, and only within its
+    /// replay window. If the pool kept listing a transaction beyond that window, it would be executed twice
+    /// (P3).
     #[test]
     fn what_the_sequencer_found_in_the_chain_is_listed_no_more() {
         let mut pool = pool();

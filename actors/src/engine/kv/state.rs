@@ -1,5 +1,7 @@
-//! The app's state in a snapshot: keys and values, and the position. The hash tree is not in it: whoever takes the
-//! snapshot computes the tree anew, and so the root.
+//! Exports and imports the key-value app's state for snapshots.
+//!
+//! A snapshot holds the keys, the values and the position. It omits the hash tree: the importing node
+//! rebuilds the tree and thereby verifies the root.
 
 use std::ops::Bound;
 
@@ -13,19 +15,23 @@ use super::testapp::Testapp;
 use super::{Kv, Roots, failed, tree};
 use crate::engine::{ImportProgress, ImportStep};
 
-/// Keys of the tree begin with a depth, at most 64: these are hashes of keys and values that are not in it yet. Sorted,
-/// each node is written about once, however many keys there are.
+/// Key prefix of imported leaves that are not yet in the tree. It cannot collide with node keys, which begin
+/// with a depth of at most 64.
+///
+/// The store sorts these leaves by key hash. Inserting them in that order writes each tree node about once,
+/// regardless of the number of keys.
 const UNSORTED: u8 = 0xfe;
 
-/// Keys that enter the tree at a time.
-const AT_A_TIME: usize = 16_384;
+/// Number of leaves inserted into the tree per import step.
+const LEAVES_PER_STEP: usize = 16_384;
 
 fn refused(reason: impl Into<String>) -> EngineError {
     EngineError::Corrupt(reason.into())
 }
 
 impl Kv {
-    /// Values as they are; of the position only what is the same on all nodes.
+    /// Selects the state for a snapshot. Resets the node-specific fields of the head, so that all nodes
+    /// export the same bytes.
     pub(super) fn exported(&mut self) -> Result<StateExport, EngineError> {
         let head = self.head()?;
         let (final_height, oldest) = (head.mark.height, head.mark.height);
@@ -69,7 +75,7 @@ impl Kv {
                     batch.put(Family::KvTree, unsorted, Hash::of(&value).to_bytes());
                 }
                 Family::KvState => {}
-                // The state's root does not cover it.
+                // The state root does not cover the head.
                 Family::KvMeta if &key[..] == HEAD => {}
                 Family::KvTree if self.config.roots == Roots::Testapp && Testapp::is_entry(&key) => {}
                 _ => {
@@ -84,10 +90,10 @@ impl Kv {
         store.write(batch).map_err(failed)
     }
 
-    /// Moves the next keys into the tree. Says whether there may be more.
+    /// Inserts the next batch of imported leaves into the tree. Returns whether more may remain.
     fn grow_tree(&mut self, store: &dyn Backend) -> Result<bool, StoreError> {
         let range = (Bound::Included(&[UNSORTED][..]), Bound::Unbounded);
-        let next = store.scan(Family::KvTree, range, Direction::Forward, AT_A_TIME)?;
+        let next = store.scan(Family::KvTree, range, Direction::Forward, LEAVES_PER_STEP)?;
         let hash = |bytes: &[u8]| {
             let malformed = || StoreError::Corrupt("a hash of a value has another length".into());
             bytes.try_into().map(Hash).map_err(|_| malformed())

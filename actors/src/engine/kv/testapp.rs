@@ -1,9 +1,9 @@
-//! State roots as ev-node's testapp computes them (wire section 7.1): for chains that it began, or
-//! whose full nodes run it.
+//! State roots compatible with testapp, ev-node's example application. Needed for chains that testapp
+//! started, or whose full nodes run testapp.
 //!
-//! Every assignment is an entry `/height/<height>/<key>`, and the root is the text of all entries
-//! in order, `<entry>:<value>;`. It grows with the chain and is held in memory: good for trying
-//! things out beside ev-node, which is what testapp is for.
+//! Every assignment creates an entry `/height/<height>/<key>`. The root is the concatenation of
+//! `<entry>:<value>;` for all entries in sorted order. It grows with the chain and is held in memory, so this
+//! mode only suits experiments with ev-node.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,19 +16,20 @@ use bytes::{Bytes, BytesMut};
 
 use super::tx::Assignment;
 
-/// Entries read at once.
+/// Entries per scan.
 const PAGE: usize = 1024;
 
-/// What an entry was before a block.
+/// The undo record of a block: the entries that it set, with their previous values.
 type Before = Vec<(Bytes, Option<Bytes>)>;
 
-/// All entries.
+/// An in-memory copy of all entries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Testapp {
     entries: BTreeMap<Bytes, Bytes>,
 }
 
-/// The entry of a key that a block of this height sets: Go's datastore cleans it like a path.
+/// Returns the entry name for a key set at `height`. The name is normalised like a path, as in Go's
+/// datastore.
 fn entry(height: Height, key: &[u8]) -> Bytes {
     let mut parts: Vec<&[u8]> = vec![];
     let number = height.to_string();
@@ -47,23 +48,23 @@ fn entry(height: Height, key: &[u8]) -> Bytes {
     entry.freeze()
 }
 
-/// Entries begin with a slash, so this is none.
+/// Returns the key of a block's undo record. It cannot collide with entries, which begin with a slash.
 fn undo_key(height: Height) -> Bytes {
     [&[0xff], &height.0.to_be_bytes()[..]].concat().into()
 }
 
-/// Entries begin with a slash.
+/// Start of the entries' key range: every entry begins with a slash.
 const FIRST: &[u8] = b"/";
 const END: &[u8] = b"0";
 
 impl Testapp {
-    /// Where entries are stored.
+    /// Returns the key range that holds the entries.
     pub(super) fn entries() -> KeyRange {
         let (from, to) = (Bytes::from_static(FIRST), Some(Bytes::from_static(END)));
         KeyRange { family: Family::KvTree, from, to }
     }
 
-    /// Whether a key is that of an entry.
+    /// Returns whether `key` is in the entries' key range.
     pub(super) fn is_entry(key: &[u8]) -> bool {
         (FIRST..END).contains(&key)
     }
@@ -88,7 +89,7 @@ impl Testapp {
         }
     }
 
-    /// Adds what a block sets; in the batch, and here. Returns a hash that stands for the root.
+    /// Applies a block's assignments to the batch and to memory. Returns the hash of the new root.
     pub(super) fn execute(&mut self, batch: &mut Batch, height: Height, sets: &[Assignment<'_>]) -> Hash {
         let mut before: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         for set in sets {
@@ -104,7 +105,7 @@ impl Testapp {
         self.hash()
     }
 
-    /// Takes back what a block set; in the batch, and here.
+    /// Reverts a block's assignments in the batch and in memory. Returns the hash of the restored root.
     pub(super) fn step_back(
         &mut self,
         backend: &dyn Backend,
@@ -130,7 +131,7 @@ impl Testapp {
         Ok(self.hash())
     }
 
-    /// The state root: all of it.
+    /// Returns the state root: the full text of all entries.
     pub(super) fn root(&self) -> StateRoot {
         let size = self.entries.iter().map(|(key, value)| key.len() + value.len() + 2).sum();
         let mut root = BytesMut::with_capacity(size);
@@ -143,7 +144,7 @@ impl Testapp {
         StateRoot(root.freeze())
     }
 
-    /// A hash that stands for the root.
+    /// Returns the hash of the root. The head stores this hash instead of the full text.
     pub(super) fn hash(&self) -> Hash {
         Hash::of(&self.root().0)
     }

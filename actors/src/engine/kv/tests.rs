@@ -1,3 +1,5 @@
+//! Tests the key-value app: state roots, rollback, I/O cost, and recovery from crashes and failed writes.
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +14,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A platter that loses what was not synced, and what is done to it.
+/// A simulated disk that loses unsynced writes in a crash, with read counters.
 #[derive(Default)]
 struct Rig {
     disk: Disk,
@@ -20,7 +22,7 @@ struct Rig {
     bytes: Arc<AtomicUsize>,
 }
 
-/// A process' view of the platter that counts how often it reads one key, and how much.
+/// A backend on the simulated disk that counts point reads and the bytes they return.
 struct Counted {
     store: Memory,
     reads: Arc<AtomicUsize>,
@@ -41,7 +43,7 @@ impl Rig {
         self.attach().scan(family, all, Direction::Forward, usize::MAX).unwrap()
     }
 
-    /// Lets every write fail, or none.
+    /// Makes every write fail with `error`. `None` restores normal writes.
     fn fail(&self, error: Option<StoreError>) {
         let hook: Option<Hook> =
             error.map(|error| -> Hook { Arc::new(move |_: Effect| EffectOutcome::Fail(error.clone())) });
@@ -112,7 +114,7 @@ fn block(height: u64, txs: Vec<Tx>) -> Arc<Block> {
     made(Header { height: Height(height), ..Header::default() }, txs)
 }
 
-/// The block that stands on another: its hash says what the whole chain below it is.
+/// Builds the child of `last`. Its hash commits to the whole preceding chain.
 fn after(last: Option<&Arc<Block>>, txs: Vec<Tx>) -> Arc<Block> {
     let height = last.map_or(Height(1), |last| last.height().next());
     let last_header_hash =
@@ -139,7 +141,7 @@ fn position(kv: &mut Kv) -> EnginePosition {
     now(kv.position()).unwrap()
 }
 
-/// The root as ADR 0004 defines it, from nothing but the map.
+/// Reference implementation: computes the root from the map alone, as ADR 0004 defines it.
 fn root_of(map: &BTreeMap<Bytes, Bytes>) -> StateRoot {
     fn node(leaves: &[(String, Hash)], depth: usize) -> Vec<u8> {
         let (mut leaf_bits, mut branch_bits, mut body) = (0_u16, 0_u16, vec![]);
@@ -167,7 +169,7 @@ fn root_of(map: &BTreeMap<Bytes, Bytes>) -> StateRoot {
     StateRoot(Bytes::copy_from_slice(&Hash::of(&node(&leaves, 0)).0))
 }
 
-/// What the transactions make of a map, read the simple way.
+/// Reference implementation: applies a block's transactions to a map.
 fn model(map: &mut BTreeMap<Bytes, Bytes>, block: &Block) {
     for tx in block.txs() {
         let text = std::str::from_utf8(&tx.0).unwrap();
@@ -267,22 +269,23 @@ fn only_so_many_blocks_can_be_taken_back() {
     assert_eq!(now(kv.rollback(Height(9))).unwrap().height, Height(9));
 }
 
-/// A few hundred bytes may replace gigabytes, which no member must have to hold at a time (P10).
+/// A block of a few hundred bytes can overwrite gigabytes. No member must need to hold all the old values in
+/// memory (P10).
 #[test]
 fn a_block_over_the_undo_limit_executes_but_cannot_roll_back() {
     let (rig, mut kv) = kv();
-    let large = "v".repeat(MOST_UNDO / 4);
+    let large = "v".repeat(MAX_UNDO_BYTES / 4);
     let keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
     for (height, key) in (1..).zip(keys) {
         run(&mut kv, &texts(height, &[&format!("{key}={large}")]));
     }
-    // The last one stays as it is.
+    // The last key keeps its value.
     let mut texts_of_all: Vec<String> = keys[..7].iter().map(|key| format!("{key}=")).collect();
     texts_of_all.push(format!("h={large}"));
     rig.bytes.store(0, Ordering::Relaxed);
     run(&mut kv, &texts(9, &texts_of_all.iter().map(String::as_str).collect::<Vec<_>>()));
     let read = rig.bytes.load(Ordering::Relaxed);
-    assert!(read < MOST_UNDO + large.len() + 100_000, "{read} bytes were read: every member waits for that");
+    assert!(read < MAX_UNDO_BYTES + large.len() + 100_000, "{read} bytes were read: every member waits for that");
     let mut state: BTreeMap<_, _> = keys.map(|key| (Bytes::from(key), Bytes::new())).into();
     state.insert(Bytes::from("h"), Bytes::from(large));
     assert!(state.iter().all(|(key, value)| kv.view().get(key).unwrap().as_ref() == Some(value)));
@@ -334,7 +337,8 @@ fn the_filter_keeps_the_order_and_postpones_what_does_not_fit() {
     assert_eq!(now(kv.filter_txs(request)).unwrap(), [Remove, Ok, Ok, Postpone, Postpone, Remove]);
 }
 
-/// As in ev-node: whoever judged a proposer otherwise would accuse it.
+/// The filter must match ev-node's. Otherwise a node would accuse an honest proposer of omitting forced
+/// transactions.
 #[test]
 fn testapp_roots_exclude_forced_txs_that_are_not_assignments() {
     use FilterStatus::{Ok, Remove};
@@ -348,7 +352,7 @@ fn testapp_roots_exclude_forced_txs_that_are_not_assignments() {
     assert_eq!(filter(Roots::Tree), [Ok; 5]);
 }
 
-/// One start with the other kind would sign roots that nobody can go on from.
+/// A single start with the wrong kind would sign roots that no other node can reproduce.
 #[test]
 fn a_state_with_roots_of_the_other_kind_is_refused() {
     let config = |roots| Config { roots, ..Config::default() };
@@ -386,7 +390,7 @@ fn nodes_read_together_from_rocksdb_give_the_root_of_the_map() {
     let directory = tempfile::tempdir().unwrap();
     let rocks: Arc<dyn Backend> = Arc::new(Rocks::open(directory.path()).unwrap());
     let mut map = BTreeMap::new();
-    // After each opening the small block leaves some of the nodes in memory that the large one needs.
+    // After each reopening, the small block caches only some of the nodes that the large block needs.
     for heights in [[1, 2], [3, 4]] {
         let mut kv = Kv::open(rocks.clone(), Config::default()).unwrap();
         now(kv.init_chain(genesis())).unwrap();
@@ -411,7 +415,7 @@ fn a_damaged_tree_is_noticed() {
     *damaged.last_mut().unwrap() ^= 1;
     batch.put(Family::KvTree, key.clone(), damaged);
     rig.change(batch);
-    // One that runs has the upper levels in memory.
+    // Reopen the app, because the running instance has the upper levels cached.
     let mut kv = Kv::open(rig.attach(), Config::default()).unwrap();
     assert!(matches!(now(kv.execute_block(texts(2, &["a=2"]))), Err(EngineError::Corrupt(_))));
     let mut batch = Batch::default();
@@ -482,7 +486,7 @@ fn a_full_disk_changes_nothing_and_passes() {
     assert_eq!(run(&mut kv, &next).height, Height(1));
 }
 
-/// The tree's upper levels in memory have nodes of the block that failed.
+/// After the failed write, the cache of upper levels still holds nodes of the failed block.
 #[test]
 fn a_block_whose_write_failed_leaves_nothing_in_the_next_root() {
     let ((rig, mut kv), (_, mut twin)) = (kv(), kv());
@@ -565,8 +569,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// Blocks, rollbacks and crashes in any order: the state is always that of the blocks up to
-    /// the position, and so is the root.
+    /// After any sequence of blocks, rollbacks and crashes, the state and the root match the blocks up to the
+    /// engine's position.
     #[test]
     fn the_root_is_a_function_of_the_blocks(steps in prop::collection::vec(step(), 1..40)) {
         let (rig, mut kv) = kv();
@@ -595,7 +599,7 @@ proptest! {
                     let blocks = chain.clone();
                     rig.disk.crash(Keep::Prefix(keep));
                     kv = started(&rig, Config::default());
-                    // The position is one the engine was in; what is missing is replayed.
+                    // The engine restarts at one of its earlier positions. Replay the missing blocks.
                     let at = position(&mut kv);
                     if let Some(survivor) = at.height.0.checked_sub(1).and_then(|i| blocks.get(i as usize))
                         && at.hash == Some(survivor.hash())

@@ -1,9 +1,11 @@
-//! The hash tree over the key-value state.
+//! The hash tree over the key-value state (ADR 0004).
 //!
-//! A sparse tree with a fan-out of 16 over SHA-256 of the keys. A subtree with one key is a leaf
-//! inside its parent, so there are as many levels as the number of keys needs. A node's
-//! hash is SHA-256 of its stored bytes; its shape depends on the set of keys alone, so the root
-//! is a function of the map, however the map came about. See ADR 0004.
+//! The tree is sparse, has a fan-out of 16, and is indexed by the SHA-256 of each key. A subtree with one key
+//! is stored as a leaf inside its parent, so the depth grows only with the number of keys. A node's hash is
+//! the SHA-256 of its stored bytes.
+//!
+//! The tree's shape depends only on the set of keys. The root therefore depends only on the current state,
+//! not on the order of past changes.
 
 use baton_messages::types::Hash;
 use baton_storage::backend::{Backend, Batch, Family, StoreError};
@@ -11,32 +13,34 @@ use bytes::{BufMut, Bytes, BytesMut};
 use hashbrown::HashMap;
 
 const FAN_OUT: usize = 16;
-/// Levels a path can have: the nibbles of a SHA-256 digest.
+/// Maximum depth: the number of nibbles in a SHA-256 digest.
 const MAX_DEPTH: usize = 64;
 
-/// A key's new value hash; `None` removes the key. Keys are hashes of keys.
+/// The hash of a key and the hash of its new value. `None` removes the key.
 pub(super) type Change = (Hash, Option<Hash>);
 
-/// The root of the empty tree.
+/// Returns the root of the empty tree.
 pub(super) fn empty_root() -> Hash {
     Node::default().hash()
 }
 
-/// Whether the tree with this root is there.
+/// Returns whether the store holds the tree with this root.
 pub(super) fn has(backend: &dyn Backend, root: Hash) -> Result<bool, StoreError> {
     let stored = || backend.get(Family::KvTree, &Path::default().stored());
     Ok(root == empty_root() || stored()?.is_some_and(|node| Hash::of(&node) == root))
 }
 
-/// Puts the changed nodes into the batch and returns the new root. Costs one write per node above a change, and one
-/// read below the upper levels. `changes` are sorted by key, each key once.
+/// Adds the changed nodes to the batch and returns the new root. `changes` must be sorted by key and free of
+/// duplicates.
+///
+/// Each ancestor of a changed leaf costs one write, plus one read if it is below the cached upper levels.
 ///
 /// # Errors
 ///
-/// `StoreError::Corrupt` when a stored node is not the one its parent names.
+/// Returns `StoreError::Corrupt` if a stored node is missing or does not match the hash in its parent.
 pub(super) fn update(
     backend: &dyn Backend,
-    upper: &mut Upper,
+    upper: &mut UpperCache,
     batch: &mut Batch,
     root: Hash,
     changes: &[Change],
@@ -52,12 +56,12 @@ pub(super) fn update(
     Ok(update.store(path, node))
 }
 
-/// What hangs below a node.
+/// A child of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Child {
     /// The only key of its subtree.
     Leaf { key: Hash, value: Hash },
-    /// A node of two keys or more, by hash.
+    /// The hash of a node whose subtree has at least two keys.
     Branch(Hash),
 }
 
@@ -67,7 +71,7 @@ struct Node {
 }
 
 impl Node {
-    /// Two bit maps, of leaves and of branches, then the children in order.
+    /// Encodes the node as a bitmap of leaves, a bitmap of branches, and the children in order.
     fn encode(&self) -> Bytes {
         let (mut leaves, mut branches) = (0_u16, 0_u16);
         let mut body = BytesMut::with_capacity(4 + self.children.iter().flatten().count() * 64);
@@ -119,7 +123,7 @@ impl Node {
     }
 }
 
-/// The position of a node: the first nibbles of all keys below it.
+/// The position of a node: the nibble prefix shared by all keys below it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Path {
     depth: usize,
@@ -134,19 +138,20 @@ impl Path {
         self
     }
 
-    /// The nibble of a key below this path.
+    /// Returns the nibble of `key` that selects a child of this node.
     fn nibble(&self, key: &Hash) -> usize {
         let byte = key.0[self.depth / 2];
         usize::from(if self.depth.is_multiple_of(2) { byte >> 4 } else { byte & 0x0f })
     }
 
-    /// Sorted changes below this path, by child.
+    /// Groups the sorted changes below this node by child.
     fn split(self, changes: &[Change]) -> impl Iterator<Item = (usize, &[Change])> {
         let groups = changes.chunk_by(move |a, b| self.nibble(&a.0) == self.nibble(&b.0));
         groups.map(move |group| (self.nibble(&group[0].0), group))
     }
 
-    /// The depth, then the prefix: nodes of a level lie side by side.
+    /// Returns the node's storage key: the depth, then the prefix. Nodes of the same level are adjacent in
+    /// the store.
     fn stored(&self) -> Bytes {
         let mut key = BytesMut::with_capacity(33);
         key.put_u8(u8::try_from(self.depth).expect("at most 64 levels"));
@@ -155,15 +160,17 @@ impl Path {
     }
 }
 
-/// Levels whose nodes stay in memory: full ones take 4.6 MB.
+/// Number of levels cached in memory. When full, they take 4.6 MB.
 const UPPER_LEVELS: usize = 4;
 
-/// The nodes of the upper levels, each with its hash. One that is not of the state being changed has another hash than
-/// its parent names, and is read from the store: neither a roll-back nor a failed write has to be told here.
+/// Cache of the nodes in the upper levels, with their hashes.
+///
+/// A stale node does not match the hash in its parent and is read from the store instead. Rollbacks and
+/// failed writes therefore need no explicit invalidation.
 #[derive(Debug, Default)]
-pub(super) struct Upper(HashMap<Path, (Hash, Node)>);
+pub(super) struct UpperCache(HashMap<Path, (Hash, Node)>);
 
-impl Upper {
+impl UpperCache {
     fn take(&mut self, path: Path, expected: Hash) -> Option<Node> {
         let (hash, node) = self.0.remove(&path)?;
         (hash == expected).then_some(node)
@@ -176,10 +183,11 @@ impl Upper {
     }
 }
 
-/// Most changes whose nodes are read ahead: each has up to a kilobyte per level.
-const READ_TOGETHER: usize = 1024;
+/// Maximum number of changes whose nodes are prefetched together. Each change needs up to a kilobyte per
+/// level.
+const MAX_PREFETCH_CHANGES: usize = 1024;
 
-/// The node in stored bytes, if it is the one that its parent names.
+/// Decodes a stored node after checking it against the hash in its parent.
 fn checked(path: Path, expected: Hash, bytes: Option<Bytes>) -> Result<Node, StoreError> {
     let damaged =
         |what: &str| StoreError::Corrupt(format!("tree node {} {what}", hex::encode(path.stored())));
@@ -192,30 +200,30 @@ fn checked(path: Path, expected: Hash, bytes: Option<Bytes>) -> Result<Node, Sto
 
 struct Update<'a> {
     backend: &'a dyn Backend,
-    upper: &'a mut Upper,
+    upper: &'a mut UpperCache,
     batch: &'a mut Batch,
-    /// Nodes that were read ahead, checked against their hashes.
+    /// Prefetched nodes, already checked against their hashes.
     loaded: HashMap<Path, Node>,
 }
 
 impl Update<'_> {
-    /// The node above these changes.
+    /// Returns the node at `path`, and prefetches the descendants that `changes` affect.
     fn take(&mut self, path: Path, expected: Hash, changes: &[Change]) -> Result<Node, StoreError> {
         if !self.loaded.contains_key(&path) {
-            self.load(path, expected, if changes.len() <= READ_TOGETHER { changes } else { &[] })?;
+            self.load(path, expected, if changes.len() <= MAX_PREFETCH_CHANGES { changes } else { &[] })?;
         }
         Ok(self.loaded.remove(&path).expect("it was loaded"))
     }
 
-    /// Loads a node and those between it and the changes, with one read for each level.
+    /// Loads a node and the descendants that `changes` affect, with one batched read per level.
     fn load(&mut self, path: Path, expected: Hash, changes: &[Change]) -> Result<(), StoreError> {
         let mut level = vec![(path, expected, changes, self.upper.take(path, expected))];
         while !level.is_empty() {
-            let unknown = level.iter().filter(|(.., kept)| kept.is_none());
+            let unknown = level.iter().filter(|(.., cached)| cached.is_none());
             let keys: Vec<Bytes> = unknown.map(|(path, ..)| path.stored()).collect();
             let mut stored = self.backend.get_many(Family::KvTree, &keys)?.into_iter();
-            for (path, expected, changes, kept) in std::mem::take(&mut level) {
-                let node = kept.map_or_else(|| checked(path, expected, stored.next().flatten()), Ok)?;
+            for (path, expected, changes, cached) in std::mem::take(&mut level) {
+                let node = cached.map_or_else(|| checked(path, expected, stored.next().flatten()), Ok)?;
                 for (nibble, group) in path.split(changes) {
                     if let Some(Child::Branch(hash)) = node.children[nibble] {
                         let child = path.child(nibble);
@@ -236,7 +244,7 @@ impl Update<'_> {
         hash
     }
 
-    /// Applies changes below a node; writes its descendants but not the node.
+    /// Applies changes below a node. Writes the changed descendants, but not the node itself.
     fn apply(&mut self, path: Path, mut node: Node, changes: &[Change]) -> Result<Node, StoreError> {
         assert!(path.depth < MAX_DEPTH, "different keys differ in a nibble");
         for (nibble, group) in path.split(changes) {
@@ -263,12 +271,12 @@ impl Update<'_> {
             (Some(leaf @ Child::Leaf { .. }), None) => Some(*leaf),
             (Some(_), _) => return Ok(Some(Child::Branch(self.store(path, node)))),
         };
-        // Fewer than two keys are left: they move up into the parent.
+        // Fewer than two keys remain, so the node collapses into its parent.
         self.batch.delete(Family::KvTree, path.stored());
         Ok(only)
     }
 
-    /// Makes a subtree out of at most one key before and the changes.
+    /// Builds a subtree from the changes and from the leaf that was at `path`, if any.
     fn build_child(
         &mut self,
         path: Path,

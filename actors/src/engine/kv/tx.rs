@@ -1,19 +1,18 @@
-//! The transactions of the key-value app: `key=value` (wire section 7.1).
+//! Parses the key-value app's transactions, which have the form `key=value`.
 
 use baton_messages::types::Tx;
 
-/// What a valid transaction says.
+/// A valid transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Assignment<'a> {
     pub key: &'a [u8],
     pub value: &'a [u8],
 }
 
-/// Reads a transaction; the error is the reason to skip it.
+/// Parses a transaction. The error is the reason for skipping it.
 ///
-/// Split at the first `=`, both sides trimmed of Unicode white space as Go's
-/// `strings.TrimSpace` does it. Keys and values are bytes: they need not be UTF-8. An empty value is
-/// a value; an empty key is none.
+/// Splits at the first `=` and trims Unicode white space from both sides, like Go's `strings.TrimSpace`. Keys
+/// and values need not be UTF-8. The value may be empty, but the key may not.
 pub(super) fn parse(tx: &Tx) -> Result<Assignment<'_>, &'static str> {
     if tx.0.is_empty() {
         return Err("empty");
@@ -26,7 +25,7 @@ pub(super) fn parse(tx: &Tx) -> Result<Assignment<'_>, &'static str> {
     Ok(Assignment { key, value })
 }
 
-/// Without white space at both ends. Invalid UTF-8 is not white space.
+/// Trims white space from both ends. Invalid UTF-8 does not count as white space.
 fn trim(bytes: &[u8]) -> &[u8] {
     let is_plain = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_graphic);
     if is_plain(bytes.first()) && is_plain(bytes.last()) {

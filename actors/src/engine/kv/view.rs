@@ -1,4 +1,4 @@
-//! The read side of the key-value app, for its HTTP API.
+//! Read-only access to the key-value app's state, for its HTTP API.
 
 use std::fmt;
 use std::ops::Bound;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::head::Head;
 
-/// Reads the newest executed state. Any number of copies may read while blocks are executed.
+/// A reader of the latest executed state. Any number of clones may read while blocks are executed.
 #[derive(Clone)]
 pub struct View {
     backend: Arc<dyn Backend>,
@@ -22,16 +22,16 @@ impl fmt::Debug for View {
     }
 }
 
-/// Part of the state, or all of it.
+/// A listing of the state, possibly truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// Keys and values, by key.
+    /// Key-value pairs, sorted by key.
     pub entries: Vec<(Bytes, Bytes)>,
-    /// There is more than was asked for.
+    /// Whether a limit cut the listing short.
     pub truncated: bool,
 }
 
-/// How much has been executed since the first block.
+/// Execution totals since genesis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// The last executed height.
@@ -42,30 +42,32 @@ pub struct Stats {
     pub txs: u64,
 }
 
-/// Entries read at once. Each value may be as large as a block, and a page is in memory before it is measured.
+/// Entries per scan. Kept small because each value may be as large as a block, and a page is loaded before
+/// its size is checked.
 const PAGE: usize = 8;
 
 impl View {
-    /// Reads the state in this store.
+    /// Creates a view of the state in `backend`.
     #[must_use]
     pub fn new(backend: Arc<dyn Backend>) -> Self {
         Self { backend }
     }
 
-    /// The newest value of a key.
+    /// Returns the latest value of a key.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the disk fails or the data is damaged.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.backend.get(Family::KvState, key)
     }
 
-    /// Keys and values by key, up to both limits. Blocks executed meanwhile may show in part.
+    /// Lists entries in key order until either limit is reached. The listing is not atomic: it may reflect
+    /// part of a block that is executed concurrently.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the disk fails or the data is damaged.
     pub fn all(&self, max_entries: usize, max_bytes: usize) -> Result<Listing, StoreError> {
         let mut listing = Listing::default();
         let mut bytes = 0;
@@ -91,20 +93,20 @@ impl View {
         }
     }
 
-    /// The last executed height; zero before the chain began.
+    /// Returns the last executed height, or zero before the chain is initialised.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the disk fails or the data is damaged.
     pub fn height(&self) -> Result<Height, StoreError> {
         Ok(self.stats()?.height)
     }
 
-    /// How much has been executed since the first block.
+    /// Returns the execution totals since genesis.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the disk fails or the data is damaged.
     pub fn stats(&self) -> Result<Stats, StoreError> {
         let head = Head::load(self.backend.as_ref())?;
         Ok(head.map_or_else(Stats::default, |head| Stats {

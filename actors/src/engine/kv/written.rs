@@ -1,24 +1,25 @@
-//! The values that the last blocks wrote. A block that overwrites them needs no read for its undo record.
+//! Cache of recently written values. It saves a store read when a block overwrites such a value and needs the
+//! old one for its undo record.
 
 use baton_messages::types::Hash;
 use bytes::Bytes;
 use hashbrown::HashMap;
 
 const MAX_BYTES: usize = 4 << 20;
-/// What an entry takes beside its key and value.
+/// Memory overhead of an entry, in addition to its key and value.
 const ENTRY_BYTES: usize = 160;
 
-/// Some values of the state after one block. They are used for that block's child only, so roll-backs, snapshots and
-/// failed writes need not be reported here.
+/// Cached values, tagged with the block after which they are valid. Only that block's child uses them, so
+/// rollbacks, snapshot imports and failed writes need no explicit invalidation.
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(super) struct WriteCache {
     after: Option<Hash>,
     values: HashMap<Bytes, Bytes>,
     bytes: usize,
 }
 
-impl Written {
-    /// The value of a key after this block, if it is known.
+impl WriteCache {
+    /// Returns the value of `key` in the state after block `after`, if it is cached.
     pub(super) fn get(&self, after: Option<Hash>, key: &[u8]) -> Option<&Bytes> {
         self.values.get(key).filter(|_| self.after == after)
     }
@@ -50,7 +51,7 @@ mod tests {
 
     #[test]
     fn values_of_another_state_are_never_used() {
-        let ([one, two, three], mut written) = ([1, 2, 3].map(|byte| Hash([byte; 32])), Written::default());
+        let ([one, two, three], mut written) = ([1, 2, 3].map(|byte| Hash([byte; 32])), WriteCache::default());
         written.executed(None, one, vec![("a".into(), "1".into())]);
         written.executed(Some(one), two, vec![("b".into(), "2".into())]);
         assert_eq!(written.get(Some(two), b"a"), Some(&"1".into()));
@@ -61,7 +62,7 @@ mod tests {
 
     #[test]
     fn a_value_too_large_to_keep_removes_the_old_one() {
-        let ([one, two], mut written) = ([1, 2].map(|byte| Hash([byte; 32])), Written::default());
+        let ([one, two], mut written) = ([1, 2].map(|byte| Hash([byte; 32])), WriteCache::default());
         written.executed(None, one, vec![("a".into(), "1".into())]);
         written.executed(Some(one), two, vec![("a".into(), vec![0; MAX_BYTES].into())]);
         assert_eq!((written.get(Some(two), b"a"), written.bytes), (None, 0));
