@@ -1,7 +1,8 @@
-//! The DA adapter puts blobs on the data availability layer and reads them back.
+//! The DA actor submits blobs to the data availability layer and reads them back.
 //!
-//! It owns the connection and nothing else: what was submitted and what is included is the DA
-//! submitter's to remember. It refuses producers whose term is over.
+//! It handles `SubmitBlobs`, `GetBlobs`, `GetDaHead` and `AwaitDaBlock`, with timeouts and concurrency
+//! limits. It refuses submissions from an older term than the newest one it has seen. The actor owns only the
+//! connection; the DA submitter tracks which blocks are submitted and included.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -34,19 +35,19 @@ pub mod pace;
 mod rpc;
 mod socket;
 
-/// A data availability layer, as much of it as a sequencer needs. Part of `World`.
+/// The operations that a sequencer needs from a data availability layer. Injected through `World`.
 ///
-/// An error of [`DaLayer::submit`] does not say that nothing was stored (hazard D4).
+/// The blobs may have been stored even if [`DaLayer::submit`] returns an error (hazard D4).
 #[async_trait(?Send)]
 pub trait DaLayer {
-    /// Puts blobs on DA, all or none. Returns the height of the block that holds them.
+    /// Submits blobs atomically. Returns the height of the DA block that includes them.
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError>;
 
-    /// All blobs of some namespaces at a height, in their order. None is not an error, a height
-    /// that does not exist yet is.
+    /// Returns all blobs of the given namespaces at a height, in order. The list may be empty. A height that
+    /// does not exist yet is an error.
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError>;
 
-    /// One blob by its commitment; `None` when it is not at that height.
+    /// Returns the blob with this commitment, or `None` if it is not at that height.
     async fn get(
         &self,
         height: DaHeight,
@@ -54,7 +55,7 @@ pub trait DaLayer {
         commitment: Hash,
     ) -> Result<Option<Blob>, DaError>;
 
-    /// The proof that a blob is at a height; `None` when it is not.
+    /// Returns a blob's inclusion proof, or `None` if the blob is not at that height.
     async fn proof(
         &self,
         height: DaHeight,
@@ -62,7 +63,7 @@ pub trait DaLayer {
         commitment: Hash,
     ) -> Result<Option<Proof>, DaError>;
 
-    /// Whether the DA node accepts a proof.
+    /// Returns whether the DA node accepts an inclusion proof.
     async fn included(
         &self,
         height: DaHeight,
@@ -71,36 +72,38 @@ pub trait DaLayer {
         commitment: Hash,
     ) -> Result<bool, DaError>;
 
-    /// The newest block of the DA network.
+    /// Returns the newest block of the DA network.
     async fn head(&self) -> Result<DaHead, DaError>;
 
-    /// The block at a height.
+    /// Returns the header of the DA block at `height`.
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError>;
 
-    /// The next block that the DA layer announces, with or without blobs of the namespace. Blocks
-    /// that are announced while nobody waits are kept for a while.
+    /// Waits for the next block that the DA layer announces, whether or not it has blobs in the namespace. A
+    /// limited number of announcements is buffered between calls.
     ///
-    /// `Other` where the DA layer announces nothing.
+    /// Returns `DaError::Other` if the DA layer does not support announcements.
     async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
         Err(DaError::Other(format!("this DA layer does not announce blocks of {namespace}")))
     }
 }
 
-/// A proof of inclusion. Only the DA node that issued it looks inside.
+/// An inclusion proof. Opaque to Baton: only the DA node that issued it interprets it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Proof(pub serde_json::Value);
 
-/// The adapter's limits.
+/// Limits of the DA actor.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How long any request may take (wire section 5.3).
+    /// Timeout of each request.
     pub request_timeout: Duration,
-    /// How many submissions may be under way. A submission that its caller gave up counts until
-    /// it ends.
+    /// Maximum number of concurrent submissions. A submission counts until it ends, even if its caller has
+    /// timed out.
     pub submits_in_flight: usize,
-    /// How many other requests may be under way. Reading never takes the place of submitting.
+    /// Maximum number of concurrent blob reads. The limit is separate, so that reads cannot block
+    /// submissions.
     pub reads_in_flight: usize,
-    /// The DA layer's block time, as configured; zero: nobody says. A warning tells when it is another.
+    /// The configured block time of the DA layer, or zero if unknown. The actor logs a warning if the
+    /// measured block time differs.
     pub block_time: Duration,
 }
 
@@ -131,18 +134,18 @@ pub struct FailureLabels {
     pub reason: &'static str,
 }
 
-/// What the adapter counts.
+/// Metrics of the DA actor.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    /// Requests under way.
+    /// Requests in progress.
     pub in_flight: Family<RequestLabels, Gauge>,
-    /// Requests that were answered with an error.
+    /// Failed requests.
     pub failures: Family<FailureLabels, Counter>,
-    /// How long requests took, in seconds.
+    /// Request duration, in seconds.
     pub seconds: Family<RequestLabels, Histogram>,
-    /// The DA layer's block time, in seconds, as its headers have it; zero before it was measured.
+    /// The DA layer's block time in seconds, measured from its headers. Zero until the first measurement.
     pub block_time: Gauge<f64, AtomicU64>,
-    /// What is counted of the accounts that pay.
+    /// Metrics of the accounts that pay for submissions.
     pub accounts: accounts::Metrics,
 }
 
@@ -160,7 +163,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Makes the metrics visible in a registry.
+    /// Adds the metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         registry.register(
             "da_requests_in_flight",
@@ -178,9 +181,9 @@ impl Metrics {
     }
 }
 
-/// Questions how far DA is that may be under way. They have places of their own: when a search takes all others, the
-/// layer is no worse than that of other members.
-const HEADS: usize = 8;
+/// Maximum number of concurrent `GetDaHead` requests. The limit is separate from that of blob reads.
+/// Otherwise a blob search could use all slots and make this member's DA connection look unhealthy.
+const MAX_HEAD_REQUESTS: usize = 8;
 
 pub struct Da {
     layer: Rc<dyn DaLayer>,
@@ -191,25 +194,25 @@ pub struct Da {
     reads: Arc<Semaphore>,
     heads: Arc<Semaphore>,
     pace: Pace,
-    /// Somebody was told that the configured block time is off.
-    told_pace: bool,
+    /// Whether the warning about a wrong configured block time has been logged.
+    warned_block_time: bool,
 }
 
-/// No public DA layer makes blocks faster than this.
-const SLOWEST_OF_DEVELOPMENT: Duration = Duration::from_millis(500);
+/// Block times below this value indicate a development server: no public DA layer is that fast.
+const MIN_PUBLIC_BLOCK_TIME: Duration = Duration::from_millis(500);
 
 impl Da {
-    /// An adapter to a DA layer. It talks to it only when asked.
+    /// Creates the actor. Sends nothing to the DA layer until the first request.
     #[must_use]
     pub fn new(layer: Rc<dyn DaLayer>, config: Config, metrics: Metrics) -> Self {
         let submits = Arc::new(Semaphore::new(config.submits_in_flight));
         let reads = Arc::new(Semaphore::new(config.reads_in_flight));
-        let heads = Arc::new(Semaphore::new(HEADS));
+        let heads = Arc::new(Semaphore::new(MAX_HEAD_REQUESTS));
         let (newest, pace) = (Term::default(), Pace::default());
-        Self { layer, config, metrics, newest, submits, reads, heads, pace, told_pace: false }
+        Self { layer, config, metrics, newest, submits, reads, heads, pace, warned_block_time: false }
     }
 
-    /// A producer of an older term may still be alive; it has nothing to say any more.
+    /// Refuses grants of older terms, whose producers may still be running.
     fn admit(&mut self, grant: Grant) -> Result<(), DaError> {
         if grant.term < self.newest && !planted(Mutation::NoDaFence) {
             return Err(DaError::StaleGrant(grant.term.0));
@@ -218,15 +221,16 @@ impl Da {
         Ok(())
     }
 
-    /// What waits for DA, and what is forced there, is judged by how fast it makes blocks.
+    /// Measures the DA block time, and warns once if the configured value is wrong. Inclusion timeouts and
+    /// forced inclusion depend on that value.
     fn measure(&mut self, head: DaHead) {
         let Some(measured) = self.pace.observe(head) else { return };
         self.metrics.block_time.set(measured.as_secs_f64());
         let configured = self.config.block_time;
         let is_off = measured * 2 > configured * 3 || configured * 2 > measured * 3;
         // The development server makes a block for each submission.
-        let is_off = is_off && measured >= SLOWEST_OF_DEVELOPMENT;
-        if is_off && !configured.is_zero() && !std::mem::replace(&mut self.told_pace, true) {
+        let is_off = is_off && measured >= MIN_PUBLIC_BLOCK_TIME;
+        if is_off && !configured.is_zero() && !std::mem::replace(&mut self.warned_block_time, true) {
             warn!(
                 ?configured,
                 ?measured,
@@ -235,14 +239,14 @@ impl Da {
         }
     }
 
-    /// Runs one request, if there is room for it, for as long as it may take.
+    /// Runs one request with the request timeout. Refuses it if the semaphore has no free permit.
     fn run<T: 'static>(
         &self,
         request: &'static str,
-        room: &Arc<Semaphore>,
+        permits: &Arc<Semaphore>,
         work: impl Future<Output = Result<T, DaError>> + 'static,
     ) -> ResponseFuture<Result<T, DaError>> {
-        let Ok(permit) = Arc::clone(room).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             let busy = DaError::NotSent(format!("too many {request} requests are in progress"));
             return self.refuse(request, busy);
         };
@@ -319,7 +323,7 @@ impl Handler<GetDaHead> for Da {
 impl Handler<AwaitDaBlock> for Da {
     type Result = ResponseFuture<Result<DaHead, DaError>>;
 
-    /// Waiting takes no place of a request.
+    /// Waits for the next DA block. Does not count against any concurrency limit.
     fn handle(&mut self, message: AwaitDaBlock, _: &mut Context<Self>) -> Self::Result {
         let layer = Rc::clone(&self.layer);
         Box::pin(async move {

@@ -1,9 +1,11 @@
-//! Which account pays for the next submission.
+//! Selects the DA account that pays for each submission.
 //!
-//! A DA account numbers its transactions. Two submissions of one account at a time, or one after
-//! a number was lost, are refused with a wrong sequence; so each account has a bounded number of
-//! submissions under way, the accounts take turns, and one that was refused rests while others
-//! go on. Who pays is outside of the blobs: their bytes are the same whoever does (P7).
+//! Each transaction of a DA account carries a sequence number. The DA layer reports a wrong sequence if two
+//! submissions of an account overlap, or if an earlier transaction was lost. Each account therefore has a
+//! limit on concurrent submissions, and the accounts are used in rotation. After a refusal, an account backs
+//! off while the other accounts continue.
+//!
+//! The paying account is not part of a blob, so the bytes on DA do not depend on it (P7).
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -17,29 +19,29 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The shortest and the longest rest of an account after a refusal.
-const RESTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// Minimum and maximum backoff of an account after a refusal.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// The label of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct AccountLabel {
-    /// Its address, as configured.
+    /// The account's address, as configured.
     pub account: String,
 }
 
-/// What is counted of accounts.
+/// Metrics per account.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Submissions that DA took.
+    /// Submissions that the DA layer accepted.
     pub submissions: Family<AccountLabel, Counter>,
-    /// Submissions that sent the account to rest.
+    /// Refused submissions. Each one starts a backoff for the account.
     pub refusals: Family<AccountLabel, Counter>,
-    /// Submissions under way.
+    /// Submissions in progress.
     pub in_flight: Family<AccountLabel, Gauge>,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Adds the metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         registry.register(
             "da_account_submissions",
@@ -59,21 +61,21 @@ impl Metrics {
     }
 }
 
-/// What became of a submission, as far as its account is concerned.
+/// The outcome of a submission, as it affects the paying account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// DA took it.
+    /// The DA layer accepted the submission.
     Taken,
-    /// It failed for a reason that is not the account's.
+    /// The submission failed for a reason unrelated to the account.
     Failed,
-    /// The account's sequence is off, or DA does not let it pay.
+    /// The account's sequence number is wrong, or the DA layer refused its payment.
     Refused,
-    /// Nobody knows: the caller gave up. The number may be used or not.
+    /// The outcome is unknown, as after a timeout. The sequence number may have been consumed.
     Unknown,
 }
 
 impl Outcome {
-    /// What an answer says about the account.
+    /// Classifies the result of a submission.
     #[must_use]
     pub fn of<T>(answer: &Result<T, DaError>) -> Self {
         match answer {
@@ -97,10 +99,10 @@ impl Outcome {
 struct Account {
     address: String,
     in_flight: usize,
-    /// The turn in which it was used last.
+    /// The value of the rotation counter when the account was last used.
     turn: u64,
     refusals: u32,
-    rests_until: Option<Instant>,
+    backoff_until: Option<Instant>,
 }
 
 /// The configured accounts.
@@ -112,74 +114,75 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// Accounts by address, with so many submissions under way each. Addresses that are named
-    /// twice are one account.
+    /// Creates the rotation, with at most `most_in_flight` concurrent submissions per account. Duplicate
+    /// addresses are ignored.
     #[must_use]
     pub fn new(addresses: &[String], most_in_flight: usize) -> Self {
         let mut accounts: Vec<Account> = Vec::new();
         for address in addresses {
             if accounts.iter().all(|known| known.address != *address) {
                 let address = address.clone();
-                accounts.push(Account { address, in_flight: 0, turn: 0, refusals: 0, rests_until: None });
+                accounts.push(Account { address, in_flight: 0, turn: 0, refusals: 0, backoff_until: None });
             }
         }
         Self { accounts, most_in_flight: most_in_flight.max(1), turn: 0 }
     }
 
-    /// Whether none is configured: the DA node chooses.
+    /// Returns whether no account is configured. The DA node then chooses the account.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.accounts.is_empty()
     }
 
-    /// Takes the account whose turn it is; `None` when all are busy. Who rests is taken only when
-    /// nobody else is free, the one first that rests the shortest: the submitter has pauses of
-    /// its own.
+    /// Reserves the least recently used account and returns its index, or `None` if all accounts are busy.
+    ///
+    /// If every free account is backing off, picks the one whose backoff ends first. Waiting is unnecessary,
+    /// because the submitter has its own backoff.
     pub fn take(&mut self, now: Instant) -> Option<usize> {
         let most = self.most_in_flight;
         let free = self.accounts.iter_mut().enumerate().filter(|(_, account)| account.in_flight < most);
-        let rests = |account: &Account| account.rests_until.filter(|until| *until > now);
-        let (index, account) = free.min_by_key(|(_, account)| (rests(account), account.turn))?;
+        let backoff_end = |account: &Account| account.backoff_until.filter(|until| *until > now);
+        let (index, account) = free.min_by_key(|(_, account)| (backoff_end(account), account.turn))?;
         self.turn += 1;
         account.turn = self.turn;
         account.in_flight += 1;
         Some(index)
     }
 
-    /// The address of an account that was taken.
+    /// Returns the address of the account at `index`.
     #[must_use]
     pub fn address(&self, index: usize) -> &str {
         &self.accounts[index].address
     }
 
-    /// Gives an account back.
+    /// Releases a reserved account and updates its backoff.
     pub fn give_back(&mut self, index: usize, outcome: Outcome, now: Instant) {
         let account = &mut self.accounts[index];
         account.in_flight -= 1;
         match outcome {
             Outcome::Taken => {
                 account.refusals = 0;
-                account.rests_until = None;
+                account.backoff_until = None;
             }
             Outcome::Failed => {}
             Outcome::Refused => {
                 account.refusals += 1;
-                let (shortest, longest) = RESTS;
-                let rest = (shortest * 2u32.pow(account.refusals.min(8) - 1)).min(longest);
-                account.rests_until = Some(now + rest);
+                let (shortest, longest) = BACKOFF_RANGE;
+                let backoff = (shortest * 2u32.pow(account.refusals.min(8) - 1)).min(longest);
+                account.backoff_until = Some(now + backoff);
             }
-            Outcome::Unknown => account.rests_until = Some(now + RESTS.0),
+            Outcome::Unknown => account.backoff_until = Some(now + BACKOFF_RANGE.0),
         }
     }
 
-    /// How many submissions of an account are under way.
+    /// Returns the number of an account's submissions in progress.
     #[must_use]
     pub fn in_flight(&self, index: usize) -> usize {
         self.accounts[index].in_flight
     }
 }
 
-/// The accounts of one client, and who waits for them.
+/// A client's accounts, with asynchronous waiting for a free one.
 #[derive(Debug)]
 pub struct Payers {
     accounts: Mutex<Accounts>,
@@ -188,18 +191,17 @@ pub struct Payers {
 }
 
 impl Payers {
-    /// Payers from these accounts.
     #[must_use]
     pub fn new(accounts: Accounts, metrics: Metrics) -> Self {
         Self { accounts: Mutex::new(accounts), freed: Notify::new(), metrics }
     }
 
     fn accounts(&self) -> MutexGuard<'_, Accounts> {
-        // Nothing can panic half way through a change.
+        // No update can panic halfway, so the data is consistent even if the lock is poisoned.
         self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the account whose turn it is; `None` when none is configured.
+    /// Waits for the next free account. Returns `None` if no account is configured.
     pub async fn next(&self) -> Option<Turn<'_>> {
         loop {
             let freed = self.freed.notified();
@@ -210,7 +212,7 @@ impl Payers {
                 }
                 if let Some(index) = accounts.take(Instant::now()) {
                     let address = accounts.address(index).to_owned();
-                    self.show(&accounts, index);
+                    self.update_gauge(&accounts, index);
                     return Some(Turn { payers: self, index, address, outcome: Outcome::Unknown });
                 }
             }
@@ -218,15 +220,15 @@ impl Payers {
         }
     }
 
-    fn show(&self, accounts: &Accounts, index: usize) {
+    fn update_gauge(&self, accounts: &Accounts, index: usize) {
         let label = AccountLabel { account: accounts.address(index).to_owned() };
         let in_flight = i64::try_from(accounts.in_flight(index)).unwrap_or(i64::MAX);
         self.metrics.in_flight.get_or_create(&label).set(in_flight);
     }
 }
 
-/// One submission's account. It goes back when this is dropped; a submission that was given up
-/// counts as one whose outcome nobody knows.
+/// An account reserved for one submission, released on drop. If `end` was not called, the outcome counts as
+/// `Unknown`.
 #[derive(Debug)]
 pub struct Turn<'a> {
     payers: &'a Payers,
@@ -237,7 +239,7 @@ pub struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Gives the account back with what became of the submission.
+    /// Releases the account with the submission's outcome.
     pub fn end(mut self, outcome: Outcome) {
         self.outcome = outcome;
     }
@@ -247,7 +249,7 @@ impl Drop for Turn<'_> {
     fn drop(&mut self) {
         let mut accounts = self.payers.accounts();
         accounts.give_back(self.index, self.outcome, Instant::now());
-        self.payers.show(&accounts, self.index);
+        self.payers.update_gauge(&accounts, self.index);
         drop(accounts);
         let label = AccountLabel { account: self.address.clone() };
         match self.outcome {

@@ -1,7 +1,8 @@
-//! Celestia's JSON-RPC as a [`DaLayer`] (wire section 5).
+//! A [`DaLayer`] that uses Celestia's JSON-RPC API.
 //!
-//! An `http(s)://` address is spoken to by HTTP POST. A `ws(s)://` address is spoken to over one
-//! WebSocket; while that is away, by HTTP POST to the same place (see ADR 0005).
+//! With an `http(s)://` address, each request is an HTTP POST. With a `ws(s)://` address, requests share one
+//! WebSocket connection, and fall back to HTTP POST on the same endpoint while that connection is down (ADR
+//! 0005).
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,27 +33,27 @@ use crate::da::{DaLayer, Proof, credentials, rpc};
 pub use crate::da::credentials::AuthToken;
 pub use crate::da::json::SubmitOptions;
 
-/// How to reach a DA node.
+/// Connection settings for a DA node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// `http://`, `https://`, `ws://` or `wss://`.
+    /// The DA node's URL, with the scheme `http`, `https`, `ws` or `wss`.
     pub address: String,
-    /// Sent as `Authorization: Bearer` when there is one.
+    /// Sent as `Authorization: Bearer`, if set.
     pub auth_token: Option<AuthToken>,
-    /// How long a request may take.
+    /// Timeout of each request.
     pub request_timeout: Duration,
     /// The options of each submission.
     pub submit_options: SubmitOptions,
-    /// Accounts that take turns as `signer_address`; none leaves the one of the options.
+    /// Accounts used in rotation as `signer_address`. If empty, the address in `submit_options` applies.
     pub signing_addresses: Vec<String>,
-    /// Submissions that each of these accounts may have under way.
+    /// Maximum number of concurrent submissions per signing address.
     pub submits_per_account: usize,
-    /// The longest answer that is read, in bytes.
+    /// Maximum size of a response, in bytes.
     pub max_answer: usize,
 }
 
 impl Config {
-    /// The usual limits, no token and no options.
+    /// Returns the default settings for `address`: no token and no submit options.
     #[must_use]
     pub fn at(address: impl Into<String>) -> Self {
         Self {
@@ -67,18 +68,18 @@ impl Config {
     }
 }
 
-/// Why there can be no client.
+/// The reason why a client cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The address cannot be used.
+    /// The address is invalid.
     #[error("invalid DA address {address:?}: {reason}; write it as http://host:port or ws://host:port")]
     Address {
-        /// What was configured.
+        /// The configured address, with secrets redacted.
         address: String,
-        /// What is wrong with it.
+        /// The reason why the address is invalid.
         reason: String,
     },
-    /// The token has characters that no header can carry.
+    /// The token contains characters that are invalid in an HTTP header.
     #[error(
         "the DA auth token contains characters that are invalid in an HTTP header; check the file it was read from"
     )]
@@ -88,7 +89,7 @@ pub enum ConfigError {
     Http(reqwest::Error),
 }
 
-/// A client of one DA node. It connects when it is first asked for something.
+/// A client for one DA node. Connects on the first request.
 pub struct Celestia {
     http: reqwest::Client,
     auth_token: Option<AuthToken>,
@@ -99,7 +100,7 @@ pub struct Celestia {
     payers: Payers,
     max_answer: usize,
     last_id: AtomicU64,
-    /// What the DA node announces, once somebody waits for it.
+    /// The subscription to new DA blocks. Opened by the first call to `announced`.
     announcements: tokio::sync::Mutex<Option<(Namespace, Subscription)>>,
 }
 
@@ -112,20 +113,20 @@ impl fmt::Debug for Celestia {
 }
 
 impl Celestia {
-    /// Checks the configuration; touches no network.
+    /// Creates a client without connecting.
     ///
     /// # Errors
     ///
-    /// What is wrong with the configuration.
+    /// Returns an error if the address or the token is invalid, or if the HTTP client cannot be built.
     pub fn new(config: Config) -> Result<Self, ConfigError> {
         Self::counted(config, accounts::Metrics::default())
     }
 
-    /// As [`Celestia::new`], and counts what its accounts pay for.
+    /// Like [`Celestia::new`], but records the submissions of each account in `metrics`.
     ///
     /// # Errors
     ///
-    /// What is wrong with the configuration.
+    /// Returns an error if the address or the token is invalid, or if the HTTP client cannot be built.
     pub fn counted(config: Config, metrics: accounts::Metrics) -> Result<Self, ConfigError> {
         let mut url = parse_address(&config.address)?;
         let authorization = config.auth_token.as_ref().map(bearer).transpose()?;
@@ -152,12 +153,13 @@ impl Celestia {
         })
     }
 
-    /// Follows a namespace: one event for each DA block, also for those without a blob in it.
-    /// Needs a WebSocket address. The stream ends with the connection; subscribe again then.
+    /// Subscribes to a namespace. Yields one event per DA block, even if the block has no blobs in the
+    /// namespace. The stream ends when the connection closes; the caller must then subscribe again.
     ///
     /// # Errors
     ///
-    /// [`DaError::Other`] with an HTTP address, otherwise what the DA layer says.
+    /// Returns [`DaError::Other`] if the address is not a WebSocket address. Also returns an error if the DA
+    /// node is unreachable or refuses the subscription.
     pub async fn subscribe(&self, namespace: Namespace) -> Result<Subscription, DaError> {
         const METHOD: &str = "blob.Subscribe";
         let Some(socket) = &self.socket else {
@@ -188,13 +190,15 @@ impl Celestia {
         rpc::response(method, &answer)
     }
 
-    /// Hashes and encodes the blobs on another thread: a few megabytes would hold up blocks and posts for milliseconds.
+    /// Submits blobs. Hashing and encoding run on another thread, because a few megabytes would delay block
+    /// production and transaction intake by milliseconds.
     async fn send_blobs(&self, blobs: Vec<Blob>, options: SubmitOptions) -> Result<u64, DaError> {
         const METHOD: &str = "blob.Submit";
         let id = self.next_id();
         let write = move || rpc::request(id, METHOD, &(SubmissionJson(&blobs), options));
         let text = blocking(Completion::Thread, write).await?;
-        // After a loss it may be on DA: the submitter looks before it tries again.
+        // If the response is lost, the blobs may already be on DA. The submitter searches for them before it
+        // retries.
         self.send(METHOD, (id, text.into()), Repeat::Never).await
     }
 
@@ -217,7 +221,7 @@ impl Celestia {
         timeout(limit, work).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// Sends a request over the WebSocket or, when that is not possible, over HTTP.
+    /// Sends a request over the WebSocket, and falls back to HTTP if necessary.
     async fn exchange(&self, id: u64, text: Utf8Bytes, repeat: Repeat) -> Result<Bytes, DaError> {
         if let Some(socket) = &self.socket {
             match (socket.call(id, text.clone()).await, repeat) {
@@ -252,9 +256,10 @@ impl Celestia {
     }
 }
 
-/// celestia-node asks its peers for a minute, and then answers that there is nothing. It knows of a block without
-/// blobs at once.
-const NOT_FETCHED: Duration = Duration::from_secs(45);
+/// An empty `blob.GetAll` result is not trusted if it took at least this long. celestia-node reports a block
+/// without blobs at once. If it lacks the block, it queries its peers for a minute and then also reports no
+/// blobs.
+const SLOW_EMPTY_RESULT: Duration = Duration::from_secs(45);
 
 /// Whether a request may be sent again when its outcome is unknown.
 #[derive(Clone, Copy)]
@@ -288,23 +293,25 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     if let Some(authorization) = authorization {
         headers.insert(AUTHORIZATION, authorization);
     }
-    // A redirect would turn the POST into a GET, or carry the blobs to a host nobody configured.
+    // A redirect would turn the POST into a GET, or send the blobs to a host that was not configured.
     let builder = reqwest::Client::builder().default_headers(headers).redirect(Policy::none());
-    // As in Go, a proxy from the environment is not for this machine's own services.
+    // As in Go, proxy settings from the environment do not apply to local addresses.
     let builder = if is_local(url) { builder.no_proxy() } else { builder };
-    // Shorter than servers keep idle connections: a POST on one that just closed would fail.
+    // Close idle connections before the server does: a POST on a connection that the server just closed would
+    // fail.
     let builder = builder.pool_idle_timeout(Duration::from_secs(10));
     builder.connect_timeout(DIAL_WITHIN).build().map_err(ConfigError::Http)
 }
 
-/// Whether a URL is on this machine, where no proxy is wanted.
+/// Returns whether a URL points to this machine. Such URLs bypass the proxy.
 #[must_use]
 pub fn is_local(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// go-jsonrpc puts errors of its library into bodies of status 400 and 500.
+/// Maps an HTTP status to an error. Lets 400 and 500 with a JSON body pass, because go-jsonrpc uses them for
+/// JSON-RPC errors.
 fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> Result<(), DaError> {
     match status.as_u16() {
         200..=299 => Ok(()),
@@ -318,7 +325,7 @@ fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> R
     }
 }
 
-/// An error with its causes; the outermost alone says little.
+/// Formats an error with its chain of causes, because the outermost error alone is rarely informative.
 fn describe(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -353,11 +360,11 @@ impl DaLayer for Celestia {
             return Ok(Vec::new());
         }
         let namespaces: Vec<NamespaceJson> = namespaces.iter().copied().map(NamespaceJson::from).collect();
-        let asked = Instant::now();
+        let started = Instant::now();
         let answer = self.call("blob.GetAll", &(height.0, namespaces), Repeat::Freely).await;
         let blobs: Option<Vec<BlobJson>> = unless_not_found(answer)?.flatten();
-        if blobs.as_ref().is_none_or(Vec::is_empty) && asked.elapsed() >= NOT_FETCHED {
-            let took = asked.elapsed();
+        if blobs.as_ref().is_none_or(Vec::is_empty) && started.elapsed() >= SLOW_EMPTY_RESULT {
+            let took = started.elapsed();
             return Err(DaError::Unavailable(format!(
                 "the DA node found no blob at height {height} within {took:?}: it may not have that block"
             )));
@@ -446,28 +453,28 @@ fn unless_not_found<T>(answer: Result<T, DaError>) -> Result<Option<T>, DaError>
     }
 }
 
-/// The DA blocks from the time of the subscription on. Dropping it ends it.
+/// A stream of new DA blocks. Dropping it cancels the subscription.
 pub struct Subscription {
     channel: Channel,
 }
 
-/// One DA block, as a subscription tells it.
+/// One DA block from a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DaEvent {
     pub height: DaHeight,
-    /// The blobs of the namespace in it.
+    /// The block's blobs in the subscribed namespace.
     pub blobs: Vec<Blob>,
-    /// Its time, when the server sends it.
+    /// The block's time, if the server sends it.
     pub time: Option<Timestamp>,
 }
 
 impl Subscription {
-    /// The next block. A reader that is too slow sees a gap in the heights. `None` when the
-    /// server or the connection ended the stream.
+    /// Returns the next block, or `None` once the server has ended the stream or the connection has closed. A
+    /// slow reader sees gaps in the heights.
     ///
     /// # Errors
     ///
-    /// An event that cannot be read; the next one may be readable.
+    /// Returns an error if an event cannot be decoded. The stream remains usable.
     pub async fn next(&mut self) -> Option<Result<DaEvent, DaError>> {
         #[derive(Deserialize)]
         struct Frame {

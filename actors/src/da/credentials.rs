@@ -1,4 +1,5 @@
-//! What lets this node use a DA node: its token, and what an address may hold. Neither is shown.
+//! Credentials for the DA node: the auth token, and secrets embedded in its URL. Keeps both out of logs and
+//! error messages.
 
 use std::fmt;
 
@@ -7,12 +8,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-/// A secret that lets this node use the DA node. `Debug` does not show it.
+/// The auth token for the DA node. Redacted in `Debug` output.
 #[derive(Clone)]
 pub struct AuthToken(Zeroizing<String>);
 
 impl AuthToken {
-    /// A token, without what people copy along with it: white space, quotes around it, `Bearer` before it.
+    /// Creates a token and strips copy-and-paste residue: white space, surrounding quotes and a `Bearer`
+    /// prefix.
     #[must_use]
     pub fn new(token: &str) -> Self {
         let mut token = token;
@@ -25,17 +27,17 @@ impl AuthToken {
         }
     }
 
-    /// The token.
+    /// Returns the secret text.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// Why a DA node may refuse it, as far as the token shows.
+    /// Infers from the token's claims why a DA node refused it.
     fn flaw(&self, now: jiff::Timestamp) -> Flaw {
         match self.claims() {
             None => Flaw::Format,
-            // Go's zero time is in the year 1.
+            // Go's zero time, in the year 1, means that the token does not expire.
             Some(Claims { expires: Some(end), .. }) if end < now && end > jiff::Timestamp::UNIX_EPOCH => {
                 Flaw::Expired(end)
             }
@@ -62,7 +64,7 @@ impl fmt::Debug for AuthToken {
     }
 }
 
-/// Why a DA node may refuse a token.
+/// The likely reason why a DA node refused a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum Flaw {
     #[error("it does not have the format of celestia-node's tokens, three parts separated by dots")]
@@ -75,7 +77,7 @@ enum Flaw {
     OtherNode,
 }
 
-/// What a token of celestia-node says about itself.
+/// The JWT claims of a celestia-node token.
 #[derive(Deserialize)]
 struct Claims {
     #[serde(default, rename = "Allow")]
@@ -99,7 +101,7 @@ fn strip(token: &str) -> &str {
     }
 }
 
-/// What helps when a DA node answers with 401 or 403.
+/// Returns advice for the operator after a 401 or 403 response from the DA node.
 #[must_use]
 pub fn advice(token: Option<&AuthToken>) -> String {
     match token {
@@ -112,14 +114,14 @@ pub fn advice(token: Option<&AuthToken>) -> String {
     }
 }
 
-/// An address without what may let somebody use it: user and password, a path with an API key, a query with a token.
+/// Redacts the parts of a URL that may hold secrets: user, password, path and query.
 #[must_use]
 pub fn shown(address: &str) -> String {
     let (scheme, rest) = match address.split_once("://") {
         Some((scheme, rest)) => (format!("{scheme}://"), rest),
         None => (String::new(), address),
     };
-    // A password may hold any character, so it ends at the last one that can end it.
+    // A password may contain `@`, so split at the last one.
     let (user, rest) = rest.rsplit_once('@').map_or(("", rest), |(_, rest)| ("…@", rest));
     let end = rest.find(['/', '?', '#', '\\']).unwrap_or(rest.len());
     let (host, path) = rest.split_at(end);
@@ -137,7 +139,7 @@ mod tests {
 
     #[test]
     fn what_people_copy_along_with_a_token_is_left_out() {
-        for said in [
+        for pasted in [
             "a.b.c",
             " a.b.c\r\n",
             "\"a.b.c\"",
@@ -146,7 +148,7 @@ mod tests {
             "\"bearer  a.b.c\"",
             "\u{feff}a.b.c",
         ] {
-            assert_eq!(AuthToken::new(said).reveal(), "a.b.c", "{said:?}");
+            assert_eq!(AuthToken::new(pasted).reveal(), "a.b.c", "{pasted:?}");
         }
         assert_eq!(AuthToken::new("bearer").reveal(), "bearer");
     }

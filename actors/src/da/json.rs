@@ -1,7 +1,7 @@
-//! How Celestia's JSON-RPC writes things (wire sections 5.2 and 5.3), as typed structs.
+//! The JSON types of Celestia's JSON-RPC API.
 //!
-//! Decoding is lenient where the servers differ: keys in either case, numbers as strings,
-//! `null` for an empty list, unknown keys. Encoding is exactly what ev-node sends.
+//! Decoding tolerates the differences between servers: lowercase or capitalised keys, numbers as strings,
+//! `null` for an empty list, and unknown keys. Encoding matches ev-node exactly.
 
 use baton_messages::da::{Blob, DaHead, Namespace, blob_commitment};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_with::base64::Base64;
 use serde_with::{DisplayFromStr, PickFirst, serde_as};
 
-/// Whether a text can be a JSON object. serde also takes the fields of a struct from an array.
+/// Returns whether `text` starts like a JSON object. Needed because serde also decodes a struct from an
+/// array.
 #[must_use]
 pub fn is_object(text: &[u8]) -> bool {
     text.trim_ascii_start().first() == Some(&b'{')
@@ -45,20 +46,20 @@ impl From<Hash> for CommitmentJson {
 pub struct BlobJson {
     #[serde(alias = "Namespace")]
     pub namespace: NamespaceJson,
-    /// What; Go writes an empty slice as `null`.
+    /// The payload. Go encodes a nil slice as `null`.
     #[serde_as(as = "Option<Base64>")]
     #[serde(default, alias = "Data")]
     pub data: Option<Vec<u8>>,
-    /// 0, or 1 for a blob that names its signer.
+    /// 0, or 1 for a blob that includes its signer.
     #[serde(default, alias = "ShareVersion")]
     pub share_version: u8,
-    /// The commitment to the data (wire section 5.4).
+    /// The commitment to the data.
     #[serde(default, alias = "Commitment")]
     pub commitment: Option<CommitmentJson>,
-    /// The index of its first share in the block; -1 on submit.
+    /// The index of the blob's first share in the block. -1 in a submission.
     #[serde(default = "no_index", alias = "Index")]
     pub index: i64,
-    /// The signer of a version-1 blob. Left out otherwise: ev-node refuses an empty one.
+    /// The signer of a version 1 blob. Omitted otherwise, because ev-node refuses an empty signer.
     #[serde_as(as = "Option<Base64>")]
     #[serde(default, skip_serializing_if = "Option::is_none", alias = "Signer")]
     pub signer: Option<Vec<u8>>,
@@ -81,7 +82,7 @@ impl From<&Blob> for BlobJson {
     }
 }
 
-/// Blobs to submit, encoded one after the other.
+/// Blobs to submit. Converted and encoded one at a time.
 #[derive(Clone, Copy, Debug)]
 pub struct SubmissionJson<'a>(pub &'a [Blob]);
 
@@ -92,7 +93,7 @@ impl Serialize for SubmissionJson<'_> {
 }
 
 impl BlobJson {
-    /// The blob, unless it is empty (which no DA layer stores).
+    /// Converts to a `Blob`. Returns `None` if the data is empty, since no DA layer stores empty blobs.
     #[must_use]
     pub fn into_blob(self) -> Option<Blob> {
         let data = self.data.filter(|data| !data.is_empty())?;
@@ -100,8 +101,8 @@ impl BlobJson {
     }
 }
 
-/// A DA block header, as far as it is of use here. Servers put the height in up to three
-/// places, as a number or a string (wire section 5.2); any of them will do.
+/// The fields of a DA block header that Baton uses. Depending on the server, the height appears in up to
+/// three places, as a number or a string.
 #[serde_as]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct HeaderJson {
@@ -135,8 +136,8 @@ struct CommitJson {
 }
 
 impl HeaderJson {
-    /// The height and the time: the nested ones unless they are zero, then the others.
-    /// A header that names no time has time zero.
+    /// Returns the height and the time. Prefers the values in the nested `header` unless they are missing or
+    /// zero. The time is zero if the header has none.
     #[must_use]
     pub fn head(&self) -> DaHead {
         let inner = self.header.clone().unwrap_or_default();
@@ -149,7 +150,8 @@ impl HeaderJson {
     }
 }
 
-/// A time after 1970; Go's zero time is in the year 1.
+/// Converts a time, or returns `None` unless it is after the Unix epoch. This excludes Go's zero time, which
+/// is in the year 1.
 fn nanoseconds(time: jiff::Timestamp) -> Option<Timestamp> {
     i64::try_from(time.as_nanosecond())
         .ok()
@@ -158,7 +160,7 @@ fn nanoseconds(time: jiff::Timestamp) -> Option<Timestamp> {
         .map(Timestamp)
 }
 
-/// What a subscription says about each DA block. celestia-node writes the keys capitalised.
+/// A subscription's event for one DA block. celestia-node capitalises the keys.
 #[derive(Clone, Debug, Deserialize)]
 pub struct SubscriptionJson {
     /// The blobs of the namespace; `null` when there are none.
@@ -167,21 +169,21 @@ pub struct SubscriptionJson {
     /// The height of the block.
     #[serde(alias = "Height")]
     pub height: u64,
-    /// The header, when the server sends it.
+    /// The header, if the server sends it.
     #[serde(default, alias = "Header")]
     pub header: Option<HeaderJson>,
 }
 
-/// The second parameter of `blob.Submit`. What is zero is left out.
+/// The second parameter of `blob.Submit`. Fields with zero values are omitted.
 ///
-/// It reads the value of ev-node's `da.submit_options`; unknown keys are refused.
+/// Also parses ev-node's `da.submit_options` setting. Unknown keys are refused.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SubmitOptions {
     /// The price per gas, in utia; only honoured together with `is_gas_price_set`.
     #[serde(skip_serializing_if = "is_zero")]
     pub gas_price: f64,
-    /// Whether `gas_price` is meant.
+    /// Whether `gas_price` applies.
     #[serde(skip_serializing_if = "is_false")]
     pub is_gas_price_set: bool,
     /// The highest estimated price per gas to accept, in utia.
@@ -190,7 +192,7 @@ pub struct SubmitOptions {
     /// The gas limit; 0 lets the node estimate it.
     #[serde(skip_serializing_if = "is_none_gas")]
     pub gas: u64,
-    /// 1 low, 2 medium, 3 high; 0 leaves it to the node.
+    /// 1 for low, 2 for medium, 3 for high. With 0, the DA node chooses.
     #[serde(skip_serializing_if = "is_no_priority")]
     pub tx_priority: i64,
     /// The name of the key in the DA node's keyring.

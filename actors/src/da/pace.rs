@@ -1,31 +1,32 @@
-//! How fast the DA layer makes blocks, measured from the times in its headers.
+//! Measures the DA layer's block time from the timestamps in its headers.
 
 use std::time::Duration;
 
 use baton_messages::da::DaHead;
 
-/// Blocks between two headers that a measurement takes: single blocks come early and late.
-const BLOCKS: u64 = 20;
+/// Minimum number of blocks in one measurement, to average out jitter.
+const MIN_SAMPLE_BLOCKS: u64 = 20;
 
-/// Measures the block time. Headers may come in any order, and with gaps.
+/// Block time estimator. Tolerates gaps between headers and headers that arrive out of order.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
-    /// Where the measurement that is under way began.
+    /// The header at which the current measurement began.
     from: Option<DaHead>,
     measured: Option<Duration>,
 }
 
 impl Pace {
-    /// Takes a header into account. Returns the block time when it was measured anew.
+    /// Records a header. Returns the block time if the header completes a measurement.
     pub fn observe(&mut self, head: DaHead) -> Option<Duration> {
-        // Servers that name no time, and another chain or node than before.
+        // Restart the measurement if the header has no time or goes backwards, as after a switch to another
+        // chain or DA node.
         let from = self.from.filter(|from| from.height <= head.height && from.time <= head.time);
         let Some(from) = from.filter(|_| head.time.0 != 0) else {
             self.from = Some(head).filter(|head| head.time.0 != 0);
             return None;
         };
         let blocks = head.height.0 - from.height.0;
-        if blocks < BLOCKS {
+        if blocks < MIN_SAMPLE_BLOCKS {
             return None;
         }
         self.from = Some(head);
@@ -34,7 +35,7 @@ impl Pace {
         self.measured
     }
 
-    /// The last measurement.
+    /// Returns the last measured block time.
     #[must_use]
     pub const fn block_time(&self) -> Option<Duration> {
         self.measured

@@ -1,4 +1,5 @@
-//! JSON-RPC 2.0 as go-jsonrpc speaks it (wire sections 5.1 and 5.3), without any transport.
+//! Encodes requests, decodes responses and classifies errors for go-jsonrpc's dialect of JSON-RPC 2.0.
+//! Independent of the transport.
 
 use baton_messages::da::DaError;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -6,22 +7,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::da::json::is_object;
 
-/// What the server said instead of a result.
+/// The error object of a response.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct RpcError {
-    /// 1 for what the application says, otherwise a code of the JSON-RPC library.
+    /// 1 for application errors, otherwise an error code of the JSON-RPC library.
     #[serde(default)]
     pub code: i64,
-    /// The words.
+    /// The error text.
     #[serde(default)]
     pub message: String,
 }
 
-/// Writes a request. Parameters are positional.
+/// Encodes a request with positional parameters.
 ///
 /// # Errors
 ///
-/// Only what cannot be written as JSON, such as a price that is not a number.
+/// Returns an error if the parameters cannot be encoded as JSON.
 pub fn request(id: u64, method: &str, params: &impl Serialize) -> Result<String, DaError> {
     #[derive(Serialize)]
     struct Request<'a, P> {
@@ -34,11 +35,11 @@ pub fn request(id: u64, method: &str, params: &impl Serialize) -> Result<String,
         .map_err(|error| DaError::Other(format!("cannot encode the parameters of {method}: {error}")))
 }
 
-/// Reads the response to a call of `method`. A missing result reads as `null`.
+/// Decodes the response to a call of `method`. A missing result is treated as `null`.
 ///
 /// # Errors
 ///
-/// What the server says, classified, or that it is not a response.
+/// Returns the server's error, classified, or `Other` if `text` is not a valid response.
 pub fn response<T: DeserializeOwned>(method: &str, text: &[u8]) -> Result<T, DaError> {
     #[derive(Deserialize)]
     struct Failure {
@@ -66,37 +67,38 @@ pub fn response<T: DeserializeOwned>(method: &str, text: &[u8]) -> Result<T, DaE
     serde_json::from_slice::<Success<T>>(text).map(|success| success.result).map_err(unreadable)
 }
 
-/// What a blob that is not there is called.
+/// The server's error text for a missing blob.
 pub const NOT_FOUND: &str = "blob: not found";
 
-/// Whether the DA layer only says that there is nothing.
+/// Returns whether the error only reports a missing blob.
 #[must_use]
 pub fn is_not_found(error: &DaError) -> bool {
     matches!(error, DaError::Other(message) if message.contains(NOT_FOUND))
 }
 
-/// Tells errors apart by their words, as ev-node does: codes do not.
+/// Classifies an error by its text, as ev-node does. The codes do not distinguish the causes.
 #[must_use]
 pub fn classify(error: &RpcError) -> DaError {
     type Kind = fn(String) -> DaError;
     const KINDS: [(&str, Kind); 14] = [
         ("given height is from the future", DaError::FromTheFuture),
         ("blob: over size limit", DaError::TooBig),
-        // celestia-app's limit of a transaction, of its blobs together (old and new), and that of its pool.
+        // celestia-app's size limits: per transaction, for all its blobs (old and new wording), and in the
+        // mempool.
         ("larger than the application's configured MaxTxSize", DaError::TooBig),
         ("total blob size too large", DaError::TooBig),
         ("blob(s) too large", DaError::TooBig),
         ("Tx too large", DaError::TooBig),
-        // The DA node's own way to the network, and its limit of a request.
+        // The DA node's size limits: for its gRPC connection to the network, and for an incoming request.
         ("message larger than max", DaError::TooBig),
         ("request bigger than maximum", DaError::TooBig),
         ("timed out waiting for tx to be included in a block", DaError::NotIncluded),
         ("tx already in mempool", DaError::AlreadyInMempool),
         ("incorrect account sequence", DaError::AccountSequence),
         ("context deadline", DaError::Unavailable),
-        // celestia-node keeps a week.
+        // celestia-node prunes blocks after a week.
         ("is below Tail", DaError::Pruned),
-        // A node that has not all blocks yet: nobody knows what is in them.
+        // The DA node does not have the block yet, so its contents are unknown.
         ("syncing in progress", DaError::Unavailable),
     ];
     let message = shorten(&error.message);
@@ -110,15 +112,15 @@ pub fn classify(error: &RpcError) -> DaError {
     }
 }
 
-/// A pool refuses a transaction above its limit with a code and no words.
+/// Detects a mempool's rejection of an oversized transaction. That error has a code but no description.
 fn is_too_large(text: &str) -> bool {
     text.contains(REFUSED) && text.trim_end().ends_with("code: 21")
 }
 
-/// How celestia-node begins what a check before the pool said.
+/// Prefix of celestia-node's error for a transaction that failed the mempool's admission check.
 const REFUSED: &str = "broadcast tx error";
 
-/// Whether a failed submission is certain not to be in any pool.
+/// Returns whether the error text proves that the submission did not reach any mempool.
 #[must_use]
 pub fn was_never_sent(text: &str) -> bool {
     const WORDS: [&str; 9] = [
@@ -128,7 +130,7 @@ pub fn was_never_sent(text: &str) -> bool {
         "failed to setup a tx client",
         "failed to get tx author",
         "account for signer",
-        // Errors of the JSON-RPC library, and of HTTP.
+        // Errors from the JSON-RPC library and from HTTP.
         "(code -",
         "401 Unauthorized",
         "403 Forbidden",
@@ -136,11 +138,11 @@ pub fn was_never_sent(text: &str) -> bool {
     WORDS.iter().any(|words| text.contains(words))
 }
 
-/// The part of somebody else's text that goes into a log line.
+/// Truncates text from a remote party to a length that suits a log line.
 #[must_use]
 pub fn shorten(text: &str) -> String {
-    const MOST: usize = 512;
-    match text.char_indices().nth(MOST) {
+    const MAX_CHARS: usize = 512;
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }
@@ -150,7 +152,7 @@ pub fn shorten(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn said(message: &str) -> DaError {
+    fn classified(message: &str) -> DaError {
         classify(&RpcError { code: 1, message: message.to_owned() })
     }
 
@@ -174,7 +176,7 @@ mod tests {
             ("insufficient fees", "insufficient_fee"),
         ];
         for (message, reason) in reasons {
-            let error = said(message);
+            let error = classified(message);
             assert_eq!(error.reason(), reason, "{message}");
             assert!(error.to_string().contains(message));
         }
@@ -190,18 +192,18 @@ mod tests {
             assert!(was_never_sent(text), "{text}");
         }
         assert!(!was_never_sent("eviction poll timeout: transaction 6F was evicted"));
-        // A restart of the consensus node after it took the transaction.
+        // The consensus node may have restarted after it accepted the transaction.
         assert!(!was_never_sent(
             "rpc error: code = Unavailable desc = dial tcp: connect: connection refused"
         ));
-        assert!(matches!(said("broadcast tx error: hash 6F error: no code: 210"), DaError::Other(_)));
+        assert!(matches!(classified("broadcast tx error: hash 6F error: no code: 210"), DaError::Other(_)));
     }
 
     #[test]
     fn only_the_words_for_nothing_there_mean_nothing_there() {
-        assert!(is_not_found(&said("blob: not found")));
-        assert!(!is_not_found(&said("key: not found")));
-        assert!(!is_not_found(&said("given height is from the future")));
+        assert!(is_not_found(&classified("blob: not found")));
+        assert!(!is_not_found(&classified("key: not found")));
+        assert!(!is_not_found(&classified("given height is from the future")));
     }
 
     #[test]

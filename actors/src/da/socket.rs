@@ -1,7 +1,7 @@
-//! JSON-RPC over one WebSocket connection, with go-jsonrpc's subscriptions (wire section 5.1).
+//! JSON-RPC over a single WebSocket connection, including go-jsonrpc's subscriptions.
 //!
-//! The connection is dialled when a call needs it. It counts as alive while anything comes in,
-//! pings included: go-jsonrpc pings but does not answer pings, so pongs are never waited for.
+//! The connection is opened on demand. Any incoming traffic, including pings, counts as a sign that it is
+//! alive. The client never waits for pongs, because go-jsonrpc sends pings but does not reply to them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,32 +30,32 @@ use tracing::{debug, info, warn};
 
 use crate::da::rpc;
 
-/// How long opening the connection may take, the look-up of its name included: a resolver asks the second name
-/// server after five seconds.
+/// Connect timeout, including the DNS lookup. It must exceed five seconds, after which a resolver tries its
+/// second name server.
 pub const DIAL_WITHIN: Duration = Duration::from_secs(10);
-/// The pause before the second dial; it doubles up to the longest.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
-/// ev-node's pause between attempts to get back from HTTP to WebSocket.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// Both sides ping this often.
-const PING_EVERY: Duration = Duration::from_secs(5);
-/// A connection on which nothing comes in for so long is dead.
-const LONGEST_SILENCE: Duration = Duration::from_secs(30);
-/// Requests that wait for being written. Callers wait when it is full.
+/// Initial reconnect backoff. Doubles after each failure.
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+/// Maximum reconnect backoff. Equals ev-node's interval between attempts to return from HTTP to WebSocket.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Interval between pings. The server uses the same interval.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// The connection is considered dead after this time without incoming bytes.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Capacity of the queue of outgoing requests. Callers wait when it is full.
 const OUTBOX: usize = 16;
-/// Events a slow subscriber may be behind; then it loses the newest.
-const EVENTS: usize = 16;
+/// Number of events buffered per subscriber. New events are dropped when the buffer is full.
+const EVENT_BUFFER: usize = 16;
 
-/// Why a call has no answer.
+/// The reason why a call got no response.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NoAnswer {
-    /// The request was not sent. It is safe to send it another way.
+    /// The request was not sent. Sending it over another transport is safe.
     NotSent(String),
-    /// The connection ended under it. The request may have been carried out.
+    /// The connection closed while the request was in flight. The server may have executed it.
     Lost(String),
 }
 
-/// A connection that comes back.
+/// A WebSocket connection that reconnects on demand.
 pub struct Socket {
     url: Url,
     authorization: Option<HeaderValue>,
@@ -89,8 +89,8 @@ impl Waiter {
     }
 }
 
-/// A stream of pushed values, as the texts of whole frames. It ends with the connection.
-/// A reader that is too slow loses values.
+/// A subscription's stream of values, each as the text of a whole frame. The stream ends when the connection
+/// closes. A slow reader loses values.
 pub struct Channel {
     id: u64,
     values: mpsc::Receiver<Utf8Bytes>,
@@ -98,7 +98,7 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// The next frame; `None` when the server or the connection ended the stream.
+    /// Returns the next frame, or `None` once the server has ended the stream or the connection has closed.
     pub async fn next(&mut self) -> Option<Utf8Bytes> {
         self.values.recv().await
     }
@@ -106,23 +106,23 @@ impl Channel {
 
 impl Drop for Channel {
     fn drop(&mut self) {
-        // A hint: a full outbox only means that the server goes on until it is told with the next event.
+        // Best effort: if the outbox is full, the server keeps sending events and the client ignores them.
         let _ = self.outbox.try_send(Outgoing::Cancel { id: self.id });
     }
 }
 
 impl Socket {
-    /// A connection to this address, not dialled yet.
+    /// Creates the socket without connecting.
     pub fn new(url: Url, authorization: Option<HeaderValue>, max_message: usize) -> Self {
         Self { url, authorization, max_message, state: tokio::sync::Mutex::default() }
     }
 
-    /// Sends a request and waits for the frame that answers it.
+    /// Sends a request and waits for the response frame.
     pub async fn call(&self, id: u64, text: Utf8Bytes) -> Result<Utf8Bytes, NoAnswer> {
-        ask(&self.connected().await?, id, text).await
+        round_trip(&self.connected().await?, id, text).await
     }
 
-    /// Sends a request whose answer is a stream.
+    /// Opens a subscription.
     pub async fn subscribe(&self, id: u64, method: &str, text: Utf8Bytes) -> Result<Channel, DaError> {
         let unavailable = |error| match error {
             NoAnswer::NotSent(why) | NoAnswer::Lost(why) => DaError::Unavailable(why),
@@ -142,7 +142,8 @@ impl Socket {
         }
     }
 
-    /// The live connection, or a new one unless the last dial failed just now.
+    /// Returns the outbox of the current connection, connecting first if necessary. Fails at once during the
+    /// reconnect backoff.
     async fn connected(&self) -> Result<mpsc::Sender<Outgoing>, NoAnswer> {
         let mut state = self.state.lock().await;
         if let Some(outbox) = state.outbox.as_ref().filter(|outbox| !outbox.is_closed()) {
@@ -152,16 +153,17 @@ impl Socket {
         if state.not_before.is_some_and(|instant| Instant::now() < instant) {
             return Err(NoAnswer::NotSent("not connected: waiting before the next attempt".to_owned()));
         }
-        // Also after a success: a server that accepts and hangs up is not dialled in a loop.
-        let pause = SHORTEST_PAUSE.saturating_mul(1 << state.failures.min(9)).min(LONGEST_PAUSE);
+        // A successful dial also starts a short backoff, so that a server that accepts and then closes does
+        // not cause a busy loop.
+        let pause = MIN_BACKOFF.saturating_mul(1 << state.failures.min(9)).min(MAX_BACKOFF);
         match self.dial().await {
-            Ok((stream, heard)) => {
+            Ok((stream, last_read)) => {
                 info!(url = %self.url.origin().ascii_serialization(), "connected to the DA layer");
                 let (outbox, requests) = mpsc::channel(OUTBOX);
-                tokio::spawn(run(stream, heard, requests));
+                tokio::spawn(run(stream, last_read, requests));
                 state.outbox = Some(outbox.clone());
                 state.failures = 0;
-                state.not_before = Some(Instant::now() + SHORTEST_PAUSE);
+                state.not_before = Some(Instant::now() + MIN_BACKOFF);
                 Ok(outbox)
             }
             Err(why) => {
@@ -173,49 +175,49 @@ impl Socket {
         }
     }
 
-    async fn dial(&self) -> Result<(WebSocketStream<MaybeTlsStream<Counted>>, Heard), String> {
+    async fn dial(&self) -> Result<(WebSocketStream<MaybeTlsStream<TrackedStream>>, LastRead), String> {
         let mut request = self.url.as_str().into_client_request().map_err(|error| error.to_string())?;
         if let Some(authorization) = &self.authorization {
             request.headers_mut().insert(AUTHORIZATION, authorization.clone());
         }
         let limit = Some(self.max_message);
         let config = WebSocketConfig::default().max_message_size(limit).max_frame_size(limit);
-        let heard: Heard = Arc::new(Mutex::new(Instant::now()));
+        let last_read: LastRead = Arc::new(Mutex::new(Instant::now()));
         let host = self.url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let port = self.url.port_or_known_default().unwrap_or(80);
-        let counted = heard.clone();
+        let tracked = last_read.clone();
         let dial = async move {
             let stream = TcpStream::connect((host, port)).await?;
             stream.set_nodelay(true)?;
-            let stream = Counted { stream, heard: counted };
+            let stream = TrackedStream { stream, last_read: tracked };
             client_async_tls_with_config(request, stream, Some(config), None).await
         };
         match timeout(DIAL_WITHIN, dial).await {
-            Ok(Ok((stream, _))) => Ok((stream, heard)),
+            Ok(Ok((stream, _))) => Ok((stream, last_read)),
             Ok(Err(error)) => Err(rpc::shorten(&error.to_string())),
             Err(_) => Err(format!("no connection within {DIAL_WITHIN:?}")),
         }
     }
 }
 
-async fn ask(outbox: &mpsc::Sender<Outgoing>, id: u64, text: Utf8Bytes) -> Result<Utf8Bytes, NoAnswer> {
+async fn round_trip(outbox: &mpsc::Sender<Outgoing>, id: u64, text: Utf8Bytes) -> Result<Utf8Bytes, NoAnswer> {
     let (waiter, answer) = oneshot::channel();
     send(outbox, Outgoing::Request { id, text, waiter: Waiter::Call(waiter) }).await?;
-    let mut asked = Asked { id, outbox, waits: true };
+    let mut cancel_on_drop = CancelOnDrop { id, outbox, waits: true };
     let answer = answer.await;
-    asked.waits = false;
+    cancel_on_drop.waits = false;
     answer.map_err(|_| NoAnswer::Lost("the connection was closed".to_owned()))
 }
 
-/// A question that is on its way. When its caller gives up the server hears of it: an answer of many megabytes
-/// that nobody wants any more would keep those behind it waiting.
-struct Asked<'a> {
+/// Cancels a request on the server if the caller stops waiting. Otherwise an unwanted response of many
+/// megabytes would delay the responses behind it.
+struct CancelOnDrop<'a> {
     id: u64,
     outbox: &'a mpsc::Sender<Outgoing>,
     waits: bool,
 }
 
-impl Drop for Asked<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         if self.waits {
             let _ = self.outbox.try_send(Outgoing::Cancel { id: self.id });
@@ -227,16 +229,17 @@ async fn send(outbox: &mpsc::Sender<Outgoing>, outgoing: Outgoing) -> Result<(),
     outbox.send(outgoing).await.map_err(|_| NoAnswer::NotSent("the connection was closed".to_owned()))
 }
 
-/// When bytes came in last.
-type Heard = Arc<Mutex<Instant>>;
+/// The time when bytes were last received.
+type LastRead = Arc<Mutex<Instant>>;
 
-/// A connection that says when bytes come in: a message of many megabytes takes its time.
-struct Counted {
+/// A TCP stream that records when bytes arrive. This keeps the idle timeout from firing while a large message
+/// is being received.
+struct TrackedStream {
     stream: TcpStream,
-    heard: Heard,
+    last_read: LastRead,
 }
 
-impl AsyncRead for Counted {
+impl AsyncRead for TrackedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -245,13 +248,13 @@ impl AsyncRead for Counted {
         let before = buf.filled().len();
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
         if buf.filled().len() > before {
-            *lock(&self.heard) = Instant::now();
+            *lock(&self.last_read) = Instant::now();
         }
         polled
     }
 }
 
-impl AsyncWrite for Counted {
+impl AsyncWrite for TrackedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
@@ -265,24 +268,24 @@ impl AsyncWrite for Counted {
     }
 }
 
-/// What is under way on one connection.
+/// The pending requests and open subscriptions of one connection.
 #[derive(Default)]
-struct Waiting {
+struct Pending {
     requests: BTreeMap<u64, Waiter>,
     channels: BTreeMap<u64, mpsc::Sender<Utf8Bytes>>,
 }
 
-/// Serves one connection until it ends or nobody needs it. Whoever still waits then sees its
-/// channel closed.
-async fn run<S>(stream: WebSocketStream<S>, heard: Heard, requests: mpsc::Receiver<Outgoing>)
+/// Drives one connection until it closes or all outbox senders are dropped. Pending callers then find their
+/// channels closed.
+async fn run<S>(stream: WebSocketStream<S>, last_read: LastRead, requests: mpsc::Receiver<Outgoing>)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (sink, stream) = stream.split();
-    let waiting = Arc::new(Mutex::new(Waiting::default()));
+    let waiting = Arc::new(Mutex::new(Pending::default()));
     let why = tokio::select! {
         biased;
-        why = read(stream, &heard, &waiting) => why,
+        why = read(stream, &last_read, &waiting) => why,
         why = write(sink, requests, &waiting) => why,
     };
     debug!(%why, "the WebSocket connection to the DA layer was closed");
@@ -291,12 +294,12 @@ where
 async fn write<S>(
     mut sink: SplitSink<WebSocketStream<S>, Message>,
     mut requests: mpsc::Receiver<Outgoing>,
-    waiting: &Mutex<Waiting>,
+    waiting: &Mutex<Pending>,
 ) -> String
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut pings = interval(PING_EVERY);
+    let mut pings = interval(PING_INTERVAL);
     loop {
         let message = tokio::select! {
             biased;
@@ -306,7 +309,7 @@ where
                 Some(Outgoing::Cancel { id }) => Message::text(cancellation(id)),
                 Some(Outgoing::Request { id, text, waiter }) => {
                     let requests = &mut lock(waiting).requests;
-                    // Callers that stopped waiting leave their place here.
+                    // Remove the entries of callers that have stopped waiting.
                     requests.retain(|_, waiter| !waiter.is_closed());
                     requests.insert(id, waiter);
                     Message::Text(text)
@@ -325,21 +328,21 @@ fn cancellation(id: u64) -> String {
 
 async fn read<S>(
     mut stream: SplitStream<WebSocketStream<S>>,
-    heard: &Mutex<Instant>,
-    waiting: &Mutex<Waiting>,
+    last_read: &Mutex<Instant>,
+    waiting: &Mutex<Pending>,
 ) -> String
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     loop {
-        match timeout(LONGEST_SILENCE, stream.next()).await {
-            // A long message is on its way.
-            Err(_) if lock(heard).elapsed() < LONGEST_SILENCE => {}
-            Err(_) => return format!("no message for {LONGEST_SILENCE:?}"),
+        match timeout(IDLE_TIMEOUT, stream.next()).await {
+            // A large message is still being received.
+            Err(_) if lock(last_read).elapsed() < IDLE_TIMEOUT => {}
+            Err(_) => return format!("no message for {IDLE_TIMEOUT:?}"),
             Ok(None | Some(Ok(Message::Close(_)))) => return "closed by the server".to_owned(),
             Ok(Some(Err(error))) => return error.to_string(),
             Ok(Some(Ok(Message::Text(text)))) => {
-                if let Err(error) = take(text, &mut lock(waiting)) {
+                if let Err(error) = dispatch(text, &mut lock(waiting)) {
                     return format!("not JSON-RPC: {error}");
                 }
             }
@@ -348,8 +351,8 @@ where
     }
 }
 
-/// Hands a frame to whoever waits for it.
-fn take(text: Utf8Bytes, waiting: &mut Waiting) -> Result<(), serde_json::Error> {
+/// Routes a frame to the pending request or subscription that it belongs to.
+fn dispatch(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_json::Error> {
     #[derive(Deserialize)]
     struct Frame {
         #[serde(default)]
@@ -359,7 +362,7 @@ fn take(text: Utf8Bytes, waiting: &mut Waiting) -> Result<(), serde_json::Error>
     }
     let frame: Frame = serde_json::from_str(&text)?;
     match (frame.method.as_deref(), frame.id) {
-        (Some("xrpc.ch.val"), _) => take_value(text, waiting)?,
+        (Some("xrpc.ch.val"), _) => dispatch_value(text, waiting)?,
         (Some("xrpc.ch.close"), _) => {
             #[derive(Deserialize)]
             struct Close {
@@ -375,7 +378,7 @@ fn take(text: Utf8Bytes, waiting: &mut Waiting) -> Result<(), serde_json::Error>
             }
             Some(Waiter::Subscription(waiter)) => {
                 let opened = rpc::response::<u64>("subscribe", text.as_bytes()).map(|channel| {
-                    let (values, receiver) = mpsc::channel(EVENTS);
+                    let (values, receiver) = mpsc::channel(EVENT_BUFFER);
                     waiting.channels.insert(channel, values);
                     receiver
                 });
@@ -388,7 +391,7 @@ fn take(text: Utf8Bytes, waiting: &mut Waiting) -> Result<(), serde_json::Error>
     Ok(())
 }
 
-fn take_value(text: Utf8Bytes, waiting: &mut Waiting) -> Result<(), serde_json::Error> {
+fn dispatch_value(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_json::Error> {
     #[derive(Deserialize)]
     struct Value {
         params: (u64, IgnoredAny),
@@ -406,7 +409,7 @@ fn take_value(text: Utf8Bytes, waiting: &mut Waiting) -> Result<(), serde_json::
 }
 
 fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing that can panic runs under the lock.
+    // The code that holds the lock cannot panic.
     of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

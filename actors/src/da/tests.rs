@@ -1,3 +1,5 @@
+//! Tests the DA actor's term check, timeouts and concurrency limits.
+
 use std::cell::{Cell, RefCell};
 
 use baton_messages::types::Timestamp;
@@ -7,7 +9,7 @@ use tokio::task::LocalSet;
 
 use super::*;
 
-/// A DA layer that answers when it is told to.
+/// A DA layer whose submissions block until the test notifies `gate`.
 #[derive(Default)]
 struct Slow {
     gate: Notify,

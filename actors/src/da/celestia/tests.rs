@@ -1,3 +1,5 @@
+//! Tests the Celestia client's handling of addresses, tokens and HTTP statuses.
+
 use super::*;
 
 fn client(address: &str) -> Result<Celestia, ConfigError> {

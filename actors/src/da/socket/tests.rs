@@ -1,3 +1,5 @@
+//! Tests the WebSocket client's liveness check, response routing, subscriptions and cancellation.
+
 use tokio::io::{DuplexStream, duplex};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -5,7 +7,7 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::*;
 
-/// The client's side of a connection in memory, and the server's.
+/// Both ends of an in-memory connection.
 struct Connected {
     outbox: mpsc::Sender<Outgoing>,
     server: WebSocketStream<DuplexStream>,
@@ -22,13 +24,13 @@ async fn connected() -> Connected {
 }
 
 impl Connected {
-    /// A call that has reached the server.
+    /// Sends a call and waits until the server has received it.
     async fn call(&mut self, id: u64) -> oneshot::Receiver<Utf8Bytes> {
         let (waiter, answer) = oneshot::channel();
         let text = format!("request {id}").into();
         let request = Outgoing::Request { id, text, waiter: Waiter::Call(waiter) };
         assert!(self.outbox.send(request).await.is_ok());
-        assert_eq!(self.hear().await, format!("request {id}"));
+        assert_eq!(self.receive_text().await, format!("request {id}"));
         answer
     }
 
@@ -37,18 +39,18 @@ impl Connected {
         let request =
             Outgoing::Request { id, text: "subscribe".into(), waiter: Waiter::Subscription(waiter) };
         assert!(self.outbox.send(request).await.is_ok());
-        assert_eq!(self.hear().await, "subscribe");
-        self.say(&format!(r#"{{"id":{id},"jsonrpc":"2.0","result":{channel}}}"#)).await;
+        assert_eq!(self.receive_text().await, "subscribe");
+        self.send_text(&format!(r#"{{"id":{id},"jsonrpc":"2.0","result":{channel}}}"#)).await;
         let values = answer.await.unwrap().unwrap();
         Channel { id, values, outbox: self.outbox.clone() }
     }
 
-    async fn say(&mut self, text: &str) {
+    async fn send_text(&mut self, text: &str) {
         self.server.send(Message::text(text)).await.unwrap();
     }
 
-    /// The next text the client says.
-    async fn hear(&mut self) -> String {
+    /// Returns the next text frame from the client.
+    async fn receive_text(&mut self) -> String {
         loop {
             if let Message::Text(text) = self.server.next().await.unwrap().unwrap() {
                 return text.to_string();
@@ -61,8 +63,8 @@ impl Connected {
 async fn a_server_that_pings_but_never_answers_pings_is_alive() {
     let mut connected = connected().await;
     for _ in 0..24 {
-        sleep(PING_EVERY).await;
-        // Nothing is read, so no ping of the client is answered.
+        sleep(PING_INTERVAL).await;
+        // The server never reads, so it does not reply to the client's pings.
         connected.server.send(Message::Ping(bytes::Bytes::new())).await.unwrap();
     }
     assert!(!connected.task.is_finished());
@@ -74,7 +76,7 @@ async fn a_server_that_says_nothing_is_gone_after_half_a_minute() {
     let answer = connected.call(1).await;
     let started = Instant::now();
     assert!(answer.await.is_err(), "whoever waits learns that the connection ended");
-    assert_eq!(started.elapsed(), LONGEST_SILENCE);
+    assert_eq!(started.elapsed(), IDLE_TIMEOUT);
     connected.task.await.unwrap();
 }
 
@@ -84,7 +86,7 @@ async fn answers_find_the_calls_they_belong_to_in_any_order() {
     let (first, second, third) = (connected.call(1).await, connected.call(2).await, connected.call(3).await);
     drop(second);
     for answer in [r#"{"id":3}"#, r#"{"id":2}"#, r#"{"id":9}"#, r#"{"id":null}"#, r#"{"id":1}"#] {
-        connected.say(answer).await;
+        connected.send_text(answer).await;
     }
     assert_eq!(first.await.unwrap(), r#"{"id":1}"#);
     assert_eq!(third.await.unwrap(), r#"{"id":3}"#);
@@ -94,7 +96,7 @@ async fn answers_find_the_calls_they_belong_to_in_any_order() {
 async fn what_is_not_json_rpc_ends_the_connection() {
     let mut connected = connected().await;
     let answer = connected.call(1).await;
-    connected.say("<html>").await;
+    connected.send_text("<html>").await;
     assert!(answer.await.is_err());
     connected.task.await.unwrap();
 }
@@ -107,10 +109,10 @@ async fn a_subscriber_hears_its_own_channel_until_it_is_closed() {
     let value =
         |channel: u64| format!(r#"{{"jsonrpc":"2.0","method":"xrpc.ch.val","params":[{channel},7]}}"#);
     for channel in [5, 6, 99] {
-        connected.say(&value(channel)).await;
+        connected.send_text(&value(channel)).await;
     }
     assert_eq!(own.next().await.unwrap(), value(5));
-    connected.say(r#"{"jsonrpc":"2.0","method":"xrpc.ch.close","params":[5]}"#).await;
+    connected.send_text(r#"{"jsonrpc":"2.0","method":"xrpc.ch.close","params":[5]}"#).await;
     assert_eq!(own.next().await, None);
     assert_eq!(other.next().await.unwrap(), value(6));
 }
@@ -119,21 +121,21 @@ async fn a_subscriber_hears_its_own_channel_until_it_is_closed() {
 async fn a_dropped_subscription_is_cancelled_by_the_id_of_its_request() {
     let mut connected = connected().await;
     drop(connected.subscribe(41, 5).await);
-    assert_eq!(connected.hear().await, cancellation(41));
+    assert_eq!(connected.receive_text().await, cancellation(41));
 }
 
 #[tokio::test(start_paused = true)]
 async fn cancelling_a_call_sends_a_cancellation_for_that_call_only() {
     let mut connected = connected().await;
     let outbox = connected.outbox.clone();
-    let patient = tokio::spawn(async move { ask(&outbox, 1, "patient".into()).await });
-    assert_eq!(connected.hear().await, "patient");
+    let patient = tokio::spawn(async move { round_trip(&outbox, 1, "patient".into()).await });
+    assert_eq!(connected.receive_text().await, "patient");
     let outbox = connected.outbox.clone();
-    let hasty = tokio::spawn(async move { timeout(PING_EVERY, ask(&outbox, 2, "hasty".into())).await });
-    assert_eq!(connected.hear().await, "hasty");
+    let hasty = tokio::spawn(async move { timeout(PING_INTERVAL, round_trip(&outbox, 2, "hasty".into())).await });
+    assert_eq!(connected.receive_text().await, "hasty");
     assert!(hasty.await.unwrap().is_err());
-    assert_eq!(connected.hear().await, cancellation(2));
-    connected.say(r#"{"id":1}"#).await;
+    assert_eq!(connected.receive_text().await, cancellation(2));
+    connected.send_text(r#"{"id":1}"#).await;
     assert_eq!(patient.await.unwrap(), Ok(r#"{"id":1}"#.into()));
     let _answer = connected.call(3).await;
 }
@@ -142,18 +144,18 @@ async fn cancelling_a_call_sends_a_cancellation_for_that_call_only() {
 async fn a_slow_subscriber_loses_only_its_own_newest_events() {
     let mut connected = connected().await;
     let mut slow = connected.subscribe(1, 5).await;
-    for value in 0..2 * EVENTS {
-        connected.say(&format!(r#"{{"method":"xrpc.ch.val","params":[5,{value}]}}"#)).await;
+    for value in 0..2 * EVENT_BUFFER {
+        connected.send_text(&format!(r#"{{"method":"xrpc.ch.val","params":[5,{value}]}}"#)).await;
     }
     let answer = connected.call(2).await;
-    connected.say(r#"{"id":2}"#).await;
+    connected.send_text(r#"{"id":2}"#).await;
     assert!(answer.await.is_ok());
-    connected.say(r#"{"method":"xrpc.ch.close","params":[5]}"#).await;
-    let mut heard = 0;
+    connected.send_text(r#"{"method":"xrpc.ch.close","params":[5]}"#).await;
+    let mut received = 0;
     while slow.next().await.is_some() {
-        heard += 1;
+        received += 1;
     }
-    assert_eq!(heard, EVENTS);
+    assert_eq!(received, EVENT_BUFFER);
 }
 
 #[tokio::test(start_paused = true)]
