@@ -1,9 +1,17 @@
-//! The DA retriever reads the chain from the data availability layer, for a node that follows.
+//! The DA retriever reads the chain from the DA layer, on full and light nodes.
 //!
-//! It reads height after height, several at a time while it is behind, and offers what it finds to
-//! the syncer, in order. At the head it waits for the DA layer to announce a block, and where that
-//! announces nothing it asks from time to time. It keeps nothing: where to begin is in the store,
-//! and the syncer says when to go back. Where DA began anew, or was put back, it begins again, too.
+//! It works in rounds, one at a time:
+//!
+//! - While behind, it reads several DA heights concurrently and sends the headers and data to the syncer in
+//!   order (`Offer`).
+//! - At the DA head, it waits for the next block announcement. If the DA layer has no announcements, it polls
+//!   the head.
+//! - If a peer reports the DA height of a block (`DaHint`), it reads that height out of order.
+//! - After a failure, or if the DA head moved backwards, it checks that DA still has the newest header found
+//!   so far. If not, DA was reset or rolled back, and the retriever reads the chain again from the start.
+//!
+//! The retriever persists nothing. The start height comes from the store, and the syncer's reply to an offer
+//! can request a re-read.
 
 pub mod decode;
 
@@ -26,88 +34,88 @@ use decode::{Decoder, Found};
 
 use crate::timer::Timer;
 
-/// How DA is read.
+/// Settings of the DA retriever.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub chain_id: String,
-    /// Whose blobs are wanted.
+    /// The proposer's address. Blobs of other signers are ignored.
     pub proposer: bytes::Bytes,
-    /// Where headers are.
+    /// The namespace of headers.
     pub header_namespace: Namespace,
-    /// Where data are; may be the same.
+    /// The namespace of block data. May equal `header_namespace`.
     pub data_namespace: Namespace,
-    /// Where reading begins.
+    /// The first DA height to read.
     pub from: DaHeight,
-    /// Larger blobs are not looked at.
+    /// Maximum blob size, in bytes. Larger blobs are ignored.
     pub max_blob: usize,
-    /// DA heights that are read at the same time while the node is behind.
+    /// Number of DA heights read concurrently while the node is behind.
     pub in_flight: usize,
-    /// DA heights that are read before anything else is looked at.
+    /// Maximum number of DA heights read in one round.
     pub together: u64,
-    /// The DA layer's block time: the pause between two questions where nothing is announced, and
-    /// the longest pause after a failure.
+    /// The DA layer's block time. Used as the polling interval and as the maximum backoff.
     pub da_block_time: Duration,
-    /// How long one answer of the DA layer may take.
+    /// Timeout of a request to the DA layer.
     pub reply_within: Duration,
-    /// How long the syncer may keep an offer until it has room.
+    /// Timeout of an offer. The syncer may delay its reply until it has room for the blocks.
     pub taken_within: Duration,
 }
 
-/// Most hints that wait; more are dropped, the height comes up in its turn.
-const MOST_HINTS: usize = 1024;
-/// Hints further ahead of the known head than this are not believed.
-const HINT_DRIFT: u64 = 200;
-/// Blobs of one DA block that are more bytes than this: blocks may have 128 MB (CIP-38), and who fills them pays
-/// little.
-const LARGE: usize = 8 << 20;
-/// The first pause after a failure.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// Without a word of the DA layer for so many block times the head is asked for.
-const WATCHDOG: u32 = 3;
+/// Maximum number of queued hints. Dropping further hints is harmless, because every height is eventually
+/// read in order.
+const MAX_HINTS: usize = 1024;
+/// Hints more than this many DA blocks above the known head are ignored.
+const MAX_HINT_AHEAD: u64 = 200;
+/// A DA block counts as large if its blobs exceed this many bytes. DA blocks can hold 128 MB (CIP-38), and
+/// filling them is cheap.
+const LARGE_BLOCK_BYTES: usize = 8 << 20;
+/// Initial backoff after a failure.
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+/// Number of DA block times without an announcement after which the head is polled.
+const ANNOUNCE_TIMEOUT_BLOCKS: u32 = 3;
 
-/// Everything the retriever says, and to whom.
+/// The retriever's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
     /// Reads blobs.
     pub get: Recipient<GetBlobs>,
-    /// Says how far DA is.
+    /// Returns the DA head.
     pub head: Recipient<GetDaHead>,
-    /// Announces DA blocks.
+    /// Waits for the next DA block.
     pub announced: Recipient<AwaitDaBlock>,
-    /// Takes what is found.
+    /// Passes the retrieved headers and data to the syncer.
     pub offer: Recipient<Offer>,
-    /// Hears whether DA can be read.
+    /// Notified when DA becomes unreadable and when it recovers.
     pub state: Recipient<RetrievalChanged>,
 }
 
-/// What a blob was.
+/// The label of the blob metric.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Kind {
-    /// `header`, `data`, or why it is foreign.
+    /// `header`, `data`, or the reason why the blob was ignored.
     pub kind: &'static str,
 }
 
-/// What is counted.
+/// Metrics of the DA retriever.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// The next DA height to be read.
     pub next: Gauge,
-    /// The newest DA height known.
+    /// The highest known DA height.
     pub head: Gauge,
     /// DA heights that were read.
     pub heights: Counter,
-    /// Blobs by what they were.
+    /// Blobs read, by kind.
     pub blobs: Family<Kind, Counter>,
-    /// Attempts that failed.
+    /// Failed rounds.
     pub failures: Counter,
-    /// Times that reading went back for something that had had no room.
+    /// Restarts from an earlier DA height, because the syncer had no room or DA lost blocks.
     pub rereads: Counter,
-    /// Heights that were read before their turn.
+    /// DA heights read out of order because of a hint.
     pub hints: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Adds the metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("da_retriever");
         registry.register("next", "The next DA height to read", self.next.clone());
@@ -128,7 +136,7 @@ impl Metrics {
     }
 }
 
-/// Why reading does not go on.
+/// The reason why a round failed.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply from the {callee}: {source}")]
@@ -137,28 +145,30 @@ enum Error {
     Da(#[from] DaError),
 }
 
-/// What a round came to.
+/// The outcome of a round.
 #[derive(Debug)]
 enum Round {
-    /// Everything below was read.
+    /// Reading continues at `next`. `reread` is set if the syncer requested that height.
     Read { next: DaHeight, decoder: Decoder, reread: bool, large: bool, held: Option<Held> },
-    /// Everything below was read; the DA node does not have what was said to be its head.
+    /// All heights below `next` were read. The DA node does not have `next`, although the known head is at or
+    /// above it.
     Short { next: DaHeight, decoder: Decoder },
-    /// Everything below was read; the next height was not.
+    /// All heights below `next` were read. Reading `next` failed.
     Broken { next: DaHeight, decoder: Decoder, error: Error },
-    /// The height of the hint was read.
+    /// A hinted height was read.
     Hinted { decoder: Decoder },
     /// The DA layer announced this block.
     Announced(DaHeight),
-    /// DA is that far.
+    /// The DA layer reported this head.
     Head(DaHeight),
-    /// The DA layer announces nothing.
-    Silent,
-    /// Whether DA holds the newest header that was found there; `None`: it is not that far.
+    /// The DA layer does not support announcements.
+    NoAnnouncements,
+    /// Whether DA still has the newest header found there. `None` if DA has not reached that header's DA
+    /// height.
     Checked(Option<bool>),
 }
 
-/// A header that lay at a DA height.
+/// The DA height at which a header was found, and the header's hash.
 pub type Held = (DaHeight, Hash);
 
 #[derive(Debug)]
@@ -168,35 +178,37 @@ pub struct DaRetriever {
     metrics: Metrics,
     decoder: Decoder,
     next: DaHeight,
-    /// The newest DA block known; `None` before DA has answered.
+    /// The highest known DA height. `None` if the head must be requested first.
     head: Option<DaHeight>,
     hints: BTreeSet<DaHeight>,
-    /// The last round followed a hint.
+    /// Whether the last round read a hinted height.
     hinted: bool,
-    /// Lately a DA block was large: several at a time take more memory and a better line than there may be.
+    /// Whether the last read found a large DA block. Heights are then read one at a time, to limit memory and
+    /// bandwidth use.
     large: bool,
     failures: u32,
     in_trouble: bool,
-    /// A round is on its way.
+    /// Whether a round is in progress.
     busy: bool,
     /// The timer of the next round.
     pause: Option<Timer>,
-    /// The DA layer has been asked to announce blocks and does not.
+    /// Whether the retriever polls, because the DA layer does not support announcements.
     polls: bool,
-    /// Where the chain begins.
+    /// The chain's first DA height.
     first: DaHeight,
-    /// The newest header that was found.
+    /// The newest header found on DA.
     held: Option<Held>,
-    /// It is to be looked for again: DA was away, or is not as far as it was. How often it was not there.
-    doubt: Option<u32>,
+    /// `Some` if the retriever must check that DA still has `held`, after a failure or a drop of the DA head.
+    /// Counts the checks that did not find the header.
+    recheck: Option<u32>,
 }
 
 impl DaRetriever {
-    /// A retriever that begins when it is started.
+    /// Creates the actor. It begins to read when it is started.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics) -> Self {
         let decoder = Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob);
-        // There is no DA block zero.
+        // DA heights start at 1.
         let first = config.from.max(DaHeight(1));
         Self {
             next: first,
@@ -215,20 +227,21 @@ impl DaRetriever {
             polls: false,
             first,
             held: None,
-            doubt: None,
+            recheck: None,
         }
     }
 
-    /// DA held this header when the chain was read before, from its first DA height on.
+    /// Sets the chain's first DA height and the newest header that an earlier run found on DA. The retriever
+    /// first checks that this header is still there.
     #[must_use]
     pub const fn held(mut self, first: DaHeight, held: Option<Held>) -> Self {
         self.first = first;
         self.held = held;
-        self.doubt = Some(0);
+        self.recheck = Some(0);
         self
     }
 
-    /// This retriever knows where the proposer began to sign envelopes.
+    /// Sets the DA height of the proposer's first signed header envelope, if an earlier run found one.
     #[must_use]
     pub fn strict_from(mut self, height: Option<DaHeight>) -> Self {
         self.decoder = self.decoder.remember(height);
@@ -242,7 +255,8 @@ impl DaRetriever {
         if let Some(pause) = self.pause.take() {
             pause.cancel(ctx);
         }
-        // Several that end in a failure together would fail together for ever.
+        // Read one height at a time after a failure: concurrent reads that fail together could keep failing
+        // forever.
         let in_flight = if self.failures > 0 || self.large { 1 } else { self.config.in_flight };
         let reading = Reading {
             config: Config { in_flight, ..self.config.clone() },
@@ -252,7 +266,7 @@ impl DaRetriever {
             held: self.held,
         };
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> = match self.head {
-            _ if self.doubt.is_some() && self.held.is_some() => Box::pin(reading.check()),
+            _ if self.recheck.is_some() && self.held.is_some() => Box::pin(reading.check()),
             None => Box::pin(reading.head()),
             Some(head) => match self.hint(head) {
                 Some(hint) => Box::pin(reading.hinted(hint)),
@@ -265,8 +279,10 @@ impl DaRetriever {
         ctx.spawn(round.into_actor(self).map(|round, this, ctx| this.end_round(round, ctx)));
     }
 
-    /// The next hint that is not read in its turn anyway. Peers may send ever more of them: after each one it is
-    /// the turn of what is next in order.
+    /// Returns the next hinted height, skipping those that the in-order read will reach soon.
+    ///
+    /// Hinted rounds alternate with in-order rounds, so that a flood of hints cannot starve the in-order
+    /// read.
     fn hint(&mut self, head: DaHeight) -> Option<DaHeight> {
         if std::mem::take(&mut self.hinted) && self.next <= head {
             return None;
@@ -286,7 +302,7 @@ impl DaRetriever {
         match round {
             Ok(Round::Checked(held)) => self.end_check(held, ctx),
             Ok(Round::Read { next, decoder, reread, large, held }) => {
-                self.follow_decoder(decoder);
+                self.update_decoder(decoder);
                 self.held = held;
                 self.large = large;
                 let waits = reread && next == self.next;
@@ -297,79 +313,80 @@ impl DaRetriever {
                 }
                 self.metrics.rereads.inc_by(u64::from(reread));
                 self.next = next;
-                self.end_of_trouble();
+                self.clear_trouble();
                 match (reread, waits) {
                     (false, _) => self.begin_round(ctx),
-                    // What has no room now has none at once either.
-                    (true, false) => self.pause_for(FIRST_PAUSE, ctx),
+                    // The syncer has no room yet, so an immediate re-read would be refused too.
+                    (true, false) => self.pause_for(MIN_BACKOFF, ctx),
                     (true, true) => {
-                        // Meanwhile there is more.
+                        // DA grows during the pause, so request its head again.
                         self.head = None;
-                        self.pause_for(self.config.da_block_time.max(FIRST_PAUSE), ctx);
+                        self.pause_for(self.config.da_block_time.max(MIN_BACKOFF), ctx);
                     }
                 }
             }
             Ok(Round::Short { next, decoder }) => {
-                self.follow_decoder(decoder);
+                self.update_decoder(decoder);
                 self.next = next;
                 self.head = Some(DaHeight(next.0.saturating_sub(1)));
-                self.end_of_trouble();
+                self.clear_trouble();
                 self.pause_for(self.config.da_block_time, ctx);
             }
             Ok(Round::Hinted { decoder }) => {
-                self.follow_decoder(decoder);
+                self.update_decoder(decoder);
                 self.metrics.hints.inc();
-                self.end_of_trouble();
+                self.clear_trouble();
                 self.begin_round(ctx);
             }
             Ok(Round::Announced(head)) => {
-                self.doubt_below(head);
+                self.recheck_if_head_dropped(head);
                 self.head = Some(self.head.map_or(head, |known| known.max(head)));
-                self.end_of_trouble_at(head);
+                self.clear_trouble_if_caught_up(head);
                 self.begin_round(ctx);
             }
             Ok(Round::Head(head)) => {
-                self.doubt_below(head);
+                self.recheck_if_head_dropped(head);
                 let grew = self.head.is_none_or(|known| head > known);
                 self.head = Some(self.head.map_or(head, |known| known.max(head)));
-                self.end_of_trouble_at(head);
+                self.clear_trouble_if_caught_up(head);
                 match grew {
                     true => self.begin_round(ctx),
                     false => self.pause_for(self.config.da_block_time, ctx),
                 }
             }
-            Ok(Round::Silent) => {
+            Ok(Round::NoAnnouncements) => {
                 debug!("the DA layer announces no blocks: polling its head");
                 self.polls = true;
                 self.pause_for(self.config.da_block_time, ctx);
             }
             Ok(Round::Broken { next, decoder, error }) => {
-                self.follow_decoder(decoder);
+                self.update_decoder(decoder);
                 self.next = next;
                 self.failures = 0;
                 self.end_in_failure(&error, ctx);
             }
             Err(error) => self.end_in_failure(&error, ctx),
         }
-        self.show();
+        self.update_gauges();
     }
 
-    /// What was read stays so on one DA layer; behind one address there may be several, and one may begin anew.
-    fn doubt_below(&mut self, head: DaHeight) {
+    /// Schedules a check of `held` if the DA head is below a height that was already read. The DA layer may
+    /// have been reset, or several DA nodes may share the address.
+    fn recheck_if_head_dropped(&mut self, head: DaHeight) {
         if head.0.saturating_add(1) < self.next.0 {
-            self.doubt.get_or_insert(0);
+            self.recheck.get_or_insert(0);
         }
     }
 
     fn end_check(&mut self, held: Option<bool>, ctx: &mut Context<Self>) {
-        match (held, self.doubt) {
+        match (held, self.recheck) {
             (Some(true), _) => {
-                self.doubt = None;
-                self.end_of_trouble();
+                self.recheck = None;
+                self.clear_trouble();
                 self.begin_round(ctx);
             }
             (Some(false), Some(0) | None) => {
-                self.doubt = Some(1);
+                self.recheck = Some(1);
                 self.pause_for(self.config.da_block_time, ctx);
             }
             (Some(false), Some(_)) => {
@@ -379,7 +396,7 @@ impl DaRetriever {
                     "DA has lost blocks that it had: reading all of DA again"
                 );
                 self.metrics.rereads.inc();
-                (self.next, self.head, self.held, self.doubt) = (self.first, None, None, None);
+                (self.next, self.head, self.held, self.recheck) = (self.first, None, None, None);
                 self.begin_round(ctx);
             }
             (None, _) => {
@@ -392,10 +409,10 @@ impl DaRetriever {
 
     fn end_in_failure(&mut self, error: &Error, ctx: &mut Context<Self>) {
         self.failures += 1;
-        self.doubt.get_or_insert(0);
+        self.recheck.get_or_insert(0);
         self.metrics.failures.inc();
-        let pause = FIRST_PAUSE * 2u32.pow(self.failures.min(16) - 1);
-        let pause = pause.min(self.config.da_block_time.max(FIRST_PAUSE));
+        let pause = MIN_BACKOFF * 2u32.pow(self.failures.min(16) - 1);
+        let pause = pause.min(self.config.da_block_time.max(MIN_BACKOFF));
         if let Error::NoReply { callee: SYNCER, .. } = error {
             debug!(
                 next = self.next.0,
@@ -407,13 +424,13 @@ impl DaRetriever {
         } else {
             debug!(%error, failures = self.failures, ?pause, "cannot read DA yet: retrying");
         }
-        // Whether it announces blocks may be known again when it is back.
+        // After the recovery, find out again whether the DA layer supports announcements.
         self.head = None;
         self.polls = false;
         self.pause_for(pause, ctx);
     }
 
-    fn follow_decoder(&mut self, decoder: Decoder) {
+    fn update_decoder(&mut self, decoder: Decoder) {
         if let (Some(from), None) = (decoder.strict_from(), self.decoder.strict_from()) {
             info!(from = from.0, "the proposer signs envelopes: headers without one are ignored from now on");
         }
@@ -428,14 +445,15 @@ impl DaRetriever {
         self.pause = Some(timer);
     }
 
-    /// That DA names its newest block does not mean that blocks can be read.
-    fn end_of_trouble_at(&mut self, head: DaHeight) {
+    /// Clears the failure state only if nothing is left to read. A successful head request does not prove
+    /// that blobs are readable.
+    fn clear_trouble_if_caught_up(&mut self, head: DaHeight) {
         if self.next > head {
-            self.end_of_trouble();
+            self.clear_trouble();
         }
     }
 
-    fn end_of_trouble(&mut self) {
+    fn clear_trouble(&mut self) {
         self.failures = 0;
         if std::mem::take(&mut self.in_trouble) {
             info!("DA is readable again");
@@ -443,7 +461,7 @@ impl DaRetriever {
         }
     }
 
-    fn show(&self) {
+    fn update_gauges(&self) {
         self.metrics.next.set(i64::try_from(self.next.0).unwrap_or(i64::MAX));
         let head = self.head.unwrap_or_default();
         self.metrics.head.set(i64::try_from(head.0).unwrap_or(i64::MAX));
@@ -462,19 +480,20 @@ impl Actor for DaRetriever {
 impl Handler<DaHint> for DaRetriever {
     type Result = ();
 
-    /// A hint costs a request at most: those far ahead, or over the bound, are not believed.
+    /// Queues a hint. A false hint costs at most one request. Hints far above the head or beyond the queue
+    /// limit are dropped.
     fn handle(&mut self, DaHint(height): DaHint, _: &mut Context<Self>) {
         let Some(head) = self.head else { return };
         if height >= self.next
-            && height.0 <= head.0.saturating_add(HINT_DRIFT)
-            && self.hints.len() < MOST_HINTS
+            && height.0 <= head.0.saturating_add(MAX_HINT_AHEAD)
+            && self.hints.len() < MAX_HINTS
         {
             self.hints.insert(height);
         }
     }
 }
 
-/// The questions of one round, so that the actor is untouched while they are asked.
+/// A copy of the state that one round needs, so that the round can run without borrowing the actor.
 struct Reading {
     config: Config,
     links: Links,
@@ -484,13 +503,13 @@ struct Reading {
 }
 
 impl Reading {
-    /// Looks whether the newest header is where it was.
+    /// Checks whether the newest header is still at its DA height.
     async fn check(mut self) -> Result<Round, Error> {
         let Some((at, hash)) = self.held else { return Ok(Round::Checked(Some(true))) };
         let blobs = match self.blobs(at).await {
             Ok(blobs) => blobs,
             Err(Error::Da(DaError::FromTheFuture(_))) => return Ok(Round::Checked(None)),
-            // Who does not keep it says nothing about it.
+            // A pruned or unreadable block is no evidence that the header was lost.
             Err(Error::Da(DaError::Pruned(_) | DaError::Other(_))) => return Ok(Round::Checked(Some(true))),
             Err(error) => return Err(error),
         };
@@ -507,15 +526,15 @@ impl Reading {
         Ok(Round::Head(head.height))
     }
 
-    /// Waits for the next DA block, as the DA layer announces it.
+    /// Waits for the DA layer to announce its next block.
     async fn announced(self) -> Result<Round, Error> {
-        let within = self.config.da_block_time * WATCHDOG;
+        let within = self.config.da_block_time * ANNOUNCE_TIMEOUT_BLOCKS;
         let wait = AwaitDaBlock { namespace: self.config.header_namespace, within };
         let announced = self.links.announced.send(wait).timeout(within + self.config.reply_within).await;
         match announced.map_err(|source| Error::NoReply { callee: "DA layer", source })? {
             Ok(head) => Ok(Round::Announced(head.height)),
-            Err(DaError::Other(_)) => Ok(Round::Silent),
-            // Nothing for so long: perhaps the subscription is dead and DA is not.
+            Err(DaError::Other(_)) => Ok(Round::NoAnnouncements),
+            // The subscription may be dead while DA is still running, so poll the head.
             Err(_) => self.head().await,
         }
     }
@@ -527,30 +546,30 @@ impl Reading {
         Ok(Round::Hinted { decoder: self.decoder })
     }
 
-    /// Reads up to the head, or as much as belongs together, and offers it in order.
+    /// Reads up to the head, but at most `together` heights, and offers the blobs to the syncer in order.
     async fn read(mut self, from: DaHeight, head: DaHeight) -> Result<Round, Error> {
         let last = head.0.min(from.0.saturating_add(self.config.together - 1));
         let (links, config) = (self.links.clone(), self.config.clone());
-        let ask = move |height| {
+        let fetch_blobs = move |height| {
             let (links, config) = (links.clone(), config.clone());
-            async move { ask(&links, &config, DaHeight(height)).await.map(|blobs| (DaHeight(height), blobs)) }
+            async move { fetch_blobs(&links, &config, DaHeight(height)).await.map(|blobs| (DaHeight(height), blobs)) }
         };
-        let mut all = futures::stream::iter(from.0..=last).map(ask).buffered(self.config.in_flight);
+        let mut all = futures::stream::iter(from.0..=last).map(fetch_blobs).buffered(self.config.in_flight);
         let (mut next, mut large) = (from, false);
         while let Some(answer) = all.next().await {
             let (height, blobs) = match answer {
                 Ok(answer) => answer,
-                // The head was another node's.
+                // The head came from a different DA node, which is further ahead.
                 Err(Error::Da(DaError::FromTheFuture(_))) => {
                     return Ok(Round::Short { next, decoder: self.decoder });
                 }
-                // Of many heights one fails now and then: what was read is not read again.
+                // Occasional failures are expected in a long read, so keep the progress made.
                 Err(error) if next > from => {
                     return Ok(Round::Broken { next, decoder: self.decoder, error });
                 }
                 Err(error) => return Err(error),
             };
-            large |= blobs.iter().map(|blob| blob.data.len()).sum::<usize>() > LARGE;
+            large |= blobs.iter().map(|blob| blob.data.len()).sum::<usize>() > LARGE_BLOCK_BYTES;
             let candidates = self.decode(height, blobs);
             let newest = candidates.iter().rev().find_map(|candidate| match &candidate.piece {
                 Piece::Header(signed) => Some((height, signed.header.hash())),
@@ -572,7 +591,7 @@ impl Reading {
     }
 
     async fn blobs(&self, height: DaHeight) -> Result<Vec<Blob>, Error> {
-        ask(&self.links, &self.config, height).await
+        fetch_blobs(&self.links, &self.config, height).await
     }
 
     fn decode(&mut self, height: DaHeight, blobs: Vec<Blob>) -> Vec<Candidate> {
@@ -603,11 +622,11 @@ impl Reading {
     }
 }
 
-/// Who takes what was read.
+/// The syncer's name in `Error::NoReply`.
 const SYNCER: &str = "syncer";
 
-/// Everything of interest at a DA height.
-async fn ask(links: &Links, config: &Config, height: DaHeight) -> Result<Vec<Blob>, Error> {
+/// Fetches the blobs of the header and data namespaces at a DA height.
+async fn fetch_blobs(links: &Links, config: &Config, height: DaHeight) -> Result<Vec<Blob>, Error> {
     let mut namespaces = vec![config.header_namespace];
     if config.data_namespace != config.header_namespace {
         namespaces.push(config.data_namespace);

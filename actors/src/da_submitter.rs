@@ -1,11 +1,18 @@
-//! The DA submitter puts the chain onto the data availability layer.
+//! The DA submitter posts committed blocks to the DA layer.
 //!
-//! It lives under one grant. Headers and data go in two independent lanes, each in height
-//! order, one submission in flight per lane. What DA took is a log entry, so the next leader
-//! carries on where this one stopped (P7, hazard E13); what it took without our knowing is
-//! looked for there before it is sent again (hazards D3, D4). That a submission begins is in the
-//! log, too: whoever leads next knows whether one is under way. What DA does not hold any more is
-//! posted again (D6). Only executed and signed blocks are shown to it (P10).
+//! It runs on the leader for the duration of one grant, and posts only blocks that are executed and signed
+//! (P10). `Applied` messages and a timer trigger its work. It reports problems with `DaStateChanged`.
+//!
+//! Headers and data travel in two independent *lanes*. Each lane posts in height order and has at most one
+//! submission in flight. A lane takes the first of these steps that applies:
+//!
+//! - `Search`: a submission has an unknown outcome. Look for its blobs on DA before sending them again
+//!   (hazards D3, D4).
+//! - `Verify`: check periodically that DA still has the accepted blobs. Lost blobs are posted again (D6).
+//! - `Post`: submit the next blobs.
+//!
+//! The start and the result of each submission are recorded in the Raft log. The next leader therefore knows
+//! whether a submission is in flight, and resumes at the right height (P7, hazard E13).
 
 pub mod batching;
 mod lane;
@@ -39,99 +46,100 @@ use tracing::{debug, error, info, warn};
 
 use crate::world::World;
 use batching::{Batching, Reason, Strategy, Waiting};
-use lane::{Progress, Step};
-use open::Open;
+use lane::{LaneState, Step};
+use open::Unconfirmed;
 use outage::Outage;
 use posting::{Error, Failed, Posted, Posting, Sent, What};
 
-/// How blobs are posted.
+/// Settings of the DA submitter.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where header envelopes go.
+    /// The namespace of header envelopes.
     pub header_namespace: Namespace,
-    /// Where signed data goes.
+    /// The namespace of signed data.
     pub data_namespace: Namespace,
-    /// Whose signatures the blobs carry.
+    /// The signer identity included in the blobs.
     pub signer: Signer,
-    /// When a lane posts.
+    /// The rule for when a lane posts.
     pub batching: Batching,
-    /// Most bytes of all blobs of one submission.
+    /// Maximum total size of the blobs in one submission, in bytes.
     pub max_bytes: usize,
-    /// Most blobs of one submission.
+    /// Maximum number of blobs in one submission.
     pub max_blobs: usize,
-    /// How often a lane looks for work.
+    /// Interval at which the lanes check for work.
     pub interval: Duration,
-    /// The DA layer's block time: the longest pause between two tries.
+    /// The DA layer's block time. Also the maximum retry backoff.
     pub da_block_time: Duration,
-    /// How long the DA layer may take for a submission.
+    /// Timeout of requests to the DA layer.
     pub submit_within: Duration,
-    /// How long other answers may take.
+    /// Timeout of requests to the other actors.
     pub reply_within: Duration,
-    /// DA blocks for which a submission of unknown outcome may still be included: so long DA's pool keeps it.
+    /// Number of DA blocks for which the DA mempool keeps a submission. A submission with an unknown outcome
+    /// may be included until then.
     pub pool_blocks: u64,
-    /// The configured price per gas, for reports; empty: the DA node chooses.
+    /// The configured gas price, used only in reports. Empty if the DA node chooses the price.
     pub gas_price: String,
 }
 
-/// Everything the DA submitter says, and to whom.
+/// The DA submitter's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Puts blobs on DA.
+    /// Submits blobs to DA.
     pub submit: Recipient<SubmitBlobs>,
     /// Reads blobs from DA.
     pub get: Recipient<GetBlobs>,
-    /// Says how far DA is.
+    /// Returns the DA head.
     pub head: Recipient<GetDaHead>,
     /// Signs header envelopes.
     pub sign_envelope: Recipient<SignEnvelope>,
     pub sign_data: Recipient<SignData>,
-    /// Says how far the engine is.
+    /// Returns the engine's executed height.
     pub position: Recipient<GetPosition>,
-    /// Records what DA took.
+    /// Records DA progress in the Raft log.
     pub record: Recipient<Record>,
-    /// Hears how DA is.
+    /// Notified when the DA status changes.
     pub state: Recipient<DaStateChanged>,
-    /// Passes reports on to every member's journal; `None` where nothing keeps them.
+    /// Sends reports to every member's journal. `None` if reports are not kept.
     pub report: Option<Recipient<DaReport>>,
 }
 
-/// The label of a failure.
+/// The label of the failure metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct FailureLabel {
-    /// Why; ev-node's words where it has one.
+    /// The cause of the failure. Uses ev-node's label value if there is one.
     pub reason: &'static str,
 }
 
-/// The label of the decision to post.
+/// The label of the batch metric.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct BatchLabel {
-    /// [`Reason::name`].
+    /// The trigger of the batch, from [`Reason::name`].
     pub reason: &'static str,
 }
 
-/// What the DA submitter counts; the names are ev-node's.
+/// Metrics of the DA submitter. The names match ev-node's.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Headers and data not on DA yet, together.
+    /// Number of headers plus number of data blocks that are not on DA yet.
     pub pending: Gauge,
-    /// Submissions that were tried again.
+    /// Retried submissions.
     pub resends: Counter,
     /// Failures by reason.
     pub failures: Family<FailureLabel, Counter>,
-    /// When the last failure of a reason was, seconds since the Unix epoch.
+    /// Unix time of the last failure, in seconds, by reason.
     pub last_failure: Family<FailureLabel, Gauge>,
-    /// Blobs the DA layer took.
+    /// Blobs accepted by the DA layer.
     pub blobs: Counter,
-    /// Bytes the DA layer took.
+    /// Bytes accepted by the DA layer.
     pub bytes: Counter,
     /// Blobs that were found on DA although their submission was not confirmed.
     pub found: Counter,
-    /// Batches that were sent, by what made them due.
+    /// Submitted batches, by trigger.
     pub batches: Family<BatchLabel, Counter>,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Adds the metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("sequencer");
         registry.register(
@@ -153,20 +161,22 @@ impl Metrics {
     }
 }
 
-/// Blocks counted in one look: a long backlog does not hold up the thread.
-const COUNTED_AT_ONCE: usize = 256;
-/// And so many bytes, or those of one submission: a backlog is read from the disk, while other actors wait.
-const COUNTED_BYTES: usize = 4 << 20;
+/// Maximum number of pending blocks measured in one pass, so that a long backlog does not block the thread.
+const MAX_BLOCKS_PER_PASS: usize = 256;
+/// Maximum number of bytes measured in one pass, unless `max_bytes` is larger. A backlog is read from disk,
+/// which blocks the other actors.
+const MAX_BYTES_PER_PASS: usize = 4 << 20;
 
-/// Most submissions of a lane for one block of the DA layer, while there is no backlog.
+/// Maximum number of submissions per lane and DA block time, unless the lane has a backlog.
 const SUBMISSIONS_PER_DA_BLOCK: u32 = 20;
 
-/// The bytes of a blob that are not transactions, at most.
-const OVERHEAD: usize = 64 << 10;
-/// No block is made smaller than this, whatever DA takes.
-const SMALLEST: usize = 16 << 10;
-/// A blob that DA does not take is sent again after so many block times: another limit may hold then.
-const TOO_BIG_REST: u32 = 10;
+/// Upper bound of a blob's size in addition to its transactions, in bytes.
+const BLOB_OVERHEAD: usize = 64 << 10;
+/// Lower bound of the block size limit that is derived from DA's refusals, in bytes.
+const MIN_BLOCK_LIMIT: usize = 16 << 10;
+/// Retry interval for a blob that DA refused as too large, in DA block times. The limit may have changed by
+/// then.
+const TOO_BIG_RETRY_BLOCKS: u32 = 10;
 
 #[derive(Debug)]
 pub struct DaSubmitter {
@@ -176,18 +186,18 @@ pub struct DaSubmitter {
     world: World,
     reader: Reader,
     grant: Grant,
-    lanes: BTreeMap<Lane, Progress>,
+    lanes: BTreeMap<Lane, LaneState>,
     trouble: Option<String>,
     outage: Outage,
-    /// Most bytes of transactions in a block that DA takes, once it has refused one.
+    /// Limit on the transaction bytes of new blocks. Set once DA has refused a block as too large.
     max_block: Option<usize>,
-    /// How far DA was at its last answer, and when that was.
+    /// The last observed DA height, and the time of the observation.
     head: Option<(DaHeight, Instant)>,
     last_blob: last_blob::LastBlob,
 }
 
 impl DaSubmitter {
-    /// A submitter for this grant.
+    /// Creates a submitter for this grant.
     #[must_use]
     pub fn new(
         config: Config,
@@ -197,7 +207,7 @@ impl DaSubmitter {
         reader: Reader,
         grant: Grant,
     ) -> Self {
-        let progress = |lane| Progress::new(&config, &reader, lane);
+        let progress = |lane| LaneState::new(&config, &reader, lane);
         let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, progress(lane)));
         let lanes = BTreeMap::from(lanes);
         let (trouble, max_block, head) = (None, None, None);
@@ -228,11 +238,12 @@ impl DaSubmitter {
         }
     }
 
-    fn lane(&mut self, lane: Lane) -> &mut Progress {
+    fn lane(&mut self, lane: Lane) -> &mut LaneState {
         self.lanes.get_mut(&lane).expect("both lanes are there from the beginning")
     }
 
-    /// Whether the lane posts now: a batch that is due goes out whole, else the strategy says.
+    /// Returns whether the lane should post now. The batching strategy decides; a batch that became due stays
+    /// due until all of it is posted.
     fn is_due(&mut self, lane: Lane) -> Result<bool, StoreError> {
         if self.lane(lane).due {
             return Ok(true);
@@ -247,7 +258,7 @@ impl DaSubmitter {
         Ok(true)
     }
 
-    /// What waits in a lane. Counts a bounded number of further blocks.
+    /// Summarises the lane's pending blocks. Each call measures a bounded number of new blocks.
     fn waiting(&mut self, lane: Lane) -> Result<Waiting, StoreError> {
         let before_first = self.reader.initial_height().previous();
         let progress = self.reader.da_progress();
@@ -258,11 +269,11 @@ impl DaSubmitter {
         let (done, tip) = (done.max(before_first), self.reader.tip().height);
         let mut pile = std::mem::take(&mut self.lane(lane).pile);
         let mut height = pile.settle(done);
-        // Every block has a header.
+        // With `Immediate`, the header lane needs no measuring: every block has a header blob.
         if self.config.batching.strategy != Strategy::Immediate || lane == Lane::Data {
-            let mut room = self.config.max_bytes.max(COUNTED_BYTES);
-            for _ in 0..COUNTED_AT_ONCE {
-                // What is not signed cannot go out yet.
+            let mut room = self.config.max_bytes.max(MAX_BYTES_PER_PASS);
+            for _ in 0..MAX_BLOCKS_PER_PASS {
+                // An unsigned block cannot be posted yet.
                 if room == 0 || height > tip || self.reader.signature(height)?.is_none() {
                     break;
                 }
@@ -305,16 +316,17 @@ impl DaSubmitter {
             match self.is_due(lane) {
                 Ok(true) => {}
                 Ok(false) => {
-                    // All there is was found on DA: a failure of before is over.
+                    // Nothing is due, for example because a search found the blobs on DA. Earlier failures
+                    // are resolved.
                     self.lane(lane).failures = 0;
-                    return self.end_of_trouble();
+                    return self.clear_trouble();
                 }
                 Err(error) => return self.end_in_failure(lane, what, &error.into(), ctx),
             }
         }
-        let Progress { max_blobs, max_bytes, searched, failures, .. } = *self.lane(lane);
+        let LaneState { max_blobs, max_bytes, searched, failures, .. } = *self.lane(lane);
         self.lane(lane).busy = true;
-        // Where submissions follow each other, none waits for another question.
+        // Reuse a recent DA head, so that back-to-back submissions need no extra request.
         let head = self.head.filter(|(_, at)| at.elapsed() < self.config.da_block_time);
         let posting = Posting {
             config: self.config.clone(),
@@ -333,7 +345,7 @@ impl DaSubmitter {
         let posted = async move {
             match step {
                 Step::Search(began) => posting.search(began, searched).await,
-                Step::Verify(doubt) => posting.verify(doubt).await,
+                Step::Verify(check) => posting.verify(check).await,
                 Step::Post => posting.post().await,
             }
         };
@@ -354,14 +366,15 @@ impl DaSubmitter {
                 let progress = self.lane(lane);
                 progress.busy = false;
                 if what != What::Next {
-                    progress.lost_rests = true;
+                    progress.repost_suspended = true;
                     warn!(%lane, ?what, "cannot post blocks again that DA has lost: their signatures are missing here");
                     return self.begin_posting(lane, ctx);
                 }
                 progress.due = false;
-                // All there is was found on DA: a failure of before is over.
+                // Nothing is left to post, for example because a search found the blobs on DA. Earlier
+                // failures are resolved.
                 progress.failures = 0;
-                self.end_of_trouble();
+                self.clear_trouble();
             }
             Ok(Posted::Searched { found, to, head, missing }) => {
                 if found > 0 {
@@ -375,9 +388,10 @@ impl DaSubmitter {
                 if let Some(open) = progress.open.as_mut().filter(|_| missing) {
                     let longest = progress.copies.longest(head, block_time);
                     if !open.is_over(head, to, longest, block_time) {
-                        // Behind one address there may be nodes that are not equally far.
+                        // Continue at once only if the search advanced. DA nodes behind one address may be at
+                        // different heights.
                         let pause = if to < head && has_advanced { Duration::ZERO } else { block_time / 4 };
-                        return self.go_on_after(pause, lane, ctx);
+                        return self.resume_after(pause, lane, ctx);
                     }
                     progress.copies.count += 1;
                 }
@@ -392,16 +406,16 @@ impl DaSubmitter {
                 let block_time = self.config.da_block_time;
                 let progress = self.lane(lane);
                 progress.busy = false;
-                progress.holding.answered(block_time);
+                progress.loss_monitor.check_completed(block_time);
                 self.begin_posting(lane, ctx);
             }
             Ok(Posted::Unverified(error)) => {
-                // A DA node that cannot read that block must not keep new ones from DA.
+                // A failed check must not prevent new blocks from being posted.
                 debug!(%lane, %error, "cannot check whether DA still has the accepted blocks");
                 let block_time = self.config.da_block_time;
                 let progress = self.lane(lane);
                 progress.busy = false;
-                progress.holding.unanswered(block_time);
+                progress.loss_monitor.check_failed(block_time);
                 self.begin_posting(lane, ctx);
             }
             Ok(Posted::Range { range, blobs, bytes, commitments, full, went_back }) => {
@@ -420,24 +434,25 @@ impl DaSubmitter {
                 progress.last = Some(Instant::now());
                 progress.max_blobs = (progress.max_blobs * 2).min(most);
                 let was = went_back.filter(|_| what == What::Next);
-                if was.is_some_and(|was| progress.holding.went_back(range.from.previous(), was)) {
+                if was.is_some_and(|was| progress.loss_monitor.went_back(range.from.previous(), was)) {
                     let da_height = range.da_height.0;
                     warn!(%lane, da_height, "the DA height went back: checking which blocks DA still has");
                 }
-                self.end_of_trouble();
-                // Nothing is sent for empty blocks.
+                self.clear_trouble();
+                // A data range of empty blocks needs no submission, so there is nothing to report.
                 if blobs > 0 {
                     let outcome = Outcome::Included { da_height: range.da_height, commitments };
                     self.report_submission(lane, (range.from, range.to), (blobs, bytes), outcome);
                 }
-                // A DA layer that answers long before its next block gets few submissions for it, each with more blobs.
+                // If DA replies long before its next block, throttle the lane so that it sends fewer, larger
+                // submissions.
                 let pause = (self.config.da_block_time / SUBMISSIONS_PER_DA_BLOCK)
                     .saturating_sub(self.lane(lane).began.elapsed());
                 if blobs == 0 || full || pause.is_zero() {
                     return self.begin_posting(lane, ctx);
                 }
                 self.lane(lane).busy = true;
-                self.go_on_after(pause, lane, ctx);
+                self.resume_after(pause, lane, ctx);
             }
             Err(failed) => self.end_in_failure(lane, what, &failed, ctx),
         }
@@ -472,16 +487,17 @@ impl DaSubmitter {
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
                 return self.end_too_big(lane, what, *sent, error.limit(), ctx);
             }
-            // It was refused before it got anywhere, or so DA says (hazard D4): a look is enough.
+            // DA reports an outright refusal, but that may be wrong (hazard D4). Search once, without waiting
+            // for the mempool.
             (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {
-                Some(Open::new(what, sent.since, 0))
+                Some(Unconfirmed::new(what, sent.since, 0))
             }
             (Error::Da(DaError::StaleGrant(_) | DaError::NotSent(_)), _) | (_, None) => None,
             (error, Some(sent)) => {
                 if let Error::Da(DaError::AlreadyInMempool(_) | DaError::NotIncluded(_)) = error {
                     pause = longest;
                 }
-                Some(Open::new(what, sent.since, pool_blocks))
+                Some(Unconfirmed::new(what, sent.since, pool_blocks))
             }
         };
         if let Some(opened) = opened {
@@ -489,15 +505,18 @@ impl DaSubmitter {
         }
         let waiting = self.reader.tip().height.0.saturating_sub(self.reader.da_progress().included.0);
         self.outage.failed(error, waiting, pause);
-        // Of everything else others tell.
+        // Other components report their own failures.
         if is_of_da {
-            self.tell(Some(outage::reason(error)));
+            self.set_trouble(Some(outage::reason(error)));
         }
-        self.go_on_after(pause, lane, ctx);
+        self.resume_after(pause, lane, ctx);
     }
 
-    /// A block that fits into no blob stays, and all later ones wait: its blob cannot be cut, because every reader
-    /// takes the data of a block from one. Blocks are smaller from now on, and the status names the one that waits.
+    /// Handles a single blob that DA refuses as too large.
+    ///
+    /// The blob cannot be split, because readers expect a block's data in one blob. The block and all later
+    /// ones therefore wait. The submitter lowers the size limit of new blocks and names the stuck block in
+    /// its status.
     fn end_too_big(
         &mut self,
         lane: Lane,
@@ -509,13 +528,13 @@ impl DaSubmitter {
         if what != What::Next {
             warn!(%lane, block = sent.first.0, bytes = sent.bytes,
                 "DA has lost a block and now rejects it as too large: trying again later");
-            self.lane(lane).lost_rests = true;
-            return self.go_on_after(Duration::ZERO, lane, ctx);
+            self.lane(lane).repost_suspended = true;
+            return self.resume_after(Duration::ZERO, lane, ctx);
         }
-        // The transaction around a blob counts, too.
-        let limit = limit.filter(|limit| *limit < sent.bytes + OVERHEAD);
+        // DA's limit also covers the transaction that wraps the blob.
+        let limit = limit.filter(|limit| *limit < sent.bytes + BLOB_OVERHEAD);
         let room = limit.map_or(sent.bytes / 2, |limit| limit - limit / 16);
-        let max_block = room.saturating_sub(OVERHEAD).max(SMALLEST);
+        let max_block = room.saturating_sub(BLOB_OVERHEAD).max(MIN_BLOCK_LIMIT);
         self.max_block = Some(self.max_block.map_or(max_block, |before| before.min(max_block)));
         let takes = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
         let trouble = format!(
@@ -527,34 +546,34 @@ impl DaSubmitter {
         if self.trouble.as_ref() != Some(&trouble) {
             error!("{trouble}");
         }
-        self.tell(Some(trouble));
-        self.go_on_after(self.config.da_block_time * TOO_BIG_REST, lane, ctx);
+        self.set_trouble(Some(trouble));
+        self.resume_after(self.config.da_block_time * TOO_BIG_RETRY_BLOCKS, lane, ctx);
     }
 
-    /// A lane that is busy until then.
-    fn go_on_after(&mut self, pause: Duration, lane: Lane, ctx: &mut Context<Self>) {
+    /// Resumes the lane after `pause`. The lane stays busy until then.
+    fn resume_after(&mut self, pause: Duration, lane: Lane, ctx: &mut Context<Self>) {
         ctx.run_later(pause, move |this, ctx| {
             this.lane(lane).busy = false;
             this.begin_posting(lane, ctx);
         });
     }
 
-    fn end_of_trouble(&mut self) {
+    fn clear_trouble(&mut self) {
         if self.lanes.values().all(|progress| progress.failures == 0) {
             self.outage.ended();
-            self.tell(None);
+            self.set_trouble(None);
         }
     }
 
-    fn tell(&mut self, trouble: Option<String>) {
+    fn set_trouble(&mut self, trouble: Option<String>) {
         if self.trouble != trouble {
             debug!(?trouble, "DA status changed");
             self.trouble = trouble;
-            self.tell_state();
+            self.publish_state();
         }
     }
 
-    fn tell_state(&self) {
+    fn publish_state(&self) {
         let (trouble, included) = (self.trouble.clone(), self.reader.da_progress().included);
         self.links.state.do_send(DaStateChanged { trouble, included, max_block_bytes: self.max_block });
         self.report(None);
@@ -595,11 +614,11 @@ impl Actor for DaSubmitter {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // Whatever an earlier producer said of DA is over.
-        self.tell_state();
+        // Clear any DA problem that an earlier submitter reported.
+        self.publish_state();
         self.look_for_work(ctx);
         ctx.run_interval(self.config.interval, |this, ctx| {
-            this.lanes.values_mut().for_each(|lane| lane.lost_rests = false);
+            this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);
             this.look_for_work(ctx);
         });
     }

@@ -1,8 +1,10 @@
-//! What the blobs of a DA height are: header envelopes, older plain headers, signed data, or
-//! somebody else's business (wire section 4.4).
+//! Classifies blobs as header envelopes, legacy plain headers, signed data, or foreign blobs.
 //!
-//! Anybody may write into the namespaces. What does not decode or is not signed by the chain's
-//! proposer is counted and costs nothing more.
+//! An envelope is a signed header with a second signature by the proposer over the whole. See `docs/wire.md`
+//! for the formats.
+//!
+//! Anyone can write to the namespaces. Blobs that do not decode, or that the chain's proposer did not sign,
+//! are only counted.
 
 use std::sync::Arc;
 
@@ -13,47 +15,49 @@ use baton_messages::types::DaHeight;
 use baton_messages::wire::validate::EnvelopeKind;
 use bytes::Bytes;
 
-/// What a blob turned out to be.
+/// The result of decoding a blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// Half of a block.
+    /// The header or the data of a block.
     Piece(Piece),
-    /// Nothing of this chain's proposer; why.
+    /// A blob that is not from this chain's proposer, with the reason.
     Foreign(&'static str),
 }
 
-/// Reads blobs.
+/// Blob decoder for one chain.
 #[derive(Clone, Debug)]
 pub struct Decoder {
     chain_id: String,
     proposer: Bytes,
     max_blob: usize,
-    /// Where the proposer began to sign envelopes: above, headers without one are not taken.
+    /// The DA height of the proposer's first signed envelope. Above it, headers without an envelope signature
+    /// are rejected.
     strict_from: Option<DaHeight>,
 }
 
 impl Decoder {
-    /// A decoder for the chain of this proposer. Larger blobs are not looked at.
+    /// Creates a decoder for this chain and proposer. Blobs larger than `max_blob` bytes are ignored.
     #[must_use]
     pub const fn new(chain_id: String, proposer: Bytes, max_blob: usize) -> Self {
         Self { chain_id, proposer, max_blob, strict_from: None }
     }
 
-    /// A decoder that remembers where envelopes began.
+    /// Sets the DA height of the first signed envelope, as found by an earlier run.
     #[must_use]
     pub const fn remember(mut self, strict_from: Option<DaHeight>) -> Self {
         self.strict_from = strict_from;
         self
     }
 
-    /// Above which height headers need an envelope signature; `None`: nowhere yet.
+    /// Returns the DA height above which headers need an envelope signature, or `None` if no signed envelope
+    /// has been found yet.
     #[must_use]
     pub const fn strict_from(&self) -> Option<DaHeight> {
         self.strict_from
     }
 
-    /// Says what a blob at a DA height is, whatever namespace it is from: ev-node may be told to use
-    /// one for both.
+    /// Decodes a blob found at DA height `at`. Ignores the blob's namespace, because ev-node can be
+    /// configured to use one namespace for both headers and data.
     pub fn read(&mut self, at: DaHeight, blob: &Blob) -> Found {
         if blob.data.is_empty() || blob.data.len() > self.max_blob {
             return Found::Foreign("size");
@@ -64,13 +68,13 @@ impl Decoder {
         self.data(&blob.data)
     }
 
-    /// `None`: it may be data.
+    /// Decodes a header. Returns `None` if the blob is not a header and may be data.
     fn header(&mut self, at: DaHeight, bytes: &[u8]) -> Option<Found> {
-        // What lies below is read again now and then, and was signed before there were envelopes.
+        // Lower heights may be read again, and their headers predate envelopes.
         let strict = self.strict_from.is_some_and(|from| at > from);
         let (signed, kind) = match DaHeaderEnvelope::decode(bytes) {
             Ok(envelope) => {
-                // Signed data decode as an envelope too now and then: a header names its proposer.
+                // Signed data sometimes decodes as an envelope. A real header has a proposer address.
                 if envelope.signed.header.proposer_address.is_empty() {
                     return None;
                 }
@@ -89,7 +93,7 @@ impl Decoder {
         if header.proposer_address != self.proposer || signed.signer.address != self.proposer {
             return Some(Found::Foreign("proposer"));
         }
-        // Only the proposer's own envelope says that there are envelopes on this chain.
+        // Only an envelope signed by the proposer proves that this chain uses envelopes.
         if kind == EnvelopeKind::Signed {
             self.strict_from = Some(self.strict_from.map_or(at, |known| known.min(at)));
         }
@@ -112,7 +116,7 @@ impl Decoder {
     }
 }
 
-/// Whether the key in signed data is that of an address.
+/// Returns whether the public key in `signed` belongs to `address`.
 fn is_key_of(signed: &SignedData, address: &Bytes) -> bool {
     let key = signed.signer.raw_key();
     key.is_ok_and(|key| baton_messages::types::Hash::of(&key).0[..] == address[..])

@@ -1,41 +1,44 @@
-//! When a lane posts: ev-node's four batching strategies as one pure rule.
+//! Decides when a lane (headers or data) posts. Implements ev-node's four batching strategies as one pure
+//! function.
 //!
-//! They say *when* blobs go out and never what is in them: blobs are built from the chain alone
-//! (P7). Two things differ from ev-node. A producer that has posted nothing yet counts as one
-//! whose delay is over, so that a failover never makes a block wait twice. And no strategy holds
-//! back more than half of what may wait for DA: there, ev-node with `size` pauses production for
-//! blobs that its strategy does not post (hazard D12).
+//! A strategy affects only the timing. The content of a blob depends on the chain alone (P7).
+//!
+//! There are two differences from ev-node:
+//!
+//! - A new submitter treats its delay as already elapsed, so that a failover does not delay a block twice.
+//! - Every strategy posts once the backlog reaches half of the limit at which block production pauses. With
+//!   `size`, ev-node can pause production while its strategy still holds the blobs back (hazard D12).
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use baton_messages::types::Height;
 
-/// What a lane waits for before it posts.
+/// The condition on which a lane posts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Strategy {
-    /// Nothing. Blobs gather while a submission is under way, or for a twentieth of a DA block where DA answers sooner.
+    /// Post at once. Blobs accumulate only while a submission is in flight, or for a twentieth of the DA
+    /// block time if DA replies sooner.
     #[default]
     Immediate,
-    /// Enough bytes.
+    /// Post when `enough_bytes` are pending.
     Size,
-    /// The delay since the last submission.
+    /// Post when `max_delay` has passed since the last submission.
     Time,
-    /// Enough bytes or the delay, whichever comes first.
+    /// Post on size or on time, whichever comes first.
     Adaptive,
 }
 
-/// When a lane posts.
+/// The batching settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batching {
-    /// What it waits for.
     pub strategy: Strategy,
-    /// Bytes that are enough, without signatures.
+    /// Size threshold in bytes, excluding signatures.
     pub enough_bytes: usize,
     pub max_delay: Duration,
-    /// Fewer blobs than this wait, unless the strategy is to post at once.
+    /// Minimum number of blobs in a batch. Ignored by `Immediate`.
     pub min_items: usize,
-    /// So many heights that are not on DA go out whatever the strategy says.
+    /// Number of pending heights at which the lane posts regardless of the strategy.
     pub most_waiting: u64,
 }
 
@@ -51,25 +54,25 @@ impl Default for Batching {
     }
 }
 
-/// Why a lane posts now.
+/// The trigger of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// The strategy is to post at once.
+    /// The strategy is `Immediate`.
     Immediate,
-    /// There are enough bytes.
+    /// The size threshold was reached.
     Size,
-    /// The delay is over.
+    /// The delay has elapsed.
     Time,
-    /// Too many heights wait.
+    /// Too many heights are pending.
     Backlog,
-    /// An operator has paused production: nothing comes that could be waited for.
+    /// An operator has paused production, so no further blocks will join the batch.
     Pause,
-    /// The blocks are empty: there is nothing to post, only to record.
+    /// All pending blocks are empty. They need no blob, only a record in the log.
     Empty,
 }
 
 impl Reason {
-    /// The value of the metric's label.
+    /// Returns the label value for the batch metric.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -83,26 +86,26 @@ impl Reason {
     }
 }
 
-/// What waits in a lane.
+/// A summary of a lane's pending blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Waiting {
-    /// Heights above what is on DA.
+    /// Number of blocks not yet on DA.
     pub heights: u64,
-    /// Blobs among them; empty blocks have none in the data lane.
+    /// Number of blobs for those blocks. An empty block has no blob in the data lane.
     pub blobs: usize,
-    /// Their bytes, without signatures.
+    /// Total size of those blobs, excluding signatures.
     pub bytes: usize,
-    /// How long ago this producer posted last; `None`: it has not yet.
+    /// Time since the lane last posted under this grant. `None` before its first post.
     pub since_last: Option<Duration>,
-    /// The other lane is ahead: inclusion waits for this one.
+    /// Whether the other lane is ahead, so that this lane delays inclusion.
     pub behind: bool,
-    /// An operator wants no blocks: these are the last.
+    /// Whether an operator has paused production.
     pub paused: bool,
 }
 
 impl Batching {
-    /// The same where transactions can be forced: full nodes hold the proposer to what comes to DA late, so nothing
-    /// waits for longer than this, or for others.
+    /// Adapts the settings to a chain with forced inclusion, where full nodes may accuse the proposer if
+    /// blocks reach DA late. Caps the delay at `longest` and removes the minimum batch size.
     #[must_use]
     pub fn in_time_for_forced(self, longest: Duration) -> Self {
         let strategy = match self.strategy {
@@ -112,7 +115,7 @@ impl Batching {
         Self { strategy, max_delay: self.max_delay.min(longest), min_items: 1, ..self }
     }
 
-    /// Whether a lane posts now, and why.
+    /// Returns the reason to post now, or `None` if the lane should wait.
     #[must_use]
     pub fn verdict(&self, waiting: &Waiting) -> Option<Reason> {
         if waiting.heights == 0 {
@@ -143,17 +146,19 @@ impl Batching {
     }
 }
 
-/// How many bytes of transactions may wait for DA where transactions can be forced in epochs of so many DA blocks.
+/// Returns the maximum backlog, in bytes of transactions, for a chain with forced inclusion. `epoch` is the
+/// epoch length in DA blocks, and `submission` the maximum size of a submission.
 ///
-/// Full nodes hold the proposer to what was forced in an epoch by the blocks that come to DA more than an epoch
-/// later (wire section 4.6), also by those that were made before and waited. A submission is in the next DA block
-/// or the one after, and may hold half of what it could: so what waits is there within an epoch.
+/// Full nodes expect an epoch's forced transactions to be in the chain by the time they see a block that
+/// reached DA more than one epoch later. This also applies to blocks that were produced earlier and then
+/// delayed, so the backlog must drain within one epoch. In the worst case, a submission takes two DA blocks
+/// and is only half full. That gives `epoch / 4` full submissions per epoch.
 #[must_use]
 pub fn bytes_in_time(epoch: u64, submission: usize) -> usize {
     usize::try_from(epoch / 4).unwrap_or(usize::MAX).max(1).saturating_mul(submission)
 }
 
-/// The sizes of a lane's blobs, counted once for each block.
+/// The sizes of a lane's pending blobs, cached so that each block is measured once.
 #[derive(Clone, Debug, Default)]
 pub struct Pile {
     counted: Height,
@@ -162,7 +167,7 @@ pub struct Pile {
 }
 
 impl Pile {
-    /// The next height to count, given that everything up to `done` is on DA.
+    /// Drops the blocks up to `done`, which are on DA. Returns the next height to measure.
     pub fn settle(&mut self, done: Height) -> Height {
         while self.sizes.front().is_some_and(|(height, _)| *height <= done) {
             let (_, size) = self.sizes.pop_front().expect("the front was looked at");
@@ -172,7 +177,7 @@ impl Pile {
         self.counted.next()
     }
 
-    /// Counts the next height; `None` when its block is empty.
+    /// Adds the next block. `size` is `None` if the block has no blob.
     pub fn count(&mut self, height: Height, size: Option<usize>) {
         self.counted = height;
         if let Some(size) = size {
@@ -181,7 +186,7 @@ impl Pile {
         }
     }
 
-    /// Blobs and bytes that were counted and are not on DA.
+    /// Returns the number and total size of the measured blobs that are not on DA.
     #[must_use]
     pub fn waiting(&self) -> (usize, usize) {
         (self.sizes.len(), self.bytes)
@@ -289,7 +294,7 @@ mod tests {
         pile.count(Height(7), Some(30));
         assert_eq!((pile.settle(Height(4)), pile.waiting()), (Height(8), (2, 40)));
         assert_eq!((pile.settle(Height(6)), pile.waiting()), (Height(8), (1, 30)));
-        // Found on DA further than it was counted.
+        // A search found blocks on DA beyond the last measured height.
         assert_eq!((pile.settle(Height(20)), pile.waiting()), (Height(21), (0, 0)));
     }
 }

@@ -1,4 +1,4 @@
-//! Where one of the two lanes stands, and what it does next.
+//! The state of one lane (headers or data), and the choice of its next step.
 
 use std::time::Duration;
 
@@ -10,51 +10,54 @@ use tokio::time::Instant;
 
 use super::Config;
 use super::batching::Pile;
-use super::open::{Copies, Open};
+use super::open::{Copies, Unconfirmed};
 use super::posting::What;
 
-/// A lane of the submitter.
+/// The state of one lane.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct LaneState {
     pub(super) busy: bool,
     pub(super) failures: u32,
-    /// Blobs per submission; halved when DA finds one too big, doubled when it takes one.
+    /// Current limit on blobs per submission. Halved when DA refuses a submission as too large, and doubled
+    /// after a success.
     pub(super) max_blobs: usize,
-    /// Bytes per submission; fewer once DA has named its limit.
+    /// Current limit on bytes per submission. Lowered when DA reports its own limit.
     pub(super) max_bytes: usize,
-    /// A submission whose outcome is unknown: it is looked for before anything is sent.
-    pub(super) open: Option<Open>,
+    /// A submission with an unknown outcome. The lane searches for it before posting anything else.
+    pub(super) open: Option<Unconfirmed>,
     pub(super) copies: Copies,
-    /// Up to this DA height it was looked for.
+    /// The last DA height searched for that submission.
     pub(super) searched: DaHeight,
-    pub(super) holding: Holding,
-    /// Lost blocks cannot be posted now; new ones can.
-    pub(super) lost_rests: bool,
-    /// What waits, counted so far. Stays empty when nothing waits.
+    pub(super) loss_monitor: LossMonitor,
+    /// Whether the reposting of lost blocks is suspended until the next timer tick. New blocks are still
+    /// posted.
+    pub(super) repost_suspended: bool,
+    /// The sizes of the pending blobs measured so far.
     pub(super) pile: Pile,
-    /// When the submission under way began, or the last one.
+    /// Start time of the current or last step.
     pub(super) began: Instant,
-    /// When this producer posted last.
+    /// Time of the lane's last successful post under this grant.
     pub(super) last: Option<Instant>,
-    /// A batch is due and not all of it is on DA.
+    /// Whether a batch is due and not yet fully on DA.
     pub(super) due: bool,
 }
 
-/// What a lane does next.
+/// A lane's next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Look on DA for a submission of unknown outcome, from the height at which DA was when it began.
+    /// Search DA for a submission with an unknown outcome. Holds the DA height when the submission began, if
+    /// known.
     Search(Option<DaHeight>),
-    /// Look whether DA holds what it took.
-    Verify(Doubt),
+    /// Check that DA still has the blobs that it accepted.
+    Verify(LossCheck),
     Post,
 }
 
-impl Progress {
-    /// The lane as the log leaves it to a new producer.
+impl LaneState {
+    /// Restores the lane's state from the DA progress recorded in the log.
     pub(super) fn new(config: &Config, reader: &Reader, lane: Lane) -> Self {
         let notes = reader.da_notes(lane);
-        // A chain without blocks has nothing on its way to DA.
+        // A chain without blocks cannot have a submission in flight.
         let is_new = reader.tip().height < reader.initial_height();
         let open = match notes.submitting {
             _ if is_new => None,
@@ -70,12 +73,12 @@ impl Progress {
             failures: 0,
             max_blobs: config.max_blobs,
             max_bytes: config.max_bytes,
-            open: open.map(|(what, began)| Open::new(what, began, config.pool_blocks)),
+            open: open.map(|(what, began)| Unconfirmed::new(what, began, config.pool_blocks)),
             copies: Copies::default(),
             searched: DaHeight(0),
-            // An unreadable store is reported by the first attempt to post.
-            holding: Holding::new(went_back(reader, lane).unwrap_or_default()),
-            lost_rests: false,
+            // If the store is unreadable, the first attempt to post reports the error.
+            loss_monitor: LossMonitor::new(went_back(reader, lane).unwrap_or_default()),
+            repost_suspended: false,
             pile: Pile::default(),
             began: Instant::now(),
             last: None,
@@ -83,90 +86,94 @@ impl Progress {
         }
     }
 
-    /// What the lane is about: a submission of unknown outcome, then what DA has lost, then what is new.
+    /// Selects the blocks for the next step. In order of priority: a submission with an unknown outcome, lost
+    /// blocks, new blocks.
     pub(super) fn what(&self, lost: Option<(Height, Height)>) -> What {
-        match (&self.open, lost.filter(|_| !self.lost_rests)) {
+        match (&self.open, lost.filter(|_| !self.repost_suspended)) {
             (Some(open), _) => open.what,
             (None, Some((from, to))) => What::Lost(from, to),
             (None, None) => What::Next,
         }
     }
 
-    /// The next step, where `done` is the last height of the lane that is on DA.
+    /// Selects the next step. `done` is the lane's highest block on DA.
     pub(super) fn step(&mut self, done: Height) -> Step {
-        match (&self.open, self.holding.question(done)) {
+        match (&self.open, self.loss_monitor.due_check(done)) {
             (Some(open), _) => Step::Search(open.began),
-            (None, Some(doubt)) => Step::Verify(doubt),
+            (None, Some(check)) => Step::Verify(check),
             (None, None) => Step::Post,
         }
     }
 }
 
-/// What DA may have lost.
+/// A check that DA still has the blobs that it accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Doubt {
-    /// Everything up to this height.
+pub(super) struct LossCheck {
+    /// The highest block to check.
     pub(super) up_to: Height,
-    /// DA is lower than it was: blocks above its newest one are gone.
+    /// Whether the DA height has decreased. Blobs recorded above the current DA head then count as lost.
     pub(super) went_back: bool,
 }
 
-/// A range that was posted later and lies lower on DA than the one before it: DA began anew, or was put back. The producer
-/// that saw it may have ended before it could look what is lost.
-fn went_back(reader: &Reader, lane: Lane) -> Result<Option<Doubt>, StoreError> {
+/// Returns a check if the lane's last range is at a lower DA height than the range before it, which means
+/// that DA was reset or rolled back. The submitter that posted the range may have stopped before it could
+/// check for lost blobs.
+fn went_back(reader: &Reader, lane: Lane) -> Result<Option<LossCheck>, StoreError> {
     let progress = reader.da_progress();
     let done = if lane == Lane::Header { progress.headers } else { progress.data };
     let Some(up_to) = reader.range_begins(lane, done)?.map(Height::previous) else { return Ok(None) };
     let is_lower = reader.da_height(lane, done)? < reader.da_height(lane, up_to)?;
-    Ok(is_lower.then_some(Doubt { up_to, went_back: true }))
+    Ok(is_lower.then_some(LossCheck { up_to, went_back: true }))
 }
 
-/// DA is asked so many block times apart whether it still holds what it took last.
-const EVERY: u32 = 100;
-/// A question that DA did not answer is repeated after so many block times. New blocks are posted meanwhile.
-const REPEATED: u32 = 10;
+/// Interval between checks that DA still has the newest accepted blob, in DA block times.
+const CHECK_INTERVAL_BLOCKS: u32 = 100;
+/// Retry interval for a failed check, in DA block times. New blocks are posted in the meantime.
+const CHECK_RETRY_BLOCKS: u32 = 10;
 
-/// Whether DA still holds what it took.
+/// Schedules the checks that DA still has the accepted blobs.
 #[derive(Debug)]
-pub(super) struct Holding {
-    /// `None`: a look at the newest blob is enough.
-    doubt: Option<Doubt>,
-    /// When DA is asked next.
+pub(super) struct LossMonitor {
+    /// The pending check. If `None`, the next check looks at the newest blob.
+    check: Option<LossCheck>,
+    /// Time of the next check.
     next: Instant,
-    /// DA is known to be lower than this height, where it was.
+    /// The DA height before the last detected decrease. Prevents handling the same decrease twice.
     below: Option<DaHeight>,
 }
 
-impl Holding {
-    fn new(doubt: Option<Doubt>) -> Self {
-        Self { doubt, next: Instant::now(), below: None }
+impl LossMonitor {
+    fn new(check: Option<LossCheck>) -> Self {
+        Self { check, next: Instant::now(), below: None }
     }
 
-    /// What to ask DA now, if anything.
-    fn question(&mut self, done: Height) -> Option<Doubt> {
-        // It stays the same until it is answered: blobs that are posted meanwhile prove nothing about older ones.
+    /// Returns the check that is due, if any.
+    fn due_check(&mut self, done: Height) -> Option<LossCheck> {
+        // Keep the same check until it completes: blobs posted in the meantime prove nothing about older
+        // ones.
         (Instant::now() >= self.next)
-            .then(|| *self.doubt.get_or_insert(Doubt { up_to: done, went_back: false }))
+            .then(|| *self.check.get_or_insert(LossCheck { up_to: done, went_back: false }))
     }
 
-    pub(super) fn answered(&mut self, block_time: Duration) {
-        // After older blocks the newest ones have their turn at once.
-        let were_old = self.doubt.is_some_and(|doubt| doubt.went_back);
-        let pause = if were_old { Duration::ZERO } else { block_time * EVERY };
-        (self.doubt, self.next) = (None, Instant::now() + pause);
+    pub(super) fn check_completed(&mut self, block_time: Duration) {
+        // After a check of older blocks, check the newest ones at once.
+        let were_old = self.check.is_some_and(|check| check.went_back);
+        let pause = if were_old { Duration::ZERO } else { block_time * CHECK_INTERVAL_BLOCKS };
+        (self.check, self.next) = (None, Instant::now() + pause);
     }
 
-    pub(super) fn unanswered(&mut self, block_time: Duration) {
-        self.next = Instant::now() + block_time * REPEATED;
+    pub(super) fn check_failed(&mut self, block_time: Duration) {
+        self.next = Instant::now() + block_time * CHECK_RETRY_BLOCKS;
     }
 
-    /// DA took a range below the height at which it took the one before, `was`. `false`: that is known.
+    /// Schedules an immediate check after DA included a range below `was`, the DA height of the previous
+    /// range. Returns `false` if this decrease was already handled.
     pub(super) fn went_back(&mut self, up_to: Height, was: DaHeight) -> bool {
         if self.below == Some(was) {
             return false;
         }
         *self =
-            Self { doubt: Some(Doubt { up_to, went_back: true }), next: Instant::now(), below: Some(was) };
+            Self { check: Some(LossCheck { up_to, went_back: true }), next: Instant::now(), below: Some(was) };
         true
     }
 }
@@ -179,29 +186,29 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_question_without_an_answer_is_repeated_as_it_was() {
-        let mut holding = Holding::new(None);
-        let doubt = Doubt { up_to: Height(7), went_back: false };
-        assert_eq!(holding.question(Height(7)), Some(doubt));
-        holding.unanswered(BLOCK);
-        assert_eq!(holding.question(Height(8)), None);
-        tokio::time::advance(BLOCK * REPEATED).await;
-        assert_eq!(holding.question(Height(9)), Some(doubt));
-        holding.answered(BLOCK);
-        tokio::time::advance(BLOCK * EVERY).await;
-        assert_eq!(holding.question(Height(9)), Some(Doubt { up_to: Height(9), ..doubt }));
+        let mut loss_monitor = LossMonitor::new(None);
+        let check = LossCheck { up_to: Height(7), went_back: false };
+        assert_eq!(loss_monitor.due_check(Height(7)), Some(check));
+        loss_monitor.check_failed(BLOCK);
+        assert_eq!(loss_monitor.due_check(Height(8)), None);
+        tokio::time::advance(BLOCK * CHECK_RETRY_BLOCKS).await;
+        assert_eq!(loss_monitor.due_check(Height(9)), Some(check));
+        loss_monitor.check_completed(BLOCK);
+        tokio::time::advance(BLOCK * CHECK_INTERVAL_BLOCKS).await;
+        assert_eq!(loss_monitor.due_check(Height(9)), Some(LossCheck { up_to: Height(9), ..check }));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_layer_that_went_back_is_asked_at_once() {
-        let mut holding = Holding::new(None);
-        holding.answered(BLOCK);
-        assert_eq!(holding.question(Height(7)), None);
-        assert!(holding.went_back(Height(6), DaHeight(100)));
-        assert_eq!(holding.question(Height(7)), Some(Doubt { up_to: Height(6), went_back: true }));
-        holding.answered(BLOCK);
-        assert!(!holding.went_back(Height(7), DaHeight(100)), "asked and answered");
-        assert_eq!(holding.question(Height(7)), Some(Doubt { up_to: Height(7), went_back: false }));
-        holding.answered(BLOCK);
-        assert_eq!(holding.question(Height(7)), None);
+        let mut loss_monitor = LossMonitor::new(None);
+        loss_monitor.check_completed(BLOCK);
+        assert_eq!(loss_monitor.due_check(Height(7)), None);
+        assert!(loss_monitor.went_back(Height(6), DaHeight(100)));
+        assert_eq!(loss_monitor.due_check(Height(7)), Some(LossCheck { up_to: Height(6), went_back: true }));
+        loss_monitor.check_completed(BLOCK);
+        assert!(!loss_monitor.went_back(Height(7), DaHeight(100)), "asked and answered");
+        assert_eq!(loss_monitor.due_check(Height(7)), Some(LossCheck { up_to: Height(7), went_back: false }));
+        loss_monitor.check_completed(BLOCK);
+        assert_eq!(loss_monitor.due_check(Height(7)), None);
     }
 }

@@ -1,4 +1,5 @@
-//! Finding the last block that has a blob in the data lane. A quiet chain may have millions of empty ones above it.
+//! Finds the last block with a data blob, that is, with transactions. On an idle chain, millions of empty
+//! blocks may follow it.
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -9,17 +10,17 @@ use baton_storage::{Reader, StoreError};
 
 use crate::blocking::blocking;
 
-/// The search, with the highest run of empty blocks that it has passed. Clones share the run.
+/// The search's cache: the highest known range of empty blocks. Clones share the cache.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LastBlob(Rc<Cell<Option<(Height, Height)>>>);
 
 impl LastBlob {
-    /// The highest of these committed blocks that has transactions. Reads away from the thread of the actors, and passes
-    /// over the known run.
+    /// Returns the highest committed block in `heights` that has transactions. Runs off the actor thread and
+    /// skips the cached range of empty blocks.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub(super) async fn within(
         &self,
         reader: &Reader,
@@ -82,7 +83,8 @@ mod tests {
         }
     }
 
-    /// Every check of DA read all empty blocks again, on the thread of the actors: 0.4 s without a block after 50 000.
+    /// Without the cache, every DA check would read all empty blocks again. For 50 000 blocks that takes 0.4
+    /// s.
     #[tokio::test]
     async fn empty_blocks_are_read_once() {
         let (chain, search) = (chain(), LastBlob::default());

@@ -1,4 +1,4 @@
-//! How long a submission of unknown outcome is waited for.
+//! Decides how long to wait for a submission with an unknown outcome before its blobs are posted again.
 
 use std::time::Duration;
 
@@ -7,30 +7,35 @@ use tokio::time::Instant;
 
 use super::posting::What;
 
-/// A submission whose outcome is unknown: an earlier leader's, or one that failed. It may wait in the DA
-/// layer's pool. Full nodes of ev-node take a second copy of a header for a reason to forget where the first is, and
-/// nothing becomes final there any more (hazard D1); and both are paid for.
+/// A submission with an unknown outcome: either an earlier leader made it, or it returned an error.
+///
+/// It may still be in the DA layer's mempool, and posting it again too early creates duplicates. Both copies
+/// cost fees. A duplicate header also makes ev-node's full nodes forget the DA height of the first copy,
+/// which stops finality on those nodes (hazard D1).
 #[derive(Debug)]
-pub(super) struct Open {
+pub(super) struct Unconfirmed {
     pub(super) what: What,
-    /// How far DA was when it began; `None`: nobody knows.
+    /// The DA height when the submission began, if known.
     pub(super) began: Option<DaHeight>,
-    /// DA blocks for which its pool keeps it.
+    /// Number of DA blocks for which the mempool keeps a submission.
     pool_blocks: u64,
-    /// Once DA is searched up to here, it is in no block and will be in none.
+    /// The DA height at which the submission expires. If the search reaches this height without finding it,
+    /// it will never be included.
     over_at: Option<DaHeight>,
-    /// The newest DA block, and when it was seen first.
+    /// The latest DA head, and the time when it was first observed.
     head: Option<(DaHeight, Instant)>,
 }
 
-impl Open {
+impl Unconfirmed {
     pub(super) fn new(what: What, began: Option<DaHeight>, pool_blocks: u64) -> Self {
         let over_at = began.map(|began| DaHeight(began.0.saturating_add(pool_blocks)));
         Self { what, began, pool_blocks, over_at, head: None }
     }
 
-    /// Whether what was on its way is on DA by now, if it ever gets there. A DA layer that makes no blocks of its own is
-    /// waited for so long (`longest`).
+    /// Returns whether the wait is over, because the submission can no longer be included.
+    ///
+    /// A DA layer that produces no empty blocks may never reach the expiry height. The wait therefore also
+    /// ends if the DA head has not changed for the duration `longest`.
     pub(super) fn is_over(
         &mut self,
         head: DaHeight,
@@ -39,7 +44,8 @@ impl Open {
         block_time: Duration,
     ) -> bool {
         let over_at = *self.over_at.get_or_insert(DaHeight(head.0.saturating_add(self.pool_blocks)));
-        // A layer that began anew may need years to come back to that height.
+        // After a reset, DA may take years to reach the old height again. Heads below that height do not
+        // restart the timer.
         let below = |at: DaHeight| self.began.is_some_and(|began| at < began);
         let since = match self.head {
             Some((known, since)) if known == head || (below(known) && below(head)) => since,
@@ -52,13 +58,16 @@ impl Open {
     }
 }
 
-/// A DA layer that makes blocks only of what is submitted is waited for so many block times.
-const LONGEST: u32 = 5;
-/// The wait is doubled so often: half an hour with blocks of six seconds.
-const DOUBLED: u32 = 6;
+/// Initial wait, in DA block times, if the DA head does not advance. Some DA layers produce blocks only for
+/// submissions.
+const STALL_WAIT_BLOCKS: u32 = 5;
+/// Maximum number of times that the wait doubles. With 6 s blocks, the longest wait is about half an hour.
+const MAX_DOUBLINGS: u32 = 6;
 
-/// Submissions that were made while DA stood still at a height. Its pool may keep them all, and each is paid for
-/// once it goes on: the wait doubles with each.
+/// Counts the resubmissions made while DA was stalled at one height.
+///
+/// The mempool may keep every copy, and each one costs a fee when DA resumes. The wait therefore doubles with
+/// each copy.
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     at: DaHeight,
@@ -66,12 +75,12 @@ pub(super) struct Copies {
 }
 
 impl Copies {
-    /// How long a submission is waited for where DA makes no blocks.
+    /// Returns how long to wait for a submission while the DA head does not advance.
     pub(super) fn longest(&mut self, head: DaHeight, block_time: Duration) -> Duration {
         if head != self.at {
             *self = Self { at: head, count: 0 };
         }
-        block_time * LONGEST * 2u32.pow(self.count.min(DOUBLED))
+        block_time * STALL_WAIT_BLOCKS * 2u32.pow(self.count.min(MAX_DOUBLINGS))
     }
 }
 
@@ -85,11 +94,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_submission_is_waited_for_as_long_as_a_pool_keeps_it() {
         let at = DaHeight;
-        let mut known = Open::new(What::Next, Some(at(100)), 36);
+        let mut known = Unconfirmed::new(What::Next, Some(at(100)), 36);
         assert!(!known.is_over(at(135), at(135), LONG, BLOCK));
         assert!(!known.is_over(at(900), at(120), LONG, BLOCK), "not searched yet");
         assert!(known.is_over(at(900), at(136), LONG, BLOCK), "the rest need not be searched");
-        let mut unknown = Open::new(What::Next, None, 36);
+        let mut unknown = Unconfirmed::new(What::Next, None, 36);
         assert!(!unknown.is_over(at(500), at(500), LONG, BLOCK));
         assert!(!unknown.is_over(at(535), at(535), LONG, BLOCK));
         assert!(unknown.is_over(at(536), at(536), LONG, BLOCK));
@@ -97,7 +106,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_da_layer_that_makes_no_blocks_is_not_waited_for_for_ever() {
-        let mut open = Open::new(What::Next, Some(DaHeight(7)), 36);
+        let mut open = Unconfirmed::new(What::Next, Some(DaHeight(7)), 36);
         assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
         tokio::time::advance(LONG - Duration::from_secs(1)).await;
         assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
@@ -107,7 +116,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_a_da_reset_submission_does_not_wait_for_the_old_height() {
-        let mut open = Open::new(What::Next, Some(DaHeight(1_000_000)), 36);
+        let mut open = Unconfirmed::new(What::Next, Some(DaHeight(1_000_000)), 36);
         for head in 1..=36 {
             assert!(
                 !open.is_over(DaHeight(head), DaHeight(999_999), LONG, BLOCK),

@@ -1,5 +1,5 @@
-//! What the log reports when DA takes no blocks: the begin, a warning once that lasts, and the end. Both lanes meet the
-//! same outage, and it is one.
+//! Logs DA outages: one line at the start, throttled warnings if the outage persists, and one line at the
+//! end. Failures of the header lane and the data lane count as the same outage.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use tracing::{debug, info, warn};
 use super::posting::Error;
 use crate::log_throttle::LogThrottle;
 
-/// An outage of less than this is over before an operator could look.
-const LASTS: Duration = Duration::from_secs(30);
+/// Duration after which an outage causes a warning. Shorter outages end before an operator could react.
+const WARN_AFTER: Duration = Duration::from_secs(30);
 
-/// A line of the log.
+/// The kind of line to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum News {
+enum LogLine {
     Begins,
     Lasts(Duration),
 }
 
-/// What was logged of an outage.
+/// The logging state of the current outage.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
     since: Option<Instant>,
@@ -28,16 +28,17 @@ pub(super) struct Outage {
 }
 
 impl Outage {
-    /// A submission failed. `waiting`: blocks that are not on DA; `pause`: until the next attempt.
+    /// Logs a failed submission. `waiting` is the number of blocks not yet on DA, and `pause` is the delay
+    /// until the next attempt.
     pub(super) fn failed(&mut self, error: &Error, waiting: u64, pause: Duration) {
         let reason = reason(error);
         if !is_of_da(error) {
-            // The part that failed has a line of its own, or another member leads now.
+            // Either the failing component logs the error itself, or another member has become leader.
             return debug!("not posted to DA: {reason}");
         }
         match self.news(Instant::now(), &reason) {
-            Some(News::Begins) => info!("{reason}: {waiting} blocks are waiting, retrying in {pause:?}"),
-            Some(News::Lasts(since)) => {
+            Some(LogLine::Begins) => info!("{reason}: {waiting} blocks are waiting, retrying in {pause:?}"),
+            Some(LogLine::Lasts(since)) => {
                 warn!(
                     "{reason} (for {} s): {waiting} blocks are waiting, retrying in {pause:?}",
                     since.as_secs()
@@ -47,7 +48,7 @@ impl Outage {
         }
     }
 
-    /// DA took everything that was shown to it.
+    /// Logs the end of the outage, if there was one.
     pub(super) fn ended(&mut self) {
         if let Some(since) = self.since.take() {
             self.quiet.is_over();
@@ -55,17 +56,17 @@ impl Outage {
         }
     }
 
-    fn news(&mut self, now: Instant, reason: &str) -> Option<News> {
+    fn news(&mut self, now: Instant, reason: &str) -> Option<LogLine> {
         let Some(since) = self.since else {
             self.since = Some(now);
-            return Some(News::Begins);
+            return Some(LogLine::Begins);
         };
         let lasted = now.duration_since(since);
-        (lasted >= LASTS && self.quiet.says(reason)).then_some(News::Lasts(lasted))
+        (lasted >= WARN_AFTER && self.quiet.says(reason)).then_some(LogLine::Lasts(lasted))
     }
 }
 
-/// Whether the DA layer is the cause.
+/// Returns whether the DA layer caused the error.
 fn is_of_da(error: &Error) -> bool {
     match error {
         Error::Da(error) => !matches!(error, DaError::StaleGrant(_)),
@@ -74,7 +75,7 @@ fn is_of_da(error: &Error) -> bool {
     }
 }
 
-/// The cause in a few words, where a client library wraps it in many.
+/// Returns a short description of the error, without the client library's nested context.
 pub(super) fn reason(error: &Error) -> String {
     let text = error.to_string();
     match error {
@@ -100,10 +101,10 @@ mod tests {
             }
             tokio::time::advance(Duration::from_secs(1)).await;
         }
-        let lasts = |seconds| (seconds, News::Lasts(Duration::from_secs(seconds)));
-        assert_eq!(news, [(0, News::Begins), lasts(30), lasts(90)]);
+        let lasts = |seconds| (seconds, LogLine::Lasts(Duration::from_secs(seconds)));
+        assert_eq!(news, [(0, LogLine::Begins), lasts(30), lasts(90)]);
         outage.ended();
-        assert_eq!(outage.news(Instant::now(), "DA refuses connections"), Some(News::Begins));
+        assert_eq!(outage.news(Instant::now(), "DA refuses connections"), Some(LogLine::Begins));
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! One attempt of one lane: which blobs, their bytes, the submission and its record.
+//! One attempt to post in a lane (headers or data): select the blocks, build and sign their blobs, submit
+//! them, and record the result in the Raft log.
 
 use std::sync::Arc;
 
@@ -19,36 +20,36 @@ use bytes::Bytes;
 use super::last_blob::LastBlob;
 use super::{Config, Links};
 
-/// Why nothing was posted, or is not known to be.
+/// The reason why an attempt failed or has an unknown outcome.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No answer in time.
+    /// An actor did not reply in time or has stopped.
     #[error("no reply from the {callee}: {source}")]
     NoReply {
-        /// Who was asked.
+        /// The actor's name.
         callee: &'static str,
-        /// What the mailbox says.
+        /// The mailbox error.
         source: MailboxError,
     },
-    /// The DA layer's answer.
+    /// An error from the DA layer.
     #[error(transparent)]
     Da(#[from] DaError),
-    /// The signer's.
+    /// An error from the signer.
     #[error(transparent)]
     Sign(#[from] SignError),
-    /// Raft's, about the record.
+    /// Raft did not commit the record.
     #[error("cannot record the DA height in the log: {0}")]
     Record(#[from] ProposeError),
-    /// The engine's.
+    /// An error from the engine.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The store's.
+    /// An error from the store.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 impl Error {
-    /// The value of the failure metric's label.
+    /// Returns the `reason` label for the failure metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -62,25 +63,25 @@ impl Error {
     }
 }
 
-/// A submission that was begun.
+/// A submission that was passed to the DA actor.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
-    /// How far DA was before; `None`: nobody asked.
+    /// The DA height before the submission, if known.
     pub since: Option<DaHeight>,
-    /// The height of the first blob.
+    /// The block height of the first blob.
     pub first: Height,
     pub last: Height,
-    /// How many blobs.
+    /// Number of blobs.
     pub blobs: usize,
-    /// How many bytes.
+    /// Total size of the blobs.
     pub bytes: usize,
 }
 
-/// An attempt that came to nothing, as far as anybody knows.
+/// A failed attempt.
 #[derive(Debug)]
 pub struct Failed {
     pub error: Error,
-    /// What may be on its way to DA all the same.
+    /// The submission, if one was sent. It may reach DA despite the error.
     pub sent: Option<Sent>,
 }
 
@@ -96,58 +97,59 @@ impl From<StoreError> for Failed {
     }
 }
 
-/// What an attempt came to.
+/// The outcome of a lane's step.
 #[derive(Debug)]
 pub enum Posted {
     /// There is nothing to post.
     Nothing,
-    /// DA was searched for blobs it may have taken; so many were found and recorded.
+    /// DA was searched for the blobs of an unconfirmed submission.
     Searched {
-        /// How many.
+        /// Number of blocks found and recorded.
         found: u64,
-        /// Up to this DA height.
+        /// The last DA height searched.
         to: DaHeight,
-        /// How far DA is.
+        /// The DA head.
         head: DaHeight,
-        /// The first one is not there: the submission may be on its way.
+        /// Whether the first blob was not found. The submission may then still be in flight.
         missing: bool,
     },
-    /// DA was asked whether it holds what it took. What it lacks is noted in the log.
+    /// DA was checked for lost blobs. Any loss has been recorded in the log.
     Verified {
-        /// The range that it lacks.
+        /// The range of lost blocks, if any.
         lost: Option<(Height, Height)>,
     },
-    /// DA could not be asked that.
+    /// The check for lost blobs failed.
     Unverified(Error),
-    /// A range is on DA and recorded.
+    /// A range of blocks is on DA and recorded in the log.
     Range {
         range: Submitted,
-        /// How many blobs; none when all blocks of a data range were empty.
+        /// Number of blobs. Zero for a data range of empty blocks.
         blobs: usize,
-        /// How many bytes.
+        /// Total size of the blobs.
         bytes: usize,
-        /// The commitments of the first blobs.
+        /// The commitments of the first few blobs, for the report.
         commitments: Vec<Hash>,
-        /// A limit of one submission ended it: there may be more to post at once.
+        /// Whether a submission limit cut the range short. More blocks may be ready.
         full: bool,
-        /// DA is not as far as it was when it took the range before, which is this: it began anew, or was put back.
+        /// The DA height of the previous range, if this range was included below it. DA was then reset or
+        /// rolled back.
         went_back: Option<DaHeight>,
     },
 }
 
-/// Which heights an attempt is about.
+/// The blocks that an attempt covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
-    /// Those after the last recorded one.
+    /// The blocks after the last recorded one.
     Next,
-    /// A range that DA does not hold any more.
+    /// A range that DA has lost.
     Lost(Height, Height),
 }
 
-/// A height and its blob; empty blocks have none in the data lane.
+/// A block height and its blob. An empty block has no blob in the data lane.
 pub(super) type Item = (Height, Option<Bytes>);
 
-/// One attempt of one lane.
+/// The inputs of one step of a lane.
 #[derive(Clone, Debug)]
 pub struct Posting {
     pub(super) config: Config,
@@ -158,10 +160,10 @@ pub struct Posting {
     pub(super) what: What,
     pub(super) max_blobs: usize,
     pub(super) max_bytes: usize,
-    /// How far DA is, where an answer of it was recent enough.
+    /// The DA head, if it was observed recently.
     pub(super) head: Option<DaHeight>,
     pub(super) last_blob: LastBlob,
-    /// The last attempt failed.
+    /// Whether the previous attempt failed.
     pub(super) has_failed: bool,
 }
 
@@ -170,9 +172,10 @@ impl Posting {
     ///
     /// # Errors
     ///
-    /// `Failed` when DA, the signer or Raft refuses; the range may be on DA when something was sent.
+    /// Returns an error if DA, the signer, the engine, the store or Raft fails. If `Failed::sent` is set, the
+    /// range may be on DA anyway.
     pub async fn post(mut self) -> Result<Posted, Failed> {
-        // Nothing is read and signed again for a DA layer that is away.
+        // After a failure, probe DA first, so that no blobs are read and signed while it is unreachable.
         if self.has_failed {
             self.head = Some(self.head().await?.height);
         }
@@ -218,8 +221,11 @@ impl Posting {
         Ok(Posted::Range { range, blobs: count, bytes, commitments, full, went_back })
     }
 
-    /// Records in the log that a submission begins, and with DA at which height: the next leader waits for it. Before the
-    /// first range of a lane no recorded height could carry the note, and the next leader waits in any case.
+    /// Records the start of a submission and the current DA height in the log, so that the next leader waits
+    /// for its outcome. Returns that DA height.
+    ///
+    /// The note is attached to an already recorded height, so a lane's first submission has none. In that
+    /// case the next leader always waits.
     async fn announce(&self) -> Result<Option<DaHeight>, Error> {
         let done = self.done();
         if self.what == What::Next && done < self.reader.initial_height() {
@@ -257,8 +263,8 @@ impl Posting {
         }
     }
 
-    /// The blobs it is about: executed, signed, and within the limits of one submission.
-    /// Says whether a limit ended them.
+    /// Builds the blobs of the next executed and signed blocks, up to the limits of one submission. Also
+    /// returns whether a limit was reached.
     pub(super) async fn next_items(&self) -> Result<(Vec<Item>, bool), Error> {
         let position = self.links.position.send(GetPosition).timeout(self.config.reply_within).await;
         let executed = position.map_err(|source| Error::NoReply { callee: "engine", source })??.height;
@@ -266,7 +272,7 @@ impl Posting {
             if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };
         let (mut height, last) = match self.what {
             What::Next => (self.done().max(self.reader.initial_height().previous()).next(), executed),
-            // Removed blocks cannot be posted again.
+            // The data of pruned blocks cannot be posted again.
             What::Lost(from, to) if self.lane == Lane::Data => {
                 (from.max(self.reader.pruned().next()), to.min(executed))
             }
@@ -324,7 +330,7 @@ impl Posting {
         Ok(recorded.map_err(|source| Error::NoReply { callee: "raft", source })??)
     }
 
-    /// What both lanes have done is included, and recorded as such.
+    /// Records the height that both lanes have reached as included.
     pub(super) async fn include(&self) -> Result<(), Error> {
         let progress = self.reader.da_progress();
         let both = progress.headers.min(progress.data);
@@ -335,18 +341,19 @@ impl Posting {
     }
 }
 
-/// Bytes that are hashed for a report; the DA client hashes all blobs once more.
-const HASHED: usize = 256 << 10;
+/// Maximum number of bytes hashed for a report. This is duplicate work, because the DA client also hashes
+/// every blob.
+const MAX_HASHED_BYTES: usize = 256 << 10;
 
-/// The commitments of the first blobs.
+/// Computes the commitments of the first few blobs, for the report.
 fn commitments(blobs: &[Blob]) -> Vec<Hash> {
     let mut hashed = 0;
     let affordable = blobs.iter().take(MAX_COMMITMENTS).take_while(|blob| {
         hashed += blob.data.len();
-        hashed <= HASHED
+        hashed <= MAX_HASHED_BYTES
     });
     affordable.map(Blob::commitment).collect()
 }
 
-/// Heights of one data range: bounds the work when most blocks are empty.
+/// Maximum number of heights in one range. Bounds the work in the data lane when most blocks are empty.
 const MAX_HEIGHTS: usize = 10_000;

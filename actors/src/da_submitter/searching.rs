@@ -1,4 +1,5 @@
-//! Looking on DA: for what it took although nobody said so, and whether it still holds what it took.
+//! The two lane steps that read from DA. `search` finds the blobs of a submission with an unknown outcome.
+//! `verify` checks that DA still has the blobs that it accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -12,46 +13,47 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tracing::{debug, warn};
 
-use super::lane::Doubt;
+use super::lane::LossCheck;
 use super::posting::{Error, Failed, Item, Posted, Posting};
 
-/// So many DA blocks are asked for at once in a search: nothing is posted before it ends.
+/// Number of DA blocks fetched concurrently in a search. The lane posts nothing until the search ends.
 const IN_FLIGHT: usize = 16;
-/// DA blocks of one search. The next one goes on where it ended.
-const TOGETHER: u64 = 10_000;
-/// How often a question of a search is asked again, and after which pause.
+/// Maximum number of DA blocks in one search. The next search continues from there.
+const MAX_SEARCH_BLOCKS: u64 = 10_000;
+/// Number of retries of a failed read during a search, and the pause between them.
 const SEARCH_RETRIES: u32 = 5;
 const SEARCH_PAUSE: Duration = Duration::from_millis(100);
 
 impl Posting {
-    /// Looks on DA for blobs of the range that it took although nobody said so. What it took is in a DA block a
-    /// while later.
+    /// Searches DA for the blobs of a submission with an unknown outcome, and records those it finds. An
+    /// accepted submission may appear in a DA block only after a delay.
     ///
     /// # Errors
     ///
-    /// `Failed` when DA does not answer.
+    /// Returns an error if DA cannot be read, the blobs cannot be rebuilt, or Raft refuses the record.
     pub async fn search(self, began: Option<DaHeight>, searched: DaHeight) -> Result<Posted, Failed> {
-        // Nothing is read and signed again for a DA layer that is away.
+        // Request the head first, so that no blobs are read and signed while DA is unreachable.
         let head = self.head().await?.height;
         let (items, _) = self.next_items().await?;
         if items.is_empty() {
             self.include().await?;
             return Ok(Posted::Searched { found: 0, to: searched, head, missing: false });
         }
-        // Others may write into the namespace: only what could be ours is kept.
+        // Anyone can write to the namespace, so keep only the expected blobs.
         let wanted: BTreeSet<&Bytes> = items.iter().filter_map(|(_, blob)| blob.as_ref()).collect();
         let mut on_da: BTreeMap<Bytes, DaHeight> = BTreeMap::new();
-        let ask = async |da_height| (da_height, self.blobs_at(da_height).await);
+        let fetch = async |da_height| (da_height, self.blobs_at(da_height).await);
         let from = self.search_from(began)?.max(searched);
-        let last = head.0.min(from.0.saturating_add(TOGETHER));
+        let last = head.0.min(from.0.saturating_add(MAX_SEARCH_BLOCKS));
         if last < head.0 {
             debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
         }
         let heights = (from.0..=last).map(DaHeight);
-        let mut answers = pin!(futures::stream::iter(heights).map(ask).buffered(IN_FLIGHT));
+        let mut answers = pin!(futures::stream::iter(heights).map(fetch).buffered(IN_FLIGHT));
         let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
         while let Some((da_height, blobs)) = answers.next().await {
-            // The head was another node's: what is above this one's is looked at later.
+            // The head came from a DA node that is further ahead. A later search covers the remaining
+            // heights.
             let Some(blobs) = blobs? else { break };
             to = da_height;
             for blob in blobs {
@@ -60,7 +62,7 @@ impl Posting {
                 }
             }
         }
-        // One submission of a lane is under way at a time, and DA takes all of it or nothing.
+        // Checking the first blob is enough: a lane has one submission in flight, and submissions are atomic.
         let first = items.iter().find_map(|(_, blob)| blob.as_ref());
         let missing = first.is_some_and(|first| !on_da.contains_key(first));
         let mut found = 0;
@@ -72,7 +74,8 @@ impl Posting {
         Ok(Posted::Searched { found, to, head, missing })
     }
 
-    /// Where DA was when the submission began, or the last place of the lane that is known.
+    /// Returns the first DA height to search: the height when the submission began or, if that is unknown,
+    /// the lane's last recorded DA height.
     fn search_from(&self, began: Option<DaHeight>) -> Result<DaHeight, Error> {
         let known = match began {
             Some(began) => Some(began),
@@ -81,8 +84,8 @@ impl Posting {
         Ok(known.unwrap_or(self.reader.genesis().da_start_height).max(DaHeight(1)))
     }
 
-    /// A search is many questions: one that fails is asked again before all of it is given up. `None`: the DA node
-    /// has no such block yet.
+    /// Reads the lane's blobs at a DA height. Retries, so that one failed read does not abort a long search.
+    /// Returns `None` if the DA node does not have the block yet.
     async fn blobs_at(&self, height: DaHeight) -> Result<Option<Vec<Blob>>, Error> {
         let mut failures = 0;
         loop {
@@ -91,13 +94,13 @@ impl Posting {
             match blobs.map_err(|source| Error::NoReply { callee: "DA layer", source })? {
                 Ok(blobs) => return Ok(Some(blobs)),
                 Err(DaError::FromTheFuture(_)) => return Ok(None),
-                // After a long stop there may be very many.
+                // Log at debug level: after a long downtime, many blocks may have been pruned.
                 Err(error @ DaError::Pruned(_)) => {
                     debug!(%height, %error, "skipping a DA block: its blobs may be posted twice");
                     return Ok(Some(Vec::new()));
                 }
-                // A node that cannot read one of its blocks would keep everything from DA. Full nodes of Baton
-                // pass over what is posted twice.
+                // Skip the block, or one unreadable block would stop all submissions. Baton's full nodes
+                // ignore duplicates.
                 Err(error @ DaError::Other(_)) if failures == SEARCH_RETRIES => {
                     warn!(%height, %error, "cannot read a DA block: its blobs may be posted twice");
                     return Ok(Some(Vec::new()));
@@ -112,17 +115,20 @@ impl Posting {
         }
     }
 
-    /// Looks whether DA holds the lane up to a height. A layer that began anew, or was put back, has lost the end of
-    /// what it took; where that begins is found by halving. The range is noted as lost, to be posted again.
+    /// Checks that DA still has the lane's blobs up to `up_to`. Records a lost range in the log, so that it
+    /// is posted again.
     ///
-    /// Only an answer that a DA block is there and does not hold the blob counts, and only twice: a node that cannot
-    /// say proves nothing. `went_back`: DA is known to be below what it was, so that blocks above its head are gone.
+    /// A DA layer that was reset or rolled back has lost its newest blobs. A binary search finds the first
+    /// lost one.
+    ///
+    /// A loss is assumed only if two reads in a row return the DA block without the blob. A failed read
+    /// proves nothing. If `went_back` is set, a DA height above the current head also counts as lost.
     ///
     /// # Errors
     ///
-    /// `Failed` when the store cannot be read, or Raft refuses the note.
-    pub(super) async fn verify(self, doubt: Doubt) -> Result<Posted, Failed> {
-        match self.find_lost(doubt).await {
+    /// Returns an error if the store cannot be read or Raft refuses the record.
+    pub(super) async fn verify(self, check: LossCheck) -> Result<Posted, Failed> {
+        match self.find_lost(check).await {
             Ok(None) => Ok(Posted::Verified { lost: None }),
             Ok(Some(lost)) => {
                 self.record(Command::Submitted(Submitted::noting(self.lane, lost, DaNote::Lost))).await?;
@@ -133,8 +139,8 @@ impl Posting {
         }
     }
 
-    async fn find_lost(&self, doubt: Doubt) -> Result<Option<(Height, Height)>, Error> {
-        let Doubt { up_to, went_back } = doubt;
+    async fn find_lost(&self, check: LossCheck) -> Result<Option<(Height, Height)>, Error> {
+        let LossCheck { up_to, went_back } = check;
         let first = self.reader.initial_height();
         for attempt in 0..2 {
             if up_to < first || self.is_there(up_to, first, went_back).await? != Some(false) {
@@ -155,7 +161,8 @@ impl Posting {
         Ok(Some((self.reader.range_begins(self.lane, gone)?.unwrap_or(gone), up_to)))
     }
 
-    /// Whether the last blob up to a height is where the log says. `None`: nobody can tell, or there is none.
+    /// Returns whether the last blob at or below `height` is at the DA height recorded in the log. Returns
+    /// `None` if there is no such blob or the check is inconclusive.
     async fn is_there(
         &self,
         mut height: Height,
@@ -182,7 +189,8 @@ impl Posting {
     }
 }
 
-/// Whether a blob is a block's half, whoever posted it and in which version's bytes.
+/// Returns whether a blob is this block's header or data. Compares hashes, so the blob's poster and encoding
+/// version do not matter.
 fn holds(lane: Lane, header: &Header, blob: &[u8]) -> bool {
     match lane {
         Lane::Header => {
@@ -197,8 +205,9 @@ fn holds(lane: Lane, header: &Header, blob: &[u8]) -> bool {
     }
 }
 
-/// The ranges that can be recorded: from the first item on, without a gap. Blocks without a
-/// blob belong to the range before them, and those at the beginning to the first.
+/// Groups the found items into ranges by DA height, stopping at the first missing blob.
+///
+/// A block without a blob joins the preceding range. Leading blocks without a blob join the first range.
 fn found_ranges(lane: Lane, items: &[Item], on_da: &BTreeMap<Bytes, DaHeight>) -> Vec<Submitted> {
     let mut ranges: Vec<Submitted> = Vec::new();
     let first = items.first().map(|(height, _)| *height);

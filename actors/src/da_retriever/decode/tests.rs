@@ -1,3 +1,5 @@
+//! Tests the decoding of valid, legacy, foreign and corrupted blobs.
+
 use baton_messages::chain::{Data, Header, Metadata, Signer};
 use baton_messages::da::Namespace;
 use baton_messages::types::{Height, Timestamp, Tx};
@@ -6,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::signer::key::{FileKey, Key};
 
-/// Where blobs lie.
+/// The default DA height of the test blobs.
 const AT: DaHeight = DaHeight(7);
 
 fn key(seed: u8) -> FileKey {
@@ -76,14 +78,15 @@ fn plain_headers_are_accepted_only_before_the_first_envelope() {
         }
     };
     assert!(is_taken(&mut decoder, 30));
-    // An envelope of anybody else changes nothing.
+    // An envelope from another signer does not enable strict mode.
     assert_eq!(decoder.read(AT, &blob(envelope(2).encode())), Found::Foreign("proposer"));
     assert_eq!(decoder.strict_from(), None);
     assert!(matches!(decoder.read(DaHeight(20), &blob(envelope(1).encode())), Found::Piece(_)));
     assert_eq!(decoder.strict_from(), Some(DaHeight(20)));
     assert!(!is_taken(&mut decoder, 21));
     assert!(is_taken(&mut decoder, 19), "what lies below may be read again");
-    // Further on than it began, and, by a hint, before it was known.
+    // A later envelope does not change the start height. An earlier one lowers it, which happens if a hint
+    // led to a later envelope first.
     for (at, from) in [(40, 20), (15, 15)] {
         assert!(matches!(decoder.read(DaHeight(at), &blob(envelope(1).encode())), Found::Piece(_)));
         assert_eq!(decoder.strict_from(), Some(DaHeight(from)));
@@ -136,8 +139,8 @@ proptest! {
             Found::Piece(Piece::Data(data)) => *data == signed_data(1).data,
             Found::Foreign(_) => true,
         };
-        // A damaged length or tag may hide a field; then the signature over the rest still holds
-        // only for what the proposer signed.
+        // A corrupted length or tag may hide a field. Even then, the signature check passes only for content
+        // that the proposer signed.
         prop_assert!(taken || !data);
     }
 }
