@@ -1,9 +1,12 @@
-//! The failover supervisor decides whether this node produces, and who should lead.
+//! The supervisor decides whether this node produces blocks and which member should lead.
 //!
-//! It alone starts and stops producers. It hears how the parts of this node are and how the other
-//! members are, and does what the rules say: grants ([`plan`]), the campaign gate ([`election`]),
-//! hand-overs ([`handoff`]), watchdogs ([`watchdog`]). A change of leadership is a message to it,
-//! never the end of the process (P8).
+//! It is the only actor that starts and stops the producers (DA submitter, executor and reaper). Its inputs
+//! are leadership changes, the health of this node's components, and each member's periodic status report (a
+//! `Condition`). Its outputs are grants for the producers, commands for Raft, and this node's own status
+//! report.
+//!
+//! The rules are in submodules: grants in [`plan`], candidacy in [`election`], hand-offs in [`handoff`], and
+//! stall detection in [`watchdog`]. Losing leadership never ends the process (P8).
 
 pub mod da;
 pub mod election;
@@ -45,14 +48,14 @@ use plan::{Action, Part, Plan};
 use timeline::Timeline;
 use watchdog::{ABDICATION_PAUSE, Abdication, Silence, StallWatch, StorageWatch};
 
-/// One kind of producer: its name and how to start it under a grant.
+/// A named factory for an actor that runs only while this node holds a grant.
 pub struct Producer {
     name: &'static str,
     start: Box<dyn Fn(StartProducing) -> Child>,
 }
 
 impl Producer {
-    /// A producer that this function makes when the supervisor says so, on the supervisor's thread.
+    /// Creates a producer. The supervisor calls `start` on its own thread for each grant.
     pub fn new(name: &'static str, start: impl Fn(StartProducing) -> Child + 'static) -> Self {
         Self { name, start: Box::new(start) }
     }
@@ -64,36 +67,36 @@ impl fmt::Debug for Producer {
     }
 }
 
-/// How the supervisor behaves.
+/// Supervisor settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How often it looks whether a producer has ended by itself, and how the signer is.
+    /// Interval between checks for terminated producers and between signer health checks.
     pub look_after: Duration,
-    /// How long members wait for each other, as Raft does.
+    /// Raft's heartbeat interval and election timeouts.
     pub times: Times,
-    /// This node has no engine and no key, and never produces.
+    /// Whether this node is a witness, which never produces blocks.
     pub witness: bool,
-    /// The chain was begun elsewhere, up to this block: nothing is produced before it is here.
+    /// Height and hash of the last block of an imported chain. Production waits until this block is stored.
     pub begins_after: Option<(Height, Hash)>,
-    /// Where its RPC is reached, told to the other members.
+    /// RPC address advertised to the other members.
     pub rpc: String,
-    /// Where its transaction intake is reached.
+    /// Transaction intake address advertised to the other members.
     pub intake: String,
-    /// A hash over the settings in which members must agree.
+    /// Hash of the settings that must be equal on all members.
     pub settings: Hash,
-    /// The storage thread may be busy with one piece of work for so long (hazard E3).
+    /// Maximum duration of one storage operation before the disk counts as stalled (hazard E3).
     pub disk_limit: Duration,
-    /// A leader may go without a block that is due for so long (hazard L3).
+    /// Maximum time without a block, while one is due, before the leader counts as stalled (hazard L3).
     pub stalled_after: Duration,
-    /// What waits for DA may wait for so long before the others are asked whether their DA layers answer.
+    /// Duration of a DA stall after which the leader polls the other members for their DA heights.
     pub da_limit: Duration,
-    /// The pause between two of those questions.
+    /// Interval between those polls.
     pub da_every: Duration,
-    /// What a hand-over may take until Raft is asked.
+    /// Timeout for preparing a hand-off, up to the transfer request to Raft.
     pub hand_over_within: Duration,
-    /// How long a producer may take for its last block, and to be gone.
+    /// Timeout for a producer to finish its last block, and again for it to terminate.
     pub stop_within: Duration,
-    /// How long an answer may take before it counts as missing.
+    /// Timeout for replies from other actors.
     pub reply_within: Duration,
 }
 
@@ -118,21 +121,21 @@ impl Default for Config {
     }
 }
 
-/// What the supervisor reads, without asking anybody.
+/// State that the supervisor reads directly, without messages.
 pub struct Sources {
     pub member: MemberId,
-    /// The life of its storage.
+    /// The store's boot counter, which rises with each restart.
     pub boot: u64,
-    /// The newest version of log entries it can apply.
+    /// Highest log command version that this node can apply.
     pub command_version: u8,
-    /// The chain and the end of the log.
+    /// Read access to the chain and the log position.
     pub reader: Reader,
-    /// For how long the storage thread has been busy with one piece of work; `None` when idle.
+    /// Returns the duration of the storage thread's current operation, or `None` if the thread is idle.
     pub busy_for: Box<dyn Fn() -> Option<Duration>>,
 }
 
 impl Sources {
-    /// A store's.
+    /// Creates the sources from a store.
     #[must_use]
     pub fn of(store: &Store) -> Self {
         let identity = store.identity();
@@ -156,44 +159,44 @@ impl fmt::Debug for Sources {
     }
 }
 
-/// What the supervisor says to Raft.
+/// The supervisor's outgoing messages to Raft.
 #[derive(Clone, Debug)]
 pub struct ClusterLinks {
-    /// Tells the other members how this one is.
+    /// Sends this node's status report to the other members.
     pub tell: Recipient<TellCondition>,
-    /// Hears whether this node may stand for election.
+    /// Sets whether an election timeout makes this node a candidate.
     pub campaign: Recipient<Campaign>,
-    /// Stands for election.
+    /// Starts an election immediately.
     pub stand: Recipient<Stand>,
-    /// Sends heartbeats, or not.
+    /// Enables or disables heartbeats.
     pub heartbeats: Recipient<Heartbeats>,
-    /// Gives leadership away.
+    /// Transfers leadership to another voter.
     pub transfer: Recipient<TransferLeadership>,
-    /// Asks the members how far their DA layers are.
+    /// Polls the members for their DA heights.
     pub ask_da: Recipient<AskDa>,
 }
 
-/// Everything the supervisor says, and to whom. Producers are started by it, they are not linked.
+/// The supervisor's outgoing messages. Producers are not listed, because the supervisor starts them itself.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Ends the process when a person is needed.
+    /// Ends the process when manual intervention is required.
     pub integrity_stop: Recipient<IntegrityStop>,
-    /// Raft.
+    /// Messages to Raft.
     pub cluster: ClusterLinks,
-    /// Says whether the guard refuses; a witness has none.
+    /// Reports whether the guard refuses to sign. `None` on a witness.
     pub signer_view: Option<Recipient<GetSignerView>>,
-    /// Keep the record of who led when.
+    /// Recipients that record leadership changes.
     pub audit: Vec<Recipient<LeadershipAudited>>,
 }
 
-/// The failover supervisor.
+/// The supervisor actor.
 #[derive(Debug)]
 pub struct Supervisor {
     config: Config,
     links: Links,
     metrics: Metrics,
     sources: Sources,
-    /// In the order in which they are started: from the last stage to the first.
+    /// Producers in start order: the last pipeline stage comes first.
     producers: Vec<Producer>,
     running: Vec<Child>,
     began: Instant,
@@ -206,62 +209,63 @@ pub struct Supervisor {
     da: DaWatch,
     silence: Silence,
     timeline: Timeline,
-    /// Carries the events of the failover that is on its way.
+    /// Tracing span of the failover in progress.
     failover: Span,
     leader: Option<MemberId>,
     hand_over: Option<HandOver>,
-    /// How many were begun: an answer to an earlier one says nothing.
+    /// Number of hand-offs started, used to ignore replies that belong to an earlier hand-off.
     hand_overs: u64,
-    /// Who wants to know how it ends.
-    asked: Option<oneshot::Sender<Result<HandedOff, HandOffError>>>,
-    /// The producers were asked for their last block; whether they have made it, once that is known.
+    /// Reply channel for the operator's hand-off request.
+    hand_off_reply: Option<oneshot::Sender<Result<HandedOff, HandOffError>>>,
+    /// Progress of the last block before a hand-off: `Some(None)` while the producers work on it, then
+    /// whether they finished in time.
     finishing: Option<Option<bool>>,
-    /// Since when it leads and is not fit to produce.
+    /// Time since which this node has been leader without being eligible.
     unfit_since: Option<Moment>,
-    /// Why a caretaker cannot give leadership away.
+    /// Reason why this ineligible leader cannot hand off.
     waits_for: Option<String>,
-    /// What the log has reported of that.
-    vain: LogThrottle,
-    /// What the log has reported of the others' DA layers.
-    vain_da: LogThrottle,
-    /// What the log has reported of this node's fitness.
+    /// Throttles the warning that no member can take over.
+    obstacle_log: LogThrottle,
+    /// Throttles the log line that no member has a better DA layer.
+    da_log: LogThrottle,
+    /// Decides when to log changes of this node's eligibility.
     outlook: Outlook,
-    /// What the others were told last, in short.
-    told: Option<Told>,
-    /// Why the executor pauses.
+    /// Summary of the last status report sent to the other members.
+    last_summary: Option<StatusSummary>,
+    /// Reason why the executor is paused.
     pause: Option<String>,
-    /// A block is due, as the executor says.
+    /// Whether a block is due, as reported by the executor.
     due: bool,
-    /// Who takes this node for no member any more.
+    /// Name of a member which reports that this node is no longer in the cluster.
     stranger_to: Option<String>,
-    /// The term in which a quorum has stopped acknowledging this leader.
+    /// Term in which a quorum stopped acknowledging this leader.
     lapsed: Option<Term>,
     da_trouble: Option<String>,
-    /// Most bytes of transactions in a block that the DA layer takes, where it takes less than is configured.
+    /// Maximum transaction bytes per block that the DA layer accepts, if below the configured limit.
     max_block_bytes: Option<usize>,
     last_seen: Option<(Term, Role)>,
-    /// The leader that the log has named last.
+    /// Term and leader of the last log line about leadership.
     logged_leader: Option<(Term, MemberId)>,
-    /// Who waits for the end of everything.
+    /// Reply channels of pending shutdown requests.
     shutdown: Vec<oneshot::Sender<()>>,
     closing: bool,
 }
 
-/// What the others must know at once when it changes.
+/// The parts of the status report whose change triggers an immediate report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
+struct StatusSummary {
     eligible: bool,
     producing: bool,
     closing: bool,
     silent: bool,
-    /// The leader makes no blocks any more: it may wait for who is level.
-    leader_rests: bool,
-    /// Where this member was level, while the leader rests.
-    level: Option<LogIndex>,
+    /// Whether the leader has stopped producing. It may be waiting for this node to catch up for a hand-off.
+    leader_stopped: bool,
+    /// This node's last log index, set only if the leader has stopped producing and the tip is executed here.
+    caught_up_at: Option<LogIndex>,
 }
 
 impl Supervisor {
-    /// A supervisor of these producers, given from the last stage to the first.
+    /// Creates a supervisor. `producers` lists the pipeline stages from last to first.
     #[must_use]
     pub fn new(
         config: Config,
@@ -275,7 +279,7 @@ impl Supervisor {
         if config.witness {
             plan.health_changed(Part::Witness, Some("this node has no engine and no key".to_owned()));
         }
-        if let Some(waits) = begins(config.begins_after, &sources.reader) {
+        if let Some(waits) = takeover_obstacle(config.begins_after, &sources.reader) {
             plan.health_changed(Part::Takeover, Some(waits.to_string()));
         }
         Self {
@@ -298,14 +302,14 @@ impl Supervisor {
             leader: None,
             hand_over: None,
             hand_overs: 0,
-            asked: None,
+            hand_off_reply: None,
             finishing: None,
             unfit_since: None,
             waits_for: None,
-            vain: LogThrottle::default(),
-            vain_da: LogThrottle::default(),
+            obstacle_log: LogThrottle::default(),
+            da_log: LogThrottle::default(),
             outlook: Outlook::default(),
-            told: None,
+            last_summary: None,
             pause: None,
             due: true,
             lapsed: None,
@@ -329,13 +333,13 @@ impl Supervisor {
         Position { last_log, tip: self.sources.reader.tip().height }
     }
 
-    /// The term this node leads.
+    /// Returns the current term if this node is the leader.
     fn leads(&self) -> Option<Term> {
         let (term, role) = self.plan.role();
         (role == Role::Leader).then_some(term)
     }
 
-    /// No quorum acknowledges this leader now.
+    /// Returns whether this node leads but no quorum acknowledges it.
     fn lease_lapsed(&self) -> bool {
         self.lapsed.is_some() && self.lapsed == self.leads()
     }
@@ -360,17 +364,17 @@ impl Supervisor {
             info!(term = grant.term.0, "starting to produce blocks");
             self.end_stage(granted);
         });
-        // What they do under this grant is a consequence of the failover that it ends.
+        // Start the producers inside the failover span, so that their work is traced to this failover.
         let failover = self.failover.clone();
         let message = StartProducing { grant };
         let start = || self.producers.iter().map(|producer| (producer.start)(message)).collect();
         self.running = failover.in_scope(start);
         if self.max_block_bytes.is_some() {
-            self.tell_producers();
+            self.notify_producers();
         }
     }
 
-    /// Nothing starts until they are gone: the plan knows that they are stopping.
+    /// Stops the producers. The plan issues no new grant until they have all terminated.
     fn begin_stop(&mut self, reason: &str, ctx: &mut Context<Self>) {
         info!(%reason, "stopping block production");
         if planted(Mutation::ExitOnDemotion) {
@@ -404,7 +408,7 @@ impl Supervisor {
 
     fn end_stop(&mut self, ctx: &mut Context<Self>) {
         debug!("the producers have stopped");
-        // Nobody asks DA here any more.
+        // The DA submitter has stopped, so its last report is stale.
         self.da_trouble = None;
         let actions = self.plan.producers_ended();
         self.act(actions, ctx);
@@ -413,19 +417,19 @@ impl Supervisor {
         self.review(ctx);
     }
 
-    /// A producer that pauses may have waited for what has just happened.
+    /// Wakes paused producers, because the cause of the pause may have ended.
     fn check_again(&self) {
         if self.pause.is_some() {
-            self.tell_producers();
+            self.notify_producers();
         }
     }
 
-    fn tell_producers(&self) {
+    fn notify_producers(&self) {
         let message = CheckAgain { max_block_bytes: self.max_block_bytes };
         self.running.iter().for_each(|child| child.check_again(message));
     }
 
-    fn look_after_producers(&mut self, ctx: &mut Context<Self>) {
+    fn check_producers(&mut self, ctx: &mut Context<Self>) {
         if let Some(ended) = self.running.iter().find(|child| child.has_ended()) {
             error!(producer = ended.name(), "a producer stopped unexpectedly: restarting all producers");
             let reason = format!("the {} stopped unexpectedly", ended.name());
@@ -445,14 +449,14 @@ impl Supervisor {
         self.review(ctx);
     }
 
-    /// A change of a watch that may be no change.
+    /// Applies a watchdog's result if it reports a change.
     fn health_if_changed(&mut self, part: Part, change: watchdog::Change, ctx: &mut Context<Self>) {
         if let Some(trouble) = change {
             self.health(part, trouble.map(|trouble| trouble.to_string()), ctx);
         }
     }
 
-    /// An operator's pause is in the log: whoever has applied it knows it.
+    /// Reads the operator's pause from the applied log and updates the plan.
     fn follow_pause(&mut self) {
         let pause = self.sources.reader.pause();
         if self.plan.pause() == pause.as_deref() {
@@ -466,24 +470,24 @@ impl Supervisor {
         self.plan.pause_changed(pause.as_deref().map(str::to_owned));
     }
 
-    /// Does what is due, whatever made it so.
+    /// Re-evaluates elections, hand-offs and eligibility after a state change.
     fn review(&mut self, ctx: &mut Context<Self>) {
         self.review_election();
         self.review_hand_over(ctx);
         self.review_fitness(ctx);
-        self.tell_if_changed();
+        self.report_if_changed();
     }
 
-    /// Every heartbeat interval.
+    /// Runs the periodic health checks and sends a status report, once per heartbeat interval.
     fn tick(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
         if self.leads().is_some() {
             self.timeline.sign(now);
         }
-        // A snapshot may have brought one.
+        // An installed snapshot may have changed the pause.
         self.follow_pause();
         if self.plan.pause().is_some() && self.timeline.expects_no_block() {
-            // The first block after it ends no failover: nobody waited for it.
+            // End the failover now. Waiting for the first block would count the pause as failover time.
             self.failover = Span::none();
         }
         let busy_for = (self.sources.busy_for)();
@@ -513,7 +517,7 @@ impl Supervisor {
             None if self.plan.trouble(Part::Bodies).is_none() => {}
             lacks => self.health(Part::Bodies, lacks, ctx),
         }
-        let waits = begins(self.config.begins_after, &self.sources.reader);
+        let waits = takeover_obstacle(self.config.begins_after, &self.sources.reader);
         if waits.is_some() != self.plan.parts().any(|part| part == Part::Takeover) {
             self.health(Part::Takeover, waits.map(|waits| waits.to_string()), ctx);
         }
@@ -522,7 +526,7 @@ impl Supervisor {
         self.metrics.heard(self.peers.ages(now));
         self.review_da(ctx);
         self.review(ctx);
-        self.tell();
+        self.report_status();
     }
 
     fn log_outlook(&mut self, now: Moment) {
@@ -532,7 +536,7 @@ impl Supervisor {
         let Some(news) = self.outlook.look(now, self.plan.parts()) else { return };
         let reasons = self.plan.reasons().join("; ");
         match news {
-            // A removed node has a line of its own.
+            // Removal from the cluster is logged separately.
             News::Unfit { .. } if self.stranger_to.is_some() => {}
             News::Unfit { .. } if self.leads().is_some() => {
                 warn!("this leader cannot produce blocks: {reasons}")
@@ -546,12 +550,12 @@ impl Supervisor {
     fn condition(&self) -> Condition {
         let (term, _) = self.plan.role();
         let position = self.position();
-        // Others remember what it had: only what no loss of power takes away may be told.
+        // Other members remember the reported log end, so report only entries that survive a power loss.
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
         let mut reasons = self.plan.reasons();
-        reasons.truncate(MOST_REASONS);
+        reasons.truncate(MAX_REASONS);
         for reason in &mut reasons {
-            let end = (0..=LONGEST_REASON.min(reason.len())).rev().find(|end| reason.is_char_boundary(*end));
+            let end = (0..=MAX_REASON_BYTES.min(reason.len())).rev().find(|end| reason.is_char_boundary(*end));
             reason.truncate(end.unwrap_or_default());
         }
         Condition {
@@ -575,37 +579,37 @@ impl Supervisor {
         }
     }
 
-    fn told(&self) -> Told {
+    fn summary(&self) -> StatusSummary {
         let within = self.config.times.election_max;
         let leader = self.leader.filter(|leader| *leader != self.sources.member);
-        let told = leader.and_then(|leader| self.peers.recent(leader, self.now(), within));
-        let leader_rests = told.is_some_and(|told| !told.producing);
+        let report = leader.and_then(|leader| self.peers.recent(leader, self.now(), within));
+        let leader_stopped = report.is_some_and(|report| !report.producing);
         let position = self.position();
-        let is_level = leader_rests && self.plan.executed() == position.tip;
-        Told {
+        let is_caught_up = leader_stopped && self.plan.executed() == position.tip;
+        StatusSummary {
             eligible: self.plan.reasons().is_empty(),
             producing: self.plan.grant().is_some(),
             closing: self.closing,
             silent: self.silence.is_on(),
-            leader_rests,
-            level: is_level.then_some(position.last_log.1),
+            leader_stopped,
+            caught_up_at: is_caught_up.then_some(position.last_log.1),
         }
     }
 
-    fn tell_if_changed(&mut self) {
-        if self.told != Some(self.told()) {
-            self.tell();
+    fn report_if_changed(&mut self) {
+        if self.last_summary != Some(self.summary()) {
+            self.report_status();
         }
     }
 
-    fn tell(&mut self) {
-        self.told = Some(self.told());
-        // One that does not fit is followed by the next in a heartbeat's time.
+    fn report_status(&mut self) {
+        self.last_summary = Some(self.summary());
+        // If the mailbox is full, drop the report. The next one follows after a heartbeat interval.
         let _ = self.links.cluster.tell.try_send(TellCondition(self.condition()));
     }
 }
 
-/// Why nothing may be produced yet on a chain that was begun elsewhere (hazard M3).
+/// Reason why this node cannot continue an imported chain yet (hazard M3).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Takeover {
     /// The last imported block is not stored yet.
@@ -613,17 +617,17 @@ pub enum Takeover {
     Missing {
         /// The last imported height.
         after: Height,
-        /// The last height here.
+        /// The height of the local tip.
         tip: Height,
     },
-    /// Another block is stored in its place.
+    /// A different block is stored at the last imported height.
     #[error("the chain continues after block {expected} at height {height}, this node has stored {stored}")]
     Different {
         /// The last imported height.
         height: Height,
-        /// Its block.
+        /// Hash of the last imported block.
         expected: Hash,
-        /// The block here.
+        /// Hash of the locally stored block.
         stored: Hash,
     },
     /// The store failed.
@@ -631,14 +635,14 @@ pub enum Takeover {
     Unreadable(Height, String),
 }
 
-fn begins(after: Option<(Height, Hash)>, reader: &Reader) -> Option<Takeover> {
+fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<Takeover> {
     let (height, hash) = after?;
     let tip = reader.tip().height;
     if tip < height {
         return Some(Takeover::Missing { after: height, tip });
     }
     match reader.hash(height) {
-        // What is filled in later is linked to the tip by hash, and missing bodies are a reason of their own.
+        // Backfilled blocks are hash-linked to the tip. Missing bodies are reported separately.
         Ok(None) => None,
         Ok(Some(stored)) => {
             (stored != hash).then_some(Takeover::Different { height, expected: hash, stored })
@@ -647,15 +651,17 @@ fn begins(after: Option<(Height, Hash)>, reader: &Reader) -> Option<Takeover> {
     }
 }
 
-/// The reason of a node that the other members do not count as a voter, or whose disk was rolled back.
+/// Ineligibility reason for a node that the other members do not count as a voter, or whose disk was rolled
+/// back.
 pub const NO_SAY: &str = "this node has no vote in the cluster";
 
-/// The reason of a member with other settings; `baton cluster status` shows which ones.
+/// Ineligibility reason for a member whose settings differ from the leader's. `baton cluster status` shows
+/// the differences.
 pub const DIFFERS: &str = "this node's settings differ from the leader's";
 
-/// Bounds of what the others are told.
-const MOST_REASONS: usize = 8;
-const LONGEST_REASON: usize = 200;
+/// Maximum number of reasons in a status report.
+const MAX_REASONS: usize = 8;
+const MAX_REASON_BYTES: usize = 200;
 
 impl Actor for Supervisor {
     type Context = Context<Self>;
@@ -663,8 +669,8 @@ impl Actor for Supervisor {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.follow_pause();
         ctx.run_interval(self.config.look_after, |this, ctx| {
-            this.look_after_producers(ctx);
-            this.begin_signer_look(ctx);
+            this.check_producers(ctx);
+            this.begin_signer_check(ctx);
         });
         ctx.run_interval(self.config.times.heartbeat, Self::tick);
     }

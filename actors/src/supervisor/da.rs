@@ -1,11 +1,12 @@
-//! A leader whose blocks do not come to DA, while the DA layers of other members answer.
+//! Hands off leadership when the leader cannot reach DA but another member can.
 //!
-//! Each member has its own way to DA, often a DA node of its own, and only the leader posts. No block is
-//! due while DA has no room, so blocks that do not come tell nothing. Once what waits for DA has waited
-//! for longer than a limit, the leader asks the others how far their DA layers are, and gives leadership
-//! to one whose answers where its own does not, or is well ahead of its own. When everybody shares the
-//! outage nobody is better, and the leader stays (hazards L3, S5). It goes on producing meanwhile: DA is
-//! no part of being eligible.
+//! Each member has its own DA connection, often through its own DA node, and only the leader posts blocks.
+//! The stall watchdog does not detect a DA outage, because no block is due while production waits for DA.
+//!
+//! When a DA stall exceeds a limit, the leader polls the members for their DA heights. It hands off to a
+//! member whose DA layer responds while its own does not, or whose DA layer is well ahead. If the outage
+//! affects all members, the leader stays (hazards L3, S5). DA health does not affect eligibility, so the
+//! leader keeps its grant throughout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,37 +21,38 @@ use super::Supervisor;
 use super::handoff::Why;
 use super::peers::{Moment, Unfit};
 
-/// DA blocks by which a DA layer that answers may be behind another one: they are asked one after the
-/// other, and are nodes of one network.
-const BEHIND: u64 = 10;
+/// Number of DA blocks by which healthy DA nodes may differ. They follow the same network but are not polled
+/// at the same instant.
+const DA_HEIGHT_TOLERANCE: u64 = 10;
 
-/// Looks for how long what waits for DA has waited.
+/// Measures the duration of a DA stall and schedules polls of the other members.
 #[derive(Debug)]
 pub struct DaWatch {
     limit: Duration,
-    /// The pause between two questions to the others.
-    every: Duration,
+    /// Minimum interval between polls.
+    poll_interval: Duration,
     since: Option<Moment>,
-    asked: Option<Moment>,
-    /// The answers to the last question are not here yet.
-    asking: bool,
+    last_poll: Option<Moment>,
+    /// Whether a poll is in flight.
+    poll_in_flight: bool,
 }
 
 impl DaWatch {
-    /// A watch that lets the others be asked after so long, and so often.
+    /// Creates a watch that polls once a stall has lasted for `limit`, and then once per `poll_interval`.
     #[must_use]
-    pub const fn new(limit: Duration, every: Duration) -> Self {
-        Self { limit, every, since: None, asked: None, asking: false }
+    pub const fn new(limit: Duration, poll_interval: Duration) -> Self {
+        Self { limit, poll_interval, since: None, last_poll: None, poll_in_flight: false }
     }
 
-    /// Whether it has waited for longer than the limit.
+    /// Returns whether the stall has reached the limit.
     #[must_use]
     pub fn is_in_trouble(&self, now: Moment) -> bool {
         self.since.is_some_and(|since| now.saturating_sub(since) >= self.limit)
     }
 
-    /// Looks again. `waits`: this node holds a grant, and DA takes or shows nothing. Says whether the
-    /// others are to be asked now.
+    /// Updates the watch and returns whether to poll the members now.
+    ///
+    /// `waits` is true if this node holds a grant and is stalled on DA.
     pub fn look(&mut self, now: Moment, waits: bool) -> bool {
         if !waits {
             self.since = None;
@@ -60,33 +62,34 @@ impl DaWatch {
             return false;
         }
         self.since.get_or_insert(now);
-        let rests = self.asked.is_some_and(|at| now.saturating_sub(at) < self.every);
-        if self.asking || rests || !self.is_in_trouble(now) {
+        let too_soon = self.last_poll.is_some_and(|at| now.saturating_sub(at) < self.poll_interval);
+        if self.poll_in_flight || too_soon || !self.is_in_trouble(now) {
             return false;
         }
-        self.asking = true;
-        self.asked = Some(now);
+        self.poll_in_flight = true;
+        self.last_poll = Some(now);
         true
     }
 
-    /// The answers are here, or will never be.
+    /// Records that the poll has completed or failed.
     pub fn answered(&mut self) {
-        self.asking = false;
+        self.poll_in_flight = false;
     }
 }
 
-/// Why a member's DA layer is no better than this node's own.
-fn no_better(own: Option<DaHeight>, other: Option<DaHeight>) -> Result<(), Unfit> {
+/// Succeeds if the other member's DA layer is better than this node's. `None` means that a DA layer did not
+/// respond.
+fn check_better_da(own: Option<DaHeight>, other: Option<DaHeight>) -> Result<(), Unfit> {
     match (own, other) {
         (_, None) => Err(Unfit::NoDa),
         (None, Some(_)) => Ok(()),
-        (Some(own), Some(other)) if other.0.saturating_sub(own.0) > BEHIND => Ok(()),
+        (Some(own), Some(other)) if other.0.saturating_sub(own.0) > DA_HEIGHT_TOLERANCE => Ok(()),
         (Some(_), Some(_)) => Err(Unfit::SameDa),
     }
 }
 
 impl Supervisor {
-    /// What waits for DA, or for what DA holds.
+    /// Returns whether DA submission is failing or the executor is paused waiting for DA.
     fn waits_for_da(&self) -> bool {
         let is_held_up = self.pause.is_some() && !self.due && self.plan.pause().is_none();
         self.da_trouble.is_some() || is_held_up
@@ -103,13 +106,13 @@ impl Supervisor {
             return;
         }
         self.metrics.da_questions.inc();
-        let asked = self.links.cluster.ask_da.send(AskDa).timeout(self.config.reply_within * 2);
+        let poll = self.links.cluster.ask_da.send(AskDa).timeout(self.config.reply_within * 2);
         ctx.spawn(
-            asked.into_actor(self).map(move |heads, this, ctx| this.end_da_question(grant, heads, ctx)),
+            poll.into_actor(self).map(move |heads, this, ctx| this.end_da_poll(grant, heads, ctx)),
         );
     }
 
-    fn end_da_question(
+    fn end_da_poll(
         &mut self,
         grant: Grant,
         heads: Result<BTreeMap<MemberId, DaHeight>, MailboxError>,
@@ -131,7 +134,7 @@ impl Supervisor {
             if self.peers.is_cooling(id, now) {
                 return Err(Unfit::Cooling);
             }
-            no_better(own, heads.get(&id).copied())
+            check_better_da(own, heads.get(&id).copied())
         };
         match self.peers.best_of(&self.position(), self.settings(), now, within, is_better) {
             Ok(to) => {
@@ -143,7 +146,7 @@ impl Supervisor {
                     debug!(%error, "hand-off not started");
                 }
             }
-            Err(reason) if self.vain_da.says(&reason) => {
+            Err(reason) if self.da_log.says(&reason) => {
                 info!(
                     reason,
                     "DA accepts no blocks, and no other member has a better DA layer: this node keeps leading"
@@ -201,12 +204,12 @@ mod tests {
     #[test]
     fn a_da_layer_is_better_that_answers_or_is_well_ahead() {
         let height = |height| Some(DaHeight(height));
-        assert!(no_better(None, height(1)).is_ok());
-        assert!(no_better(height(100), height(111)).is_ok(), "this node's DA node has lost the network");
+        assert!(check_better_da(None, height(1)).is_ok());
+        assert!(check_better_da(height(100), height(111)).is_ok(), "this node's DA node has lost the network");
         for (own, other) in
             [(None, None), (height(1), None), (height(100), height(110)), (height(9), height(1))]
         {
-            assert!(no_better(own, other).is_err(), "S5: {own:?} {other:?}");
+            assert!(check_better_da(own, other).is_err(), "S5: {own:?} {other:?}");
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Who stands for election: the campaign gate and the caretaker's call.
+//! Decides when this node may become a candidate.
 //!
-//! A node that may not produce leaves the election to one that may and can win. When no leader
-//! appears it stands all the same, as caretaker: a cluster without a leader helps nobody (P6).
+//! An ineligible node stays out of an election while an eligible voter can win it. If no leader appears in
+//! time, the ineligible node starts an election anyway, because the cluster needs a leader. If it wins, it is
+//! a *caretaker*: it leads only until an eligible member can take over (P6).
 
 use std::time::Duration;
 
@@ -9,104 +10,109 @@ use baton_messages::types::{MemberId, Role};
 
 use super::peers::{Moment, Peers, Position, Times};
 
-/// What Raft is told.
+/// A command for Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Whether an election time-out makes this member stand.
+    /// Sets whether an election timeout makes this node a candidate.
     Campaign(bool),
-    /// Stand now.
+    /// Starts an election immediately.
     Stand,
 }
 
-/// This member at the moment of a decision.
+/// This node's state at the time of a decision.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     pub now: Moment,
-    /// The others.
+    /// The membership and the other members' status reports.
     pub peers: &'a Peers,
-    /// It may produce.
+    /// Whether this node is eligible to produce blocks.
     pub eligible: bool,
-    /// It is shutting down.
+    /// Whether this node is shutting down.
     pub closing: bool,
-    /// What it is.
+    /// This node's Raft role.
     pub role: Role,
-    /// Its log.
+    /// This node's log position.
     pub position: Position,
 }
 
-/// The gate, and how long no leader was heard.
+/// Controls this node's candidacy, based on its eligibility and the time without a leader.
 #[derive(Debug)]
 pub struct Gate {
     times: Times,
-    told: Option<bool>,
+    campaign_allowed: Option<bool>,
     leader: Option<MemberId>,
-    /// When the leader was seen or heard last, or the node began to listen.
+    /// Time of the last leader activity, or zero if there has been none since startup.
     led_at: Moment,
-    stood_at: Option<Moment>,
-    /// How often it stood since, without a leader.
-    in_vain: u32,
+    last_forced_at: Option<Moment>,
+    /// Number of forced elections since a leader was last elected.
+    forced_elections: u32,
 }
 
-/// The pause between two attempts is doubled so often. Votes are on two disks before they count: where those take longer
-/// than an election, another attempt would end the one that is under way, for ever (hazard S6).
-const DOUBLED: u32 = 4;
+/// Maximum number of times that the delay between forced elections doubles.
+///
+/// A vote counts only after two disk syncs, which can take longer than an election timeout. Without backoff,
+/// each new attempt would then abort the previous one forever (hazard S6).
+const MAX_BACKOFF_DOUBLINGS: u32 = 4;
 
 impl Gate {
-    /// A gate that begins to listen now, which is the beginning of time.
+    /// Creates a gate whose clock starts at zero.
     #[must_use]
     pub const fn new(times: Times) -> Self {
-        Self { times, told: None, leader: None, led_at: Duration::ZERO, stood_at: None, in_vain: 0 }
+        Self { times, campaign_allowed: None, leader: None, led_at: Duration::ZERO, last_forced_at: None, forced_elections: 0 }
     }
 
-    /// Whoever is made leader counts as heard at that moment.
+    /// Records a leader change. The election of a new leader counts as leader activity.
     pub fn leader_changed(&mut self, leader: Option<MemberId>, now: Moment) {
         if self.leader != leader && leader.is_some() {
-            (self.led_at, self.in_vain) = (now, 0);
+            (self.led_at, self.forced_elections) = (now, 0);
         }
         self.leader = leader;
     }
 
-    /// A leader was heard, by Raft too. That a member is there which once led says nothing: openraft
-    /// names whom the stored vote names, also when that one came back and leads nothing any more.
+    /// Records activity of the current leader.
+    ///
+    /// Call this only if Raft also receives messages from that member as leader. A status report alone is not
+    /// enough: openraft takes the leader from the stored vote, even if that member has restarted and no
+    /// longer leads.
     pub fn heard(&mut self, leader: MemberId, now: Moment) {
         if self.leader == Some(leader) {
             self.led_at = self.led_at.max(now);
         }
     }
 
-    /// Raft was started again and knows nothing of what it was told.
+    /// Makes the next update resend the campaign setting, which Raft loses when it restarts.
     pub fn forget(&mut self) {
-        self.told = None;
+        self.campaign_allowed = None;
     }
 
-    /// Whether some leader was heard not longer ago than the longest election time-out.
+    /// Returns whether a leader was active within the maximum election timeout.
     #[must_use]
     pub fn is_led(&self, now: Moment) -> bool {
         now.saturating_sub(self.led_at) < self.times.election_max
     }
 
-    /// Looks again.
+    /// Updates the gate and returns the commands for Raft.
     pub fn look(&mut self, view: &View<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
         if view.role == Role::Leader {
             self.led_at = view.now;
         }
-        if let Some(allowed) = self.may_stand(view)
-            && self.told != Some(allowed)
+        if let Some(allowed) = self.may_campaign(view)
+            && self.campaign_allowed != Some(allowed)
         {
-            self.told = Some(allowed);
+            self.campaign_allowed = Some(allowed);
             actions.push(Action::Campaign(allowed));
         }
-        if self.must_stand(view) {
-            self.stood_at = Some(view.now);
-            self.in_vain += 1;
+        if self.must_force_election(view) {
+            self.last_forced_at = Some(view.now);
+            self.forced_elections += 1;
             actions.push(Action::Stand);
         }
         actions
     }
 
-    /// `None`: the membership is not known, leave it as it is.
-    fn may_stand(&self, view: &View<'_>) -> Option<bool> {
+    /// Returns whether this node may be a candidate, or `None` while the membership is unknown.
+    fn may_campaign(&self, view: &View<'_>) -> Option<bool> {
         view.peers.own()?;
         if view.closing {
             return Some(false);
@@ -117,29 +123,32 @@ impl Gate {
         if self.is_led(view.now) || view.now < self.times.election_max * 2 {
             return Some(false);
         }
-        Some(self.is_overdue(view) || !self.somebody_can(view))
+        Some(self.is_overdue(view) || !self.eligible_voter_can_win(view))
     }
 
-    /// Somebody who may produce is heard from and can win: votes compare last entries.
-    fn somebody_can(&self, view: &View<'_>) -> bool {
+    /// Returns whether an eligible voter is reachable and has a log at least as recent as this node's.
+    fn eligible_voter_can_win(&self, view: &View<'_>) -> bool {
         let within = self.times.election_max * 2;
         let mut others = view.peers.recent_voters(view.now, within);
-        others.any(|told| told.is_eligible() && !told.silent && view.position.is_matched_by(told))
+        others.any(|report| report.is_eligible() && !report.silent && view.position.is_matched_by(report))
     }
 
-    fn must_stand(&self, view: &View<'_>) -> bool {
+    fn must_force_election(&self, view: &View<'_>) -> bool {
         let free = view.peers.is_voter() && !view.closing && !view.eligible && view.role == Role::Follower;
-        let since = self.stood_at.map_or(Duration::ZERO, |at| view.now.saturating_sub(at));
-        let pause = self.patience(view) * 2u32.pow(self.in_vain.saturating_sub(1).min(DOUBLED));
-        free && self.is_overdue(view) && (self.stood_at.is_none() || since >= pause)
+        let since = self.last_forced_at.map_or(Duration::ZERO, |at| view.now.saturating_sub(at));
+        let pause = self.leaderless_timeout(view) * 2u32.pow(self.forced_elections.saturating_sub(1).min(MAX_BACKOFF_DOUBLINGS));
+        free && self.is_overdue(view) && (self.last_forced_at.is_none() || since >= pause)
     }
 
     fn is_overdue(&self, view: &View<'_>) -> bool {
-        view.now.saturating_sub(self.led_at) >= self.patience(view)
+        view.now.saturating_sub(self.led_at) >= self.leaderless_timeout(view)
     }
 
-    /// Two rounds of elections, and a turn of one's own: two caretakers must not split the votes.
-    fn patience(&self, view: &View<'_>) -> Duration {
+    /// Returns the time without a leader after which this node forces an election.
+    ///
+    /// The delay is two election rounds plus an offset per voter, so that two caretaker candidates do not
+    /// split the vote.
+    fn leaderless_timeout(&self, view: &View<'_>) -> Duration {
         let Times { heartbeat, election_min, election_max } = self.times;
         (election_min + election_max) * 2 + heartbeat * 2 * view.peers.rank()
     }
@@ -182,7 +191,7 @@ mod tests {
         assert_eq!(gate.look(&view(&peers, 0)), [SHUT]);
         peers.told(fit(2, 10), at(290));
         assert_eq!(gate.look(&view(&peers, 400)), []);
-        // It is not heard any more: now anybody may.
+        // Once the eligible voter is unavailable, any voter may be a candidate.
         let mut late = Gate::new(Times::default());
         assert_eq!(late.look(&view(&peers, 400)), [SHUT]);
         peers.told(Condition { closing: true, ..fit(2, 10) }, at(401));
@@ -215,7 +224,7 @@ mod tests {
         }
     }
 
-    /// It came back and lacks what it had: it tells how it is, and nobody leads.
+    /// The former leader restarts with a shorter log. It sends status reports but does not lead.
     #[test]
     fn a_former_leader_without_leadership_does_not_block_candidates() {
         let (mut gate, mut peers) = (gate(), cluster(3));
@@ -234,7 +243,7 @@ mod tests {
         let (mut gate, mut peers) = (gate(), cluster(3));
         let mut stood = vec![];
         for now in (0..4_000).step_by(30) {
-            // Somebody could, and does not.
+            // An eligible voter exists but never starts an election.
             peers.told(fit(2, 10), at(now));
             if gate.look(&view(&peers, now)).contains(&Action::Stand) {
                 stood.push(now);

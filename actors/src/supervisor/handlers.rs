@@ -1,4 +1,4 @@
-//! What the supervisor hears.
+//! The supervisor's message handlers.
 
 use actix::{ActorFutureExt, Context, Handler, MessageResult, ResponseActFuture, ResponseFuture, WrapFuture};
 use baton_messages::cluster::{
@@ -25,14 +25,16 @@ use super::timeline::Cause;
 use super::{DIFFERS, NO_SAY, Supervisor};
 
 impl Supervisor {
-    /// Why there is another leader. A voter knows every hand-off: the candidate says so when it asks for the vote. A
-    /// learner goes by what the leader before reported last.
+    /// Determines the cause of a leader change.
+    ///
+    /// A voter recognises a hand-off from the candidate's vote request. A learner receives no vote requests,
+    /// so it relies on the previous leader's last status report.
     fn cause(&self, message: &LeadershipChanged) -> Cause {
         let (now, within) = (self.now(), self.config.times.election_max);
         let Some((term, before)) = self.timeline.known() else { return Cause::Start };
         let is_silent = match before == self.sources.member {
             true => self.silence.is_on(),
-            false => self.peers.recent(before, now, within).is_some_and(|told| told.silent),
+            false => self.peers.recent(before, now, within).is_some_and(|report| report.silent),
         };
         let is_learner = self.peers.own().is_some() && !self.peers.is_voter();
         match message.handed_over {
@@ -45,7 +47,7 @@ impl Supervisor {
         }
     }
 
-    /// One line for each leader, by name.
+    /// Logs each new leader once, by name.
     fn log_leader(&mut self, message: &LeadershipChanged) {
         let Some(leader) = message.leader else {
             return debug!(term = message.term.0, role = ?message.role, "no known leader");
@@ -69,7 +71,7 @@ impl Supervisor {
         if self.failover.is_none() {
             self.failover = info_span!("failover", term = tracing::field::Empty);
         }
-        // Elections in vain are no part of its name.
+        // Label the span only with the term of a successful election.
         if message.leader.is_some() {
             self.failover.record("term", message.term.0);
         }
@@ -98,7 +100,7 @@ impl Handler<LeadershipChanged> for Supervisor {
         self.metrics.term.set(i64::try_from(message.term.0).unwrap_or(i64::MAX));
         self.follow_failover(&message);
         self.leader = message.leader;
-        // Its own settings are the leader's now.
+        // The leader's settings are the reference, so they cannot differ.
         if message.role == Role::Leader && self.plan.trouble(Part::Settings).is_some() {
             self.health(Part::Settings, None, ctx);
         }
@@ -115,7 +117,7 @@ impl Handler<TermApplied> for Supervisor {
     fn handle(&mut self, message: TermApplied, ctx: &mut Context<Self>) {
         let actions = self.plan.term_applied(message.term, message.tip.height);
         self.act(actions, ctx);
-        self.tell_if_changed();
+        self.report_if_changed();
     }
 }
 
@@ -134,7 +136,7 @@ impl Handler<Applied> for Supervisor {
         let actions = self.plan.applied(message.tip.height);
         self.act(actions, ctx);
         self.check_again();
-        self.tell_if_changed();
+        self.report_if_changed();
     }
 }
 
@@ -145,7 +147,7 @@ impl Handler<ExecutionFollowed> for Supervisor {
         let actions = self.plan.executed_to(message.height);
         self.act(actions, ctx);
         self.check_again();
-        self.tell_if_changed();
+        self.report_if_changed();
     }
 }
 
@@ -156,7 +158,7 @@ impl Handler<BlockExecuted> for Supervisor {
         let actions = self.plan.block_executed(message.0.height);
         self.act(actions, ctx);
         self.check_again();
-        self.tell_if_changed();
+        self.report_if_changed();
     }
 }
 
@@ -175,7 +177,8 @@ impl Handler<ExecutionTrouble> for Supervisor {
 impl Handler<LeaseChanged> for Supervisor {
     type Result = ();
 
-    /// A lapsed lease only pauses: the executor's proposals are refused before the append.
+    /// Keeps the grant when the lease lapses. Raft rejects proposals before appending them, so the executor
+    /// only pauses.
     fn handle(&mut self, message: LeaseChanged, _: &mut Context<Self>) {
         self.lapsed = (!message.held).then_some(message.term);
         self.check_again();
@@ -186,7 +189,7 @@ impl Handler<RaftHealthChanged> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, message: RaftHealthChanged, ctx: &mut Context<Self>) {
-        // Another instance of openraft has not heard what the one before was told.
+        // A restarted openraft instance has lost the campaign setting.
         self.gate.forget();
         self.health(Part::Raft, message.trouble, ctx);
     }
@@ -224,10 +227,10 @@ impl Handler<DaStateChanged> for Supervisor {
 
     fn handle(&mut self, message: DaStateChanged, _: &mut Context<Self>) {
         self.da_trouble = message.trouble;
-        // A new submitter has not been refused anything yet: what an earlier one has learned holds.
+        // A new submitter has not discovered a size limit yet, so keep the limit that an earlier one found.
         if message.max_block_bytes.is_some() && message.max_block_bytes != self.max_block_bytes {
             self.max_block_bytes = message.max_block_bytes;
-            self.tell_producers();
+            self.notify_producers();
         }
     }
 }
@@ -252,7 +255,7 @@ impl Handler<MembersChanged> for Supervisor {
         };
         let (voters, learners) = (names(&message.voters), names(&message.learners));
         match message.joint {
-            // Both configurations are in force for a moment.
+            // The joint configuration is temporary.
             true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
             false => info!(version = message.version.0, voters, learners, "membership"),
         }
@@ -273,7 +276,7 @@ impl Handler<MemberTold> for Supervisor {
                 self.timeline.sign(now);
                 self.gate.heard(condition.member, now);
             }
-            // A witness has no settings: what it hashes is not what it would produce with.
+            // A witness produces no blocks, so its settings hash is not compared.
             let has_settings = !condition.witness && !self.config.witness;
             let differs = has_settings && condition.config != self.config.settings;
             let differs = differs.then(|| DIFFERS.to_owned());
@@ -303,19 +306,18 @@ impl Handler<HandOff> for Supervisor {
         }
         let to = match to {
             Ok(to) => to,
-            // Whether this node leads, and is not at it already, is said before whether there is such
-            // a voter.
+            // `NotLeader` and `InProgress` take precedence over an unknown target.
             Err(error) => return ready(Err(self.may_hand_over().err().unwrap_or(error))),
         };
-        // Asked again, because the first answer was lost.
+        // The target already leads. The request is probably a retry after a lost reply.
         if let (Some(own), Ok(term)) = (to.filter(|to| self.peers.own() == Some(*to)), self.may_hand_over()) {
             let name = message.to.unwrap_or_else(|| own.to_string());
             return ready(Ok(HandedOff { to: name, term }));
         }
         let (ended, end) = oneshot::channel();
-        let before = self.asked.replace(ended);
+        let before = self.hand_off_reply.replace(ended);
         if let Err(error) = self.begin_hand_over(to, Why::Operator, ctx) {
-            self.asked = before;
+            self.hand_off_reply = before;
             return ready(Err(error));
         }
         Box::pin(async move {
@@ -330,7 +332,7 @@ fn ready<T: 'static>(answer: T) -> ResponseFuture<T> {
 }
 
 impl Supervisor {
-    /// Whether the others can do without this node.
+    /// Checks whether the cluster can continue without this node.
     fn can_be_spared(&self) -> Result<(), StopRefused> {
         if self.stranger_to.is_some() {
             return Ok(());
@@ -347,7 +349,7 @@ impl Handler<StandingChanged> for Supervisor {
     fn handle(&mut self, message: StandingChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             _ if self.closing => {}
-            // A disk that was put back comes with the reason.
+            // After a disk rollback, the text also contains the reason.
             Some(by) if by.contains(": ") => warn!("{NO_SAY}: stop it. {by}"),
             Some(by) => warn!(according_to = by, "removed from the cluster: stop this node"),
             None => info!("this node is a member of the cluster again"),
@@ -370,7 +372,7 @@ impl Handler<PrepareStop> for Supervisor {
 impl Handler<Shutdown> for Supervisor {
     type Result = ResponseActFuture<Self, ()>;
 
-    /// A leader gives leadership away first, when somebody can take it.
+    /// Hands off leadership first if this node leads and another member can take over.
     fn handle(&mut self, _: Shutdown, ctx: &mut Context<Self>) -> Self::Result {
         if !self.closing
             && !self.peers.is_sole_voter()

@@ -1,9 +1,12 @@
-//! Giving leadership to another voter, step by step.
+//! State machine for a hand-off of leadership to another voter, the *target*.
 //!
-//! The target must be level while this node still produces; then the producers finish their last
-//! block, the target shows that it has it, and only then Raft is asked. Up to there every failure
-//! ends where it began: this node goes on in the same term (hazards F2, F3, F4). Afterwards there is
-//! no second attempt for the same order (F1).
+//! 1. `CatchingUp`: this node keeps producing until the target is nearly caught up.
+//! 2. `Closing`: the producers finish their last block and stop.
+//! 3. `Matching`: the target reports that it has stored and executed that block.
+//! 4. `Transferring`: Raft transfers leadership.
+//!
+//! A failure before step 4 aborts the hand-off, and this node resumes in the same term (hazards F2, F3, F4).
+//! A transfer that may have taken effect is never retried (F1).
 
 use std::time::Duration;
 
@@ -13,25 +16,25 @@ use baton_messages::types::{MemberId, Term};
 
 use super::peers::{Moment, Position, Times, Unfit};
 
-/// Entries by which a target may be behind when the producers are stopped: it has them before
-/// the last block is executed.
-const NEARLY: u64 = 64;
+/// Maximum lag of the target, in log entries, at which the producers are stopped. The target can fetch these
+/// entries while the last block executes.
+const MAX_TARGET_LAG: u64 = 64;
 
-/// Why leadership is given away.
+/// Reason for a hand-off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Why {
-    /// An operator asked.
+    /// An operator requested it.
     Operator,
     /// The node is shutting down.
     Shutdown,
-    /// The node leads and is not fit to produce.
+    /// The leader is not eligible to produce blocks.
     Unfit,
-    /// The node leads, and its DA layer does not answer.
+    /// The leader's DA layer is unreachable or behind.
     Da,
 }
 
 impl Why {
-    /// The word in logs and metrics.
+    /// Returns the label used in logs and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -43,93 +46,93 @@ impl Why {
     }
 }
 
-/// Why a hand-off ends before Raft is asked: this node keeps leading.
+/// Reason why a hand-off ended without a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Abort {
-    /// The term is over.
+    /// This node no longer leads the term of the hand-off.
     #[error("this node no longer leads term {0}")]
     NotLeading(Term),
-    /// The target became unfit.
+    /// The target can no longer take over.
     #[error("{name} cannot take over: {reason}")]
     Target {
         /// The name of the target.
         name: String,
-        /// Why it cannot.
+        /// Reason why the target cannot take over.
         reason: Unfit,
     },
-    /// It took too long.
+    /// The deadline passed during the described step.
     #[error("timed out {0}")]
     TimedOut(String),
     /// The producers stopped before their last block was decided.
     #[error("the last block was not committed in time")]
     Undecided,
-    /// Raft refused, and did nothing.
+    /// Raft rejected the transfer without starting it.
     #[error("{0}")]
     Raft(TransferError),
 }
 
-/// What the actor does next.
+/// An action for the supervisor to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Let the producers finish their last block and stop them.
+    /// Lets the producers finish their last block, then stops them.
     Close,
-    /// Ask Raft.
+    /// Requests the leadership transfer from Raft.
     Transfer {
         /// The term this node leads.
         term: Term,
-        /// To whom.
+        /// The target.
         to: MemberId,
     },
-    /// It is over. `Aborted` and `NotLeader` mean that nothing was done.
+    /// Ends the hand-off. The errors `Aborted` and `NotLeader` mean that no transfer was started.
     End(Result<HandedOff, HandOffError>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Until the target is nearly level; this node produces.
-    Level,
-    /// Until the producers have stopped.
+    /// Waiting for the target to nearly catch up, while this node keeps producing.
+    CatchingUp,
+    /// Waiting for the producers to stop.
     Closing,
-    /// Until the target shows that it has everything.
+    /// Waiting for the target to store the whole log and execute the last block.
     Matching,
-    /// Until Raft answers.
+    /// Waiting for Raft's reply.
     Transferring,
 }
 
-/// The world at the moment of a decision.
+/// This node's state at the time of a decision.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     pub now: Moment,
-    /// The term this node leads, if it does.
+    /// The current term, if this node is the leader.
     pub leads: Option<Term>,
-    /// Producers run.
+    /// Whether the producers are running.
     pub producing: bool,
-    /// Its log and chain.
+    /// This node's log position and tip.
     pub position: Position,
-    /// The target's latest condition, or why it cannot take over.
+    /// The target's latest status report, or the reason why it cannot take over.
     pub target: Result<&'a Condition, &'a Unfit>,
 }
 
 #[derive(Clone, Debug)]
 pub struct HandOver {
-    /// To whom.
+    /// The target.
     pub to: MemberId,
     pub name: String,
-    /// The term that is given away.
+    /// The term in which the hand-off started.
     pub term: Term,
     pub why: Why,
     times: Times,
     step: Step,
-    /// Producers were stopped for it, or Raft was asked.
+    /// Whether the hand-off has stopped the producers or requested the transfer.
     tried: bool,
-    /// When it gives up, up to the transfer.
+    /// Deadline for requesting the transfer.
     deadline: Moment,
-    /// Raft refused a moment ago: it is not asked again before this.
-    rests_until: Moment,
+    /// Earliest time to retry after Raft rejected the transfer because the target was behind.
+    retry_at: Moment,
 }
 
 impl HandOver {
-    /// A hand-over that begins now and gives up after `within`, unless Raft was asked by then.
+    /// Starts a hand-off that aborts unless it requests the transfer before `within` has elapsed.
     #[must_use]
     pub fn new(
         to: (MemberId, String),
@@ -146,38 +149,38 @@ impl HandOver {
             term,
             why,
             times,
-            step: Step::Level,
+            step: Step::CatchingUp,
             tried: false,
             deadline: now + within,
-            rests_until: now,
+            retry_at: now,
         }
     }
 
-    /// What it waits for, for status and log.
+    /// Describes the current step for status output and logs.
     #[must_use]
     pub fn waits_for(&self) -> String {
         let Self { name, .. } = self;
         match self.step {
-            Step::Level => format!("waiting for {name} to catch up"),
+            Step::CatchingUp => format!("waiting for {name} to catch up"),
             Step::Closing => "finishing the last block".to_owned(),
             Step::Matching => format!("waiting for {name} to store and execute the last block"),
             Step::Transferring => format!("waiting for {name} to become leader"),
         }
     }
 
-    /// Whether Raft was asked: there is no way back by ourselves.
+    /// Returns whether the transfer was requested. From then on, only Raft's reply can end the hand-off.
     #[must_use]
     pub fn is_transferring(&self) -> bool {
         self.step == Step::Transferring
     }
 
-    /// Whether the target had its chance: producers were stopped for it, or Raft was asked.
+    /// Returns whether the hand-off has stopped the producers or requested the transfer.
     #[must_use]
     pub const fn was_tried(&self) -> bool {
         self.tried
     }
 
-    /// Looks again.
+    /// Advances the state machine and returns the actions to perform.
     pub fn look(&mut self, view: &View<'_>) -> Vec<Action> {
         if self.step == Step::Transferring {
             return vec![];
@@ -195,18 +198,19 @@ impl HandOver {
             return abort(&Abort::TimedOut(self.waits_for()));
         }
         match self.step {
-            Step::Level | Step::Matching if !is_nearly_level(&view.position, target) => vec![],
-            // Also one that began without producers, when they started meanwhile.
-            Step::Level | Step::Matching if view.producing => {
+            Step::CatchingUp | Step::Matching if !is_nearly_caught_up(&view.position, target) => vec![],
+            // This also covers producers that started after the hand-off began.
+            Step::CatchingUp | Step::Matching if view.producing => {
                 (self.step, self.tried) = (Step::Closing, true);
                 vec![Action::Close]
             }
-            Step::Level | Step::Matching => self.match_last(view, target),
+            Step::CatchingUp | Step::Matching => self.match_last(view, target),
             Step::Closing | Step::Transferring => vec![],
         }
     }
 
-    /// The producers have stopped; not all of them had finished when `finished` is false.
+    /// Records that the producers have stopped. `finished` is false if any of them did not complete its last
+    /// block.
     pub fn closed(&mut self, finished: bool, now: Moment) -> Vec<Action> {
         if self.step != Step::Closing {
             return vec![];
@@ -215,7 +219,7 @@ impl HandOver {
             return abort(&Abort::Undecided);
         }
         self.step = Step::Matching;
-        // From here on nothing is produced: not for long.
+        // Production has stopped, so shorten the deadline.
         self.deadline = self.deadline.min(now + self.times.election_max * 2);
         vec![]
     }
@@ -224,20 +228,20 @@ impl HandOver {
         self.step = Step::Matching;
         let has_all = view.position.is_matched_by(target) && target.tip >= view.position.tip;
         let has_executed = target.executed >= target.tip || planted(Mutation::HandOffUnexecuted);
-        if !has_all || !has_executed || view.now < self.rests_until {
+        if !has_all || !has_executed || view.now < self.retry_at {
             return vec![];
         }
         (self.step, self.tried) = (Step::Transferring, true);
         vec![Action::Transfer { term: self.term, to: self.to }]
     }
 
-    /// How long it rests when Raft has not heard yet that the target has everything.
+    /// Returns the retry delay after Raft rejected the transfer because the target was behind.
     #[must_use]
     pub fn rest(&self) -> Duration {
         (self.times.heartbeat / 10).max(Duration::from_millis(1))
     }
 
-    /// Raft answered; `None`: it did not in time.
+    /// Handles Raft's reply to the transfer request. `answer` is `None` after a timeout.
     pub fn transferred(
         &mut self,
         now: Moment,
@@ -247,11 +251,11 @@ impl HandOver {
         let failed = |reason: String| vec![Action::End(Err(HandOffError::Failed(reason)))];
         match answer {
             Some(Ok((term, leader))) => vec![Action::End(Ok(HandedOff { to: name(leader), term }))],
-            // Something was appended after the target told how it is, or its acknowledgement is on
-            // its way: it comes.
+            // An entry was appended after the target's last report, or its acknowledgement is still in
+            // flight. Retry shortly.
             Some(Err(TransferError::Behind { .. })) => {
                 self.step = Step::Matching;
-                self.rests_until = now + self.rest();
+                self.retry_at = now + self.rest();
                 vec![]
             }
             Some(Err(error @ (TransferError::NotLeader(_) | TransferError::Target(_)))) => {
@@ -269,9 +273,9 @@ fn abort(reason: &Abort) -> Vec<Action> {
     vec![Action::End(Err(HandOffError::Aborted(reason.to_string())))]
 }
 
-fn is_nearly_level(position: &Position, target: &Condition) -> bool {
+fn is_nearly_caught_up(position: &Position, target: &Condition) -> bool {
     let (_, last) = position.last_log;
-    last.0.saturating_sub(target.last_log.0) <= NEARLY
+    last.0.saturating_sub(target.last_log.0) <= MAX_TARGET_LAG
 }
 
 #[cfg(test)]
@@ -293,7 +297,7 @@ mod tests {
         View { now: at(now), leads: Some(TERM), producing: true, position: position(100), target: Ok(target) }
     }
 
-    /// A hand-over whose producers have stopped at 10 ms.
+    /// Returns a hand-off whose producers stopped at 10 ms.
     fn closed() -> HandOver {
         let mut hand_over = hand_over(Why::Operator);
         assert_eq!(hand_over.look(&view(0, &fit(2, 100))), [Action::Close]);
@@ -361,7 +365,7 @@ mod tests {
         assert_eq!(hand_over.look(&view(4_999, &fit(2, 0))), []);
         let waits = hand_over.waits_for();
         assert_eq!(hand_over.look(&view(5_000, &fit(2, 0))), abort(&Abort::TimedOut(waits)));
-        // Without production even less: two of the longest election time-outs.
+        // Once production has stopped, the limit is two maximum election timeouts.
         let mut closed = closed();
         let behind = fit(2, 99);
         assert_eq!(closed.look(&View { producing: false, ..view(309, &behind) }), []);

@@ -1,4 +1,4 @@
-//! Who should lead: standing, handing over, giving leadership away, falling silent.
+//! Carries out the supervisor's leadership decisions: candidacy, hand-offs and pausing heartbeats.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ use super::timeline::{Cause, Ended};
 use super::watchdog::{ABDICATION_PAUSE, Scene, others_can_elect};
 use super::{Supervisor, election};
 
-/// A leader that is unfit for less than this is starting.
-const MOMENT: Duration = Duration::from_secs(3);
+/// Grace period before an ineligible leader warns that no member can take over.
+const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
 impl Supervisor {
     pub(super) fn review_election(&mut self) {
@@ -55,7 +55,7 @@ impl Supervisor {
         }
     }
 
-    /// The term this node leads and can give away.
+    /// Returns the current term if this node leads and may start a hand-off.
     pub(super) fn may_hand_over(&self) -> Result<Term, HandOffError> {
         let Some(term) = self.leads() else {
             let (term, _) = self.plan.role();
@@ -67,7 +67,7 @@ impl Supervisor {
         Ok(term)
     }
 
-    /// Begins to give leadership to a voter, or to the best one.
+    /// Starts a hand-off to `to`, or to the best available voter if `to` is `None`.
     pub(super) fn begin_hand_over(
         &mut self,
         to: Option<MemberId>,
@@ -104,13 +104,15 @@ impl Supervisor {
         Ok(())
     }
 
-    /// The settings that others must share; a witness has none.
+    /// Returns the settings hash that a hand-off target must match, or `None` on a witness.
     pub(super) fn settings(&self) -> Option<Hash> {
         (!self.config.witness).then_some(self.config.settings)
     }
 
-    /// Whether somebody with other settings is better than nobody. Who stops would be succeeded by it
-    /// anyway, and who makes no blocks keeps the chain from going on.
+    /// Returns whether a member with different settings is an acceptable last resort.
+    ///
+    /// At shutdown, that member would be elected anyway. If this leader produces no blocks, keeping
+    /// leadership would halt the chain.
     fn takes_other_settings(&self, why: Why) -> bool {
         match why {
             Why::Shutdown => true,
@@ -119,7 +121,7 @@ impl Supervisor {
         }
     }
 
-    /// To whom.
+    /// Selects the hand-off target, or returns the reason why each voter cannot take over.
     pub(super) fn best(&self, why: Why) -> Result<MemberId, String> {
         let (now, within, position) = (self.now(), self.config.times.election_max, self.position());
         let best = self.peers.best(&position, self.settings(), now, within);
@@ -129,7 +131,7 @@ impl Supervisor {
         })
     }
 
-    /// Whether leadership can be given to a member.
+    /// Checks whether a member can take over leadership.
     fn fit(&self, to: MemberId, why: Why) -> Result<(), Unfit> {
         let (now, within) = (self.now(), self.config.times.election_max);
         let fit = self.peers.fitness(to, self.settings(), now, within);
@@ -148,10 +150,10 @@ impl Supervisor {
         };
         let producing = !self.running.is_empty();
         let actions = hand_over.look(&View { now, leads, producing, position, target });
-        self.carry_out(actions, ctx);
+        self.run_hand_over_actions(actions, ctx);
     }
 
-    fn carry_out(&mut self, actions: Vec<Action>, ctx: &mut Context<Self>) {
+    fn run_hand_over_actions(&mut self, actions: Vec<Action>, ctx: &mut Context<Self>) {
         for action in actions {
             match action {
                 Action::Close => self.begin_close(ctx),
@@ -161,7 +163,8 @@ impl Supervisor {
         }
     }
 
-    /// Lets the producers finish what they are at. They go on running until all have answered.
+    /// Requests that the producers finish their current block, and stops them once all have replied or timed
+    /// out.
     fn begin_close(&mut self, ctx: &mut Context<Self>) {
         let Some(hand_over) = &self.hand_over else { return };
         let reason = Halt::HandingOver(hand_over.name.clone()).to_string();
@@ -169,11 +172,11 @@ impl Supervisor {
         self.plan.hand_over(hand_over.name.clone());
         self.finishing = Some(None);
         let within = self.config.stop_within;
-        let asked = self.running.iter().filter_map(|child| child.finish()).map(|finish| {
+        let finish_requests = self.running.iter().filter_map(|child| child.finish()).map(|finish| {
             let stop = StopProducing { reason: reason.clone() };
             finish.send(stop).timeout(within)
         });
-        let finished = futures::future::join_all(asked);
+        let finished = futures::future::join_all(finish_requests);
         ctx.spawn(finished.into_actor(self).map(move |answers, this, ctx| {
             let finished = answers.iter().all(Result::is_ok);
             if this.hand_overs != generation || this.finishing != Some(None) {
@@ -181,7 +184,7 @@ impl Supervisor {
             }
             this.finishing = Some(Some(finished));
             match this.running.is_empty() {
-                // Something else stopped them meanwhile.
+                // The producers have already been stopped for another reason.
                 true => this.end_close(ctx),
                 false => {
                     this.plan.producers_stopping();
@@ -191,7 +194,7 @@ impl Supervisor {
         }));
     }
 
-    /// The producers are gone, and they were asked for their last block.
+    /// Advances the hand-off once the producers have both replied and stopped.
     pub(super) fn end_close(&mut self, ctx: &mut Context<Self>) {
         let Some(Some(finished)) = self.finishing else { return };
         if !self.running.is_empty() {
@@ -201,14 +204,14 @@ impl Supervisor {
         let now = self.now();
         let Some(hand_over) = &mut self.hand_over else { return };
         let actions = hand_over.closed(finished, now);
-        self.carry_out(actions, ctx);
+        self.run_hand_over_actions(actions, ctx);
     }
 
     fn begin_transfer(&mut self, term: Term, to: MemberId, ctx: &mut Context<Self>) {
         let cluster = &self.links.cluster;
         debug!(term = term.0, to = %self.peers.name(to), "asking raft to transfer leadership");
         self.plan.give_away(term);
-        // Raft gives up by itself after two of the longest election time-outs.
+        // Raft's own transfer timeout is two maximum election timeouts.
         let within = self.config.times.election_max * 4 + self.config.reply_within;
         let transfer = cluster.transfer.send(TransferLeadership { term, to }).timeout(within);
         ctx.spawn(transfer.into_actor(self).map(|answer, this, ctx| this.end_transfer(answer, ctx)));
@@ -226,7 +229,7 @@ impl Supervisor {
         if !hand_over.is_transferring() {
             ctx.run_later(hand_over.rest(), Self::review_hand_over);
         }
-        self.carry_out(actions, ctx);
+        self.run_hand_over_actions(actions, ctx);
         self.review(ctx);
     }
 
@@ -244,7 +247,7 @@ impl Supervisor {
         let by = ByOutcome { why: hand_over.why.name(), outcome };
         self.metrics.hand_overs.get_or_create(&by).inc();
         if end.is_err() {
-            // Who only was not ready yet may be in a moment.
+            // A target that was only not ready yet gets a short cooldown.
             let turns = if hand_over.was_tried() { ABDICATION_PAUSE } else { 1 };
             self.peers.failed(hand_over.to, self.now() + self.config.times.election_max * turns);
         }
@@ -254,7 +257,7 @@ impl Supervisor {
             Ok(_) | Err(HandOffError::Failed(_)) => self.plan.handed_over(),
             Err(_) => {
                 if closing && !self.running.is_empty() {
-                    // They were told to make no further block: others take their place at once.
+                    // These producers will build no further block, so replace them immediately.
                     self.plan.producers_stopping();
                     self.begin_stop("restarting the producers after an aborted hand-off", ctx);
                 }
@@ -262,14 +265,16 @@ impl Supervisor {
             }
         };
         self.act(actions, ctx);
-        if let Some(asked) = self.asked.take() {
-            let _ = asked.send(end);
+        if let Some(hand_off_reply) = self.hand_off_reply.take() {
+            let _ = hand_off_reply.send(end);
         }
         self.end_shutdown(ctx);
     }
 
-    /// A leader that is not fit gives leadership to somebody who is; when that is vain it stops its
-    /// heartbeats, if that helps; else it stays (P6, L3).
+    /// Handles a leader that is not eligible (P6, L3).
+    ///
+    /// The leader hands off to an eligible member. If that is impossible, it pauses heartbeats, provided that
+    /// an election could help. Otherwise it remains leader.
     pub(super) fn review_fitness(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
         let unfit = self.leads().is_some()
@@ -281,20 +286,20 @@ impl Supervisor {
         if !unfit {
             self.unfit_since = None;
             self.waits_for = None;
-            self.vain.is_over();
+            self.obstacle_log.is_over();
             return self.review_silence(true);
         }
         let since = *self.unfit_since.get_or_insert(now);
-        // An engine that is only about to say where it is gets a moment.
+        // Give the engine a short time to report its height.
         let is_starting = self.plan.parts().all(|part| part == Part::Execution);
         let patience = if is_starting { self.config.times.election_max } else { Default::default() };
         if self.hand_over.is_some() || now.saturating_sub(since) < patience {
             return;
         }
         let only_progress = self.plan.parts().all(|part| part == Part::Progress);
-        let vain = match self.best(Why::Unfit) {
+        let obstacle = match self.best(Why::Unfit) {
             Err(reason) => Some(reason),
-            // Never a second transfer in a term (F1).
+            // Never start a second transfer in the same term (F1).
             Ok(_) if self.plan.is_given_away() => Some("a hand-off in this term has failed".to_owned()),
             Ok(to) if self.peers.is_cooling(to, now) => {
                 Some(format!("{}: {}", self.peers.name(to), Unfit::Cooling))
@@ -314,18 +319,18 @@ impl Supervisor {
                 None
             }
         };
-        let is_vain = vain.is_some();
-        match &vain {
-            None => self.vain.is_over(),
-            // Members that start need a moment.
-            Some(_) if now.saturating_sub(since) < MOMENT => {}
-            Some(reason) if self.vain.says(reason) => {
+        let is_blocked = obstacle.is_some();
+        match &obstacle {
+            None => self.obstacle_log.is_over(),
+            // Other members may still be starting.
+            Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
+            Some(reason) if self.obstacle_log.says(reason) => {
                 warn!("this leader cannot produce blocks, and no other member can take over: {reason}");
             }
             Some(_) => {}
         }
-        self.waits_for = vain;
-        self.review_silence(is_vain);
+        self.waits_for = obstacle;
+        self.review_silence(is_blocked);
     }
 
     fn review_silence(&mut self, transfer_is_vain: bool) {
@@ -354,7 +359,8 @@ impl Supervisor {
         self.links.cluster.heartbeats.do_send(Heartbeats { enabled });
     }
 
-    /// Answers who waits for the end, once everything has ended.
+    /// Continues a shutdown, and replies to the shutdown requests once the hand-off and all producers have
+    /// ended.
     pub(super) fn end_shutdown(&mut self, ctx: &mut Context<Self>) {
         if !self.closing || self.hand_over.is_some() {
             return;
@@ -368,7 +374,7 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn begin_signer_look(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn begin_signer_check(&mut self, ctx: &mut Context<Self>) {
         let Some(signer_view) = &self.links.signer_view else { return };
         let view = signer_view.send(GetSignerView).timeout(self.config.reply_within);
         ctx.spawn(view.into_actor(self).map(|view, this, ctx| {
@@ -384,7 +390,7 @@ impl Supervisor {
         }));
     }
 
-    /// Measures and logs stages of a failover, in its span.
+    /// Records metrics and logs for completed failover stages. Callers enter the failover span first.
     pub(super) fn end_stage(&self, ended: impl IntoIterator<Item = Ended>) {
         for ended in ended {
             self.metrics.ended(&ended);
@@ -393,7 +399,7 @@ impl Supervisor {
         }
     }
 
-    /// The first block of a new leader is here.
+    /// Logs the end of a failover, after the new leader's first block is applied.
     pub(super) fn log_failover(&self) {
         let Some(Failover { term, cause, took_ms }) = self.timeline.last().cloned() else { return };
         if cause != Cause::Start.name() {

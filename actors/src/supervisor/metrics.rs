@@ -1,4 +1,4 @@
-//! What the supervisor counts and measures.
+//! Prometheus metrics of the supervisor.
 
 use std::time::Duration;
 
@@ -12,85 +12,85 @@ use prometheus_client::registry::Registry;
 use super::plan::Part;
 use super::timeline::Ended;
 
-/// What the supervisor counts.
+/// Supervisor metrics.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    /// One while this node holds a grant.
+    /// 1 while this node holds a grant.
     pub producing: Gauge,
-    /// One while this node leads.
+    /// 1 while this node is the leader.
     pub leader: Gauge,
-    /// One while it leads without being fit to produce.
+    /// 1 while this node leads but is ineligible and holds no grant.
     pub caretaker: Gauge,
-    /// One while it leads and sends no heartbeats.
+    /// 1 while this node leads with heartbeats paused.
     pub silent: Gauge,
-    /// One while an operator has stopped production.
+    /// 1 while an operator has paused production.
     pub paused: Gauge,
     /// The Raft term.
     pub term: Gauge,
-    /// Changes of leadership seen.
+    /// Changes of this node's term or role.
     pub leadership_changes: Counter,
     /// New leaders, by cause.
     pub transitions: Family<ByCause, Counter>,
-    /// Seconds of each stage of a failover.
+    /// Duration of each failover stage, in seconds.
     pub stages: Family<ByStage, Histogram>,
-    /// Grants given.
+    /// Grants issued to the producers.
     pub grants: Counter,
     /// Times production was stopped.
     pub stops: Counter,
-    /// Producers that were not gone in time after they were told to stop.
+    /// Producers that did not stop within the timeout.
     pub slow_stops: Counter,
-    /// One for each part in trouble.
+    /// 1 for each unhealthy component.
     pub ineligible: Family<ByPart, Gauge>,
-    /// Leadership given away, or heartbeats stopped, because a part is in trouble.
+    /// Hand-offs and heartbeat pauses caused by an unhealthy component, by component.
     pub abdications: Family<ByPart, Counter>,
-    /// Hand-overs that ended, by who wanted them and how they ended.
+    /// Finished hand-offs, by reason and outcome.
     pub hand_overs: Family<ByOutcome, Counter>,
-    /// Times the others were asked how far their DA layers are.
+    /// Polls of the members' DA heights.
     pub da_questions: Counter,
-    /// Milliseconds since a member was heard.
+    /// Milliseconds since each member's last status report.
     pub heard: Family<ByMember, Gauge>,
 }
 
-/// The label of a change of leader.
+/// Label for a leader change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ByCause {
-    /// Why there is another leader.
+    /// Cause of the leader change.
     pub cause: &'static str,
 }
 
-/// The labels of a stage.
+/// Labels for a failover stage.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ByStage {
-    /// Which stage.
+    /// Name of the stage.
     pub stage: &'static str,
-    /// Why there is another leader.
+    /// Cause of the leader change.
     pub cause: &'static str,
 }
 
-/// The label of a trouble.
+/// Label for an unhealthy component.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ByPart {
-    /// What is in trouble.
+    /// Name of the component.
     pub part: &'static str,
 }
 
-/// The labels of a hand-over.
+/// Labels for a hand-off.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ByOutcome {
-    /// Why it began.
+    /// Reason for the hand-off.
     pub why: &'static str,
-    /// How it ended: `done`, `aborted` or `failed`.
+    /// `done`, `aborted` or `failed`.
     pub outcome: &'static str,
 }
 
-/// The label of a member.
+/// Label for a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ByMember {
-    /// Its name.
+    /// Name of the member.
     pub member: String,
 }
 
-/// From a millisecond to half a minute.
+/// Creates a histogram with buckets from 1 ms to 30 s.
 fn seconds() -> Histogram {
     Histogram::new([
         0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.25, 0.3, 0.4, 0.5, 0.75, 1.0, 2.0, 5.0,
@@ -123,7 +123,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `failover`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("failover");
         registry.register("producing", "1 while this node holds a grant", self.producing.clone());

@@ -1,7 +1,8 @@
-//! What the log reports about this node's ability to produce: each lasting cause once.
+//! Decides when to log changes of this node's eligibility.
 //!
-//! A node that starts is not eligible for some milliseconds, and a member that joins flips between reasons while it
-//! fetches blocks. Metrics and status show each of these changes; the log shows a cause that lasts.
+//! A starting node is ineligible for a few milliseconds, and a joining member alternates between causes while
+//! it fetches blocks. Metrics and status show every change. The log shows only persistent causes, each of
+//! them once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,34 +10,34 @@ use std::time::Duration;
 use super::peers::Moment;
 use super::plan::Part;
 
-/// A cause that lasts for less is not logged.
-const LASTS: Duration = Duration::from_secs(3);
+/// Minimum duration of a cause before it is logged.
+const MIN_LOGGED_DURATION: Duration = Duration::from_secs(3);
 
-/// A change worth a log line.
+/// An eligibility change to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum News {
-    /// The node cannot produce. `by_itself`: the cause passes without an operator.
+    /// The node is ineligible.
     Unfit {
-        /// Catching up, or a change of settings that is under way.
+        /// Whether all causes resolve without an operator, as catching up or a rolling settings change does.
         by_itself: bool,
     },
-    /// The node can produce, after a line that it could not.
+    /// The node is eligible again after it was logged as ineligible.
     Fit,
 }
 
-/// The parts in trouble, and what the log has reported of them.
+/// Tracks the unhealthy components and which of them have been logged.
 #[derive(Debug, Default)]
 pub struct Outlook {
-    /// Since when each part is in trouble.
+    /// Time at which each component became unhealthy.
     since: BTreeMap<Part, Moment>,
     logged: BTreeSet<Part>,
 }
 
 impl Outlook {
-    /// Compares the parts in trouble with what was logged.
+    /// Takes the currently unhealthy components and returns the change to log, if any.
     pub fn look(&mut self, now: Moment, parts: impl Iterator<Item = Part>) -> Option<News> {
         let parts: BTreeSet<Part> = parts.collect();
-        // A witness never produces.
+        // A witness is never eligible, so there is nothing to log.
         if parts.is_empty() || parts.contains(&Part::Witness) {
             self.since.clear();
             return (!std::mem::take(&mut self.logged).is_empty()).then_some(News::Fit);
@@ -45,19 +46,19 @@ impl Outlook {
         for part in parts {
             self.since.entry(part).or_insert(now);
         }
-        let lasting = self.since.iter().filter(|(_, since)| now.saturating_sub(**since) >= LASTS);
+        let lasting = self.since.iter().filter(|(_, since)| now.saturating_sub(**since) >= MIN_LOGGED_DURATION);
         let lasting: BTreeSet<Part> = lasting.map(|(part, _)| *part).collect();
         if lasting.is_subset(&self.logged) {
             return None;
         }
-        let by_itself = lasting.iter().all(|part| passes(*part));
+        let by_itself = lasting.iter().all(|part| resolves_by_itself(*part));
         self.logged = lasting;
         Some(News::Unfit { by_itself })
     }
 }
 
-/// Whether a trouble of this part ends without an operator.
-const fn passes(part: Part) -> bool {
+/// Returns whether a problem with this component resolves without an operator.
+const fn resolves_by_itself(part: Part) -> bool {
     match part {
         Part::Execution | Part::Bodies | Part::Takeover | Part::Settings | Part::Witness | Part::Raft => true,
         Part::Engine
@@ -91,7 +92,7 @@ mod tests {
         let mut outlook = Outlook::default();
         let mut news = vec![];
         for now in (0..9_000).step_by(30) {
-            // A join: bodies are missing all the time, and execution waits for them now and then.
+            // During a join, bodies are missing throughout and execution intermittently waits for them.
             let parts = [Part::Bodies, Part::Execution];
             let parts = if now % 60 == 0 { &parts[..] } else { &parts[..1] };
             news.extend(outlook.look(at(now), parts.iter().copied()));

@@ -1,4 +1,4 @@
-//! What the other members told, and who of them could lead.
+//! Tracks the other members' status reports (`Condition`) and selects hand-off targets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,17 +8,17 @@ use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 
 use super::plan::Part;
 
-/// A moment, as the time since the supervisor started.
+/// A point in time, measured from the start of the supervisor.
 pub type Moment = Duration;
 
-/// How long members of a cluster wait for each other.
+/// Raft's timing parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Times {
-    /// Pause between two heartbeats, and between two conditions.
+    /// Interval between heartbeats, and between status reports.
     pub heartbeat: Duration,
-    /// The shortest election time-out.
+    /// Minimum election timeout.
     pub election_min: Duration,
-    /// The longest.
+    /// Maximum election timeout.
     pub election_max: Duration,
 }
 
@@ -32,17 +32,17 @@ impl Default for Times {
     }
 }
 
-/// Where this member's own log and chain are.
+/// The end of this node's log and chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// Term and index of the last log entry, as votes compare them.
+    /// Term and index of the last log entry, in the order that Raft compares them for votes.
     pub last_log: (Term, LogIndex),
     /// The last applied block.
     pub tip: Height,
 }
 
 impl Position {
-    /// Whether the log of the member in this condition is not behind.
+    /// Returns whether the reporting member's log is at least as recent as this node's.
     #[must_use]
     pub fn is_matched_by(&self, condition: &Condition) -> bool {
         (condition.last_log_term, condition.last_log) >= self.last_log
@@ -50,191 +50,194 @@ impl Position {
 }
 
 #[derive(Debug)]
-struct Heard {
+struct StatusReport {
     condition: Condition,
     at: Moment,
-    /// The last term in which it held a grant, as far as it was heard.
+    /// Last term in which the member reported holding a grant.
     granted_in: Option<Term>,
 }
 
-/// Why a member cannot take over leadership now.
+/// Reason why a member cannot take over leadership now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
-    /// It does not vote.
+    /// The member is not a voter.
     #[error("not a voter")]
     NotVoter,
-    /// It is this node.
+    /// The member is this node.
     #[error("already the leader")]
     Leads,
-    /// It has no engine and no key.
+    /// The member is a witness.
     #[error("a witness never leads")]
     Witness,
-    /// Its last report is too old, or none has arrived.
+    /// The member has sent no recent status report.
     #[error("unreachable")]
     Unreachable,
-    /// It is shutting down.
+    /// The member is shutting down.
     #[error("shutting down")]
     Closing,
-    /// Its settings differ from this leader's.
+    /// The member's settings differ from this leader's.
     #[error("its settings differ from this leader's (compare: baton cluster status)")]
     Settings,
-    /// Leadership was given to it a moment ago, in vain.
+    /// A hand-off to the member failed recently.
     #[error("a hand-off to it failed a moment ago")]
     Cooling,
-    /// Its DA layer does not answer.
+    /// The member's DA layer does not respond.
     #[error("its DA layer does not respond")]
     NoDa,
-    /// Its DA layer is not ahead of this node's.
+    /// The member's DA layer is not ahead of this node's.
     #[error("its DA layer is not ahead of this node's")]
     SameDa,
-    /// The first reason that it reported.
+    /// The first ineligibility reason in the member's status report.
     #[error("{0}")]
     Reported(String),
 }
 
-/// Why there is no member to hand over to in a cluster of one voter.
+/// Reason why a cluster with a single voter cannot hand off.
 pub const NO_OTHER_VOTER: &str = "there is no other voter";
 
-/// The membership, and the last condition of every other member.
+/// The membership and the latest status report of each other member.
 #[derive(Debug, Default)]
 pub struct Peers {
     own: MemberId,
     voters: BTreeMap<MemberId, Member>,
     learners: BTreeMap<MemberId, Member>,
-    heard: BTreeMap<MemberId, Heard>,
-    /// To whom a transfer failed, and until when somebody else is chosen.
+    reports: BTreeMap<MemberId, StatusReport>,
+    /// End of the cooldown for each target of a failed hand-off. Other voters are preferred until then.
     cooling: BTreeMap<MemberId, Moment>,
-    /// To whom leadership was given last.
+    /// Target of the most recent hand-off.
     last_target: Option<MemberId>,
 }
 
 impl Peers {
-    /// The membership is another.
+    /// Replaces the membership and forgets removed members.
     pub fn changed(&mut self, members: MembersChanged) {
         self.own = members.own;
         self.voters = members.voters.into_iter().collect();
         self.learners = members.learners.into_iter().collect();
-        let Self { voters, learners, heard, cooling, .. } = self;
+        let Self { voters, learners, reports, cooling, .. } = self;
         let is_member = |id: &MemberId| voters.contains_key(id) || learners.contains_key(id);
-        heard.retain(|id, _| is_member(id));
+        reports.retain(|id, _| is_member(id));
         cooling.retain(|id, _| is_member(id));
     }
 
-    /// A member told how it is. What an earlier life of it said is no news.
+    /// Stores a member's status report, unless it is from an earlier boot than the stored one.
     pub fn told(&mut self, condition: Condition, now: Moment) {
         let id = condition.member;
         let is_member = self.voters.contains_key(&id) || self.learners.contains_key(&id);
         if id == self.own || !is_member {
             return;
         }
-        let before = self.heard.get(&id);
-        if before.is_some_and(|heard| heard.condition.boot > condition.boot) {
+        let before = self.reports.get(&id);
+        if before.is_some_and(|report| report.condition.boot > condition.boot) {
             return;
         }
-        // Another life of it has given nothing away.
-        let before = before.filter(|heard| heard.condition.boot == condition.boot);
+        // A restart is not a hand-off, so forget grants from earlier boots.
+        let before = before.filter(|report| report.condition.boot == condition.boot);
         let granted_in = match condition.producing {
             true => Some(condition.term),
-            false => before.and_then(|heard| heard.granted_in),
+            false => before.and_then(|report| report.granted_in),
         };
-        self.heard.insert(id, Heard { condition, at: now, granted_in });
+        self.reports.insert(id, StatusReport { condition, at: now, granted_in });
     }
 
-    /// This member, once the membership is known.
+    /// Returns this node's ID once the membership is known.
     #[must_use]
     pub fn own(&self) -> Option<MemberId> {
         (!self.voters.is_empty()).then_some(self.own)
     }
 
-    /// Whether this member votes.
+    /// Returns whether this node is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.voters.contains_key(&self.own)
     }
 
-    /// Whether this member is the only voter.
+    /// Returns whether this node is the only voter.
     #[must_use]
     pub fn is_sole_voter(&self) -> bool {
         self.is_voter() && self.voters.len() == 1
     }
 
-    /// How many voters make a quorum.
+    /// Returns the number of voters in a quorum.
     #[must_use]
     pub fn quorum(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
-    /// The place of this member among the voters, from zero.
+    /// Returns this node's zero-based index among the voters, ordered by ID.
     #[must_use]
     pub fn rank(&self) -> u32 {
         u32::try_from(self.voters.keys().take_while(|id| **id != self.own).count()).unwrap_or(u32::MAX)
     }
 
-    /// The name of a member, or its id when it is no member.
+    /// Returns a member's name, or the ID if the member is unknown.
     #[must_use]
     pub fn name(&self, id: MemberId) -> String {
         let member = self.voters.get(&id).or_else(|| self.learners.get(&id));
         member.map_or_else(|| id.to_string(), |member| member.name.clone())
     }
 
-    /// What clients and operators need to reach a leader.
+    /// Returns the name and addresses that clients and operators need to reach a leader.
     #[must_use]
     pub fn hint(&self, id: MemberId, term: Term) -> LeaderHint {
         let member = self.voters.get(&id).or_else(|| self.learners.get(&id)).cloned().unwrap_or_default();
-        let condition = self.heard.get(&id).map(|heard| heard.condition.clone()).unwrap_or_default();
+        let condition = self.reports.get(&id).map(|report| report.condition.clone()).unwrap_or_default();
         let (rpc, intake) = (condition.rpc, condition.intake);
         LeaderHint { id, name: member.name, address: member.address, rpc, intake, term }
     }
 
-    /// What a member told, when that is not older than so long.
+    /// Returns a member's status report if it is no older than `within`.
     #[must_use]
     pub fn recent(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
-        let heard = self.heard.get(&id)?;
-        (now.saturating_sub(heard.at) <= within).then_some(&heard.condition)
+        let report = self.reports.get(&id)?;
+        (now.saturating_sub(report.at) <= within).then_some(&report.condition)
     }
 
-    /// Whether the leader of a term has stopped making blocks and lives on, as one does that hands leadership over.
+    /// Returns whether the leader of `term` is alive but has stopped producing, as happens during a hand-off.
     #[must_use]
     pub fn has_stopped_producing(&self, id: MemberId, term: Term, now: Moment, within: Duration) -> bool {
-        let heard = self.heard.get(&id).filter(|heard| now.saturating_sub(heard.at) <= within);
-        heard.is_some_and(|heard| !heard.condition.producing && heard.granted_in == Some(term))
+        let report = self.reports.get(&id).filter(|report| now.saturating_sub(report.at) <= within);
+        report.is_some_and(|report| !report.condition.producing && report.granted_in == Some(term))
     }
 
-    /// How long ago each other member was heard, by name.
+    /// Returns the name of each other member and the age of its last status report.
     pub fn ages(&self, now: Moment) -> impl Iterator<Item = (String, Option<Duration>)> + '_ {
         self.voters.iter().chain(&self.learners).filter(|(id, _)| **id != self.own).map(
             move |(id, member)| {
-                let age = self.heard.get(id).map(|heard| now.saturating_sub(heard.at));
+                let age = self.reports.get(id).map(|report| now.saturating_sub(report.at));
                 (member.name.clone(), age)
             },
         )
     }
 
-    /// The other voters that were heard within so long.
+    /// Returns the other voters' status reports that are no older than `within`.
     pub fn recent_voters(&self, now: Moment, within: Duration) -> impl Iterator<Item = &Condition> {
         self.voters.keys().filter(|id| **id != self.own).filter_map(move |id| self.recent(*id, now, within))
     }
 
-    /// Whether a voter that could make blocks is not heard here while somebody else is: the others may hear both.
+    /// Returns whether some voter is reachable while a non-witness voter is not.
+    ///
+    /// This may be a partial partition, in which the other voters can still reach the missing one.
     #[must_use]
     pub fn misses_somebody(&self, now: Moment, within: Duration) -> bool {
-        let is_heard = |id: &MemberId| self.recent(*id, now, within).is_some();
+        let is_reachable = |id: &MemberId| self.recent(*id, now, within).is_some();
         let others = || self.voters.iter().filter(|(id, _)| **id != self.own);
-        others().any(|(id, _)| is_heard(id)) && others().any(|(id, member)| !member.witness && !is_heard(id))
+        others().any(|(id, _)| is_reachable(id)) && others().any(|(id, member)| !member.witness && !is_reachable(id))
     }
 
-    /// The voter of this name.
+    /// Looks up a voter by name.
     #[must_use]
     pub fn voter_named(&self, name: &str) -> Option<MemberId> {
         self.voters.iter().find(|(_, member)| member.name == name).map(|(id, _)| *id)
     }
 
-    /// Why a member cannot take leadership over now. A witness has no settings that others could
-    /// differ from: its `own_config` is `None`.
+    /// Checks whether a member can take over leadership now.
+    ///
+    /// `own_config` is this node's settings hash. A witness passes `None`, which skips the comparison.
     ///
     /// # Errors
     ///
-    /// The reason, short.
+    /// Returns the reason why the member cannot take over.
     pub fn fitness(
         &self,
         id: MemberId,
@@ -262,15 +265,17 @@ impl Peers {
         Err(condition.reasons.first().cloned().map_or(Unfit::Witness, Unfit::Reported))
     }
 
-    /// What another voter told, if it could produce but for its settings: who stops anyway, or makes no
-    /// blocks, may hand over to it, for it would be elected next (hazard D11).
+    /// Returns another voter's status report if only its settings can make it ineligible.
+    ///
+    /// A leader that is shutting down or producing no blocks may hand off to such a voter, which would win
+    /// the next election anyway (hazard D11).
     #[must_use]
     pub fn but_for_settings(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
         let member = self.voters.get(&id).filter(|member| id != self.own && !member.witness);
-        member.and_then(|_| self.recent(id, now, within)).filter(|told| differs_in_settings_only(told))
+        member.and_then(|_| self.recent(id, now, within)).filter(|report| differs_in_settings_only(report))
     }
 
-    /// The best of those who could produce but for their settings.
+    /// Returns the best voter among those that are eligible apart from their settings.
     #[must_use]
     pub fn best_with_other_settings(
         &self,
@@ -279,15 +284,16 @@ impl Peers {
         within: Duration,
     ) -> Option<MemberId> {
         let fit = self.voters.keys().filter_map(|id| Some((*id, self.but_for_settings(*id, now, within)?)));
-        fit.min_by_key(|(id, told)| (self.is_cooling(*id, now), !position.is_matched_by(told), *id))
+        fit.min_by_key(|(id, report)| (self.is_cooling(*id, now), !position.is_matched_by(report), *id))
             .map(|(id, _)| id)
     }
 
-    /// Whether the others can do without this member (hazard F8).
+    /// Checks whether the cluster can continue without this node (hazard F8).
     ///
     /// # Errors
     ///
-    /// What would be missing.
+    /// Returns an error if the remaining healthy voters are not a quorum, or if only this node can produce
+    /// blocks.
     pub fn can_spare_own(
         &self,
         position: &Position,
@@ -300,11 +306,11 @@ impl Peers {
             return Ok(());
         }
         let (voters, quorum) = (self.voters.len(), self.quorum());
-        let is_here = |told: &&Condition| {
+        let is_available = |report: &&Condition| {
             let (_, last) = position.last_log;
-            !told.closing && !told.silent && !hangs(told) && last.0.saturating_sub(told.last_log.0) <= LEVEL
+            !report.closing && !report.silent && !hangs(report) && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
         };
-        let left = self.recent_voters(now, within).filter(is_here).count();
+        let left = self.recent_voters(now, within).filter(is_available).count();
         if left < quorum {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }
@@ -316,12 +322,14 @@ impl Peers {
         }
     }
 
-    /// The best voter to give leadership to: level before behind, then the next in turn, and
-    /// nobody to whom a transfer failed just now while there is somebody else (hazard S5).
+    /// Selects the best hand-off target (hazard S5).
+    ///
+    /// Voters without a recently failed hand-off are preferred, and among them those that are caught up. Ties
+    /// are broken round-robin.
     ///
     /// # Errors
     ///
-    /// Why each of the others cannot.
+    /// Returns an error if no voter can take over. The text lists the reason for each voter.
     pub fn best(
         &self,
         position: &Position,
@@ -332,11 +340,11 @@ impl Peers {
         self.best_of(position, own_config, now, within, |_| Ok(()))
     }
 
-    /// As `best`, of those who are also good enough otherwise.
+    /// Like `best`, but considers only voters that also pass the check `also`.
     ///
     /// # Errors
     ///
-    /// As `best`.
+    /// Returns an error if no voter qualifies. The text lists the reason for each voter.
     pub fn best_of(
         &self,
         position: &Position,
@@ -356,7 +364,7 @@ impl Peers {
         let in_turn = |id: MemberId| (self.last_target.is_some_and(|last| id <= last), id);
         let order = |id: &MemberId| {
             let cooling = self.is_cooling(*id, now);
-            let behind = !self.recent(*id, now, within).is_some_and(|told| position.is_matched_by(told));
+            let behind = !self.recent(*id, now, within).is_some_and(|report| position.is_matched_by(report));
             (cooling, behind, in_turn(*id))
         };
         match fit.into_iter().min_by_key(order) {
@@ -366,27 +374,28 @@ impl Peers {
         }
     }
 
-    /// Leadership is being given to a member.
+    /// Records the target of a new hand-off, for round-robin selection.
     pub fn chosen(&mut self, target: MemberId) {
         self.last_target = Some(target);
     }
 
-    /// A transfer to a member failed: until then somebody else is preferred.
+    /// Records a failed hand-off. Other voters are preferred until the given time.
     pub fn failed(&mut self, target: MemberId, until: Moment) {
         self.cooling.insert(target, until);
     }
 
-    /// Whether a transfer to this member failed not long ago.
+    /// Returns whether the member is in the cooldown after a failed hand-off.
     #[must_use]
     pub fn is_cooling(&self, target: MemberId, now: Moment) -> bool {
         self.cooling.get(&target).is_some_and(|until| now < *until)
     }
 }
 
-/// Entries by which a voter may lag and count as level: it has them within a heartbeat or two.
-const LEVEL: u64 = 64;
+/// Maximum lag, in log entries, at which a voter counts as caught up. Replicating this many entries takes one
+/// or two heartbeat intervals.
+const MAX_CAUGHT_UP_LAG: u64 = 64;
 
-/// Whether a member could produce but for its settings.
+/// Returns whether a member is eligible apart from its settings.
 #[must_use]
 pub fn differs_in_settings_only(condition: &Condition) -> bool {
     let prefix = Part::Settings.name();
@@ -394,7 +403,7 @@ pub fn differs_in_settings_only(condition: &Condition) -> bool {
     !condition.witness && !condition.closing && reasons.all(|reason| reason.split(':').next() == Some(prefix))
 }
 
-/// Whether a member says that its own storage hangs: then it can neither vote nor lead.
+/// Returns whether a member reports stalled storage, which prevents it from voting or leading.
 #[must_use]
 pub fn hangs(condition: &Condition) -> bool {
     let prefix = Part::Storage.name();
@@ -417,7 +426,7 @@ pub(super) mod tests {
         (MemberId(id), Member { name, ..Member::default() })
     }
 
-    /// Voters `1..=count`; this member is the first.
+    /// Returns a cluster of voters `1..=count`, in which this node is voter 1.
     pub fn cluster(count: u64) -> Peers {
         let mut peers = Peers::default();
         let voters = (1..=count).map(member).collect();
@@ -425,7 +434,8 @@ pub(super) mod tests {
         peers
     }
 
-    /// A fit member whose log ends at this index of term 1, level with its chain of that height.
+    /// Returns the report of an eligible member in term 1 whose log end, tip and executed height equal
+    /// `index`.
     pub fn fit(id: u64, index: u64) -> Condition {
         Condition {
             member: MemberId(id),
@@ -516,12 +526,12 @@ pub(super) mod tests {
         let mut peers = cluster(2);
         let told = |boot, term, producing| Condition { boot, term: Term(term), producing, ..fit(2, 10) };
         for (condition, expected) in [
-            (told(1, 3, false), false), // elected, and no grant yet
+            (told(1, 3, false), false), // elected, no grant yet
             (told(1, 3, true), false),
             (told(1, 3, false), true),
-            (told(2, 3, false), false), // crashed and started again
+            (told(2, 3, false), false), // restarted after a crash
             (told(2, 4, true), false),
-            (told(2, 4, false), false), // the grant was of another term
+            (told(2, 4, false), false), // grant from another term
         ] {
             peers.told(condition.clone(), at(0));
             assert_eq!(

@@ -1,45 +1,49 @@
-//! When this node may produce: the supervisor's rules, without the actor around them.
+//! State machine that decides when this node holds a grant.
 //!
-//! A grant needs leadership, the first own entry of the term applied, everything below
-//! executed, and an eligible node (P6). One grant per term makes flaps harmless (hazard E14).
-//! Some troubles do not end a grant: they are told to the others, and a fit one takes over.
+//! Its inputs are leadership changes, applied and executed heights, and component health. Its outputs are
+//! actions that start or stop the producers.
+//!
+//! A grant requires that this node leads, has applied the first entry of its term, has executed the tip, and
+//! is healthy (P6). Each grant is tied to one term, so rapid leader changes are harmless (hazard E14). Some
+//! health problems do not end a grant: the leader reports them and keeps producing until an eligible member
+//! takes over.
 
 use std::collections::BTreeMap;
 
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Grant, Height, Role, Term};
 
-/// A part whose trouble makes this node ineligible.
+/// A component or precondition whose failure makes this node ineligible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     /// Raft and its store.
     Raft,
     /// The execution engine.
     Engine,
-    /// Following execution.
+    /// Execution of committed blocks up to the tip.
     Execution,
     Disk,
     /// The storage thread.
     Storage,
     /// The bodies of old blocks.
     Bodies,
-    /// The last block of the chain that this one goes on with.
+    /// The last block of the imported chain that this cluster continues.
     Takeover,
-    /// The key and its guard, when a person is needed.
+    /// The key or the guard, for failures that require manual intervention.
     Signer,
-    /// The guard refuses; it may heal while the node produces.
+    /// The guard, for refusals that may clear while the node produces.
     Guard,
-    /// Blocks that are due are not made.
+    /// Timely production of blocks that are due.
     Progress,
-    /// Settings in which members must agree.
+    /// Settings that must be equal on all members.
     Settings,
     Witness,
-    /// It leads, and does not vote any more.
+    /// This node's status as a voter.
     Vote,
 }
 
 impl Part {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 13] = [
         Self::Raft,
         Self::Engine,
@@ -56,7 +60,7 @@ impl Part {
         Self::Vote,
     ];
 
-    /// The word in logs, metrics and status.
+    /// Returns the label used in logs, metrics and status output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -76,48 +80,51 @@ impl Part {
         }
     }
 
-    /// Whether its trouble ends a grant. The others are reasons to give leadership to somebody
-    /// better, and no reason to make no blocks while there is nobody better.
+    /// Returns whether a problem with this component ends a grant.
+    ///
+    /// With any other problem, the leader keeps producing until it can hand off to a healthier member.
     const fn ends_grant(self) -> bool {
         !matches!(self, Self::Guard | Self::Progress | Self::Settings | Self::Vote)
     }
 }
 
-/// Whether a reason is information only: a member with other settings is no first choice, and takes over all the same
-/// (hazard D11). So it is while settings are changed on one member after the other.
+/// Returns whether an ineligibility reason is only advisory.
+///
+/// Differing settings are advisory, because they are normal during a rolling settings change. Such a member
+/// is not preferred as leader, but can still take over (hazard D11).
 #[must_use]
 pub fn is_advisory(reason: &str) -> bool {
     reason.split(':').next() == Some(Part::Settings.name())
 }
 
-/// Why a node makes no blocks.
+/// Reason why a node produces no blocks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Halt {
-    /// It does not lead.
+    /// The node is not the leader.
     #[error("not the leader")]
     NotLeader,
-    /// It is shutting down.
+    /// The node is shutting down.
     #[error("shutting down")]
     Closing,
-    /// A part is in trouble.
+    /// A component is unhealthy.
     #[error("{}: {trouble}", part.name())]
     Trouble { part: Part, trouble: String },
-    /// An operator has paused production, for this reason.
+    /// An operator has paused production, with the given reason.
     #[error("operator: paused: {0}")]
     Paused(String),
-    /// A hand-off is in progress, to this member.
+    /// A hand-off to the named member is in progress.
     #[error("handing leadership to {0}")]
     HandingOver(String),
-    /// Leadership of this term was transferred, or may have been.
+    /// Leadership may already have been transferred in this term.
     #[error("a hand-off was started in term {0}: waiting for the next leader")]
     GivenAway(Term),
-    /// The producers of the previous grant still run.
+    /// The producers of the previous grant are still running.
     #[error("waiting for the previous producers to stop")]
     Stopping,
-    /// Entries of earlier terms may still follow.
+    /// Entries from earlier terms may not all be applied yet.
     #[error("waiting until the first log entry of term {0} is applied")]
     TermNotApplied(Term),
-    /// Blocks are left to execute.
+    /// The engine has not executed the tip yet.
     #[error("the engine has executed height {executed}, the tip is height {tip}")]
     Behind {
         /// The last executed height.
@@ -130,25 +137,25 @@ pub enum Halt {
     TermOver {
         /// The term of the grant.
         granted: Term,
-        /// The term of this node.
+        /// The node's current term.
         now: Term,
     },
 }
 
-/// What the actor does next.
+/// An action for the supervisor to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Start all producers under this grant.
+    /// Starts all producers under this grant.
     StartProducers(Grant),
-    /// Stop them; the reason goes into log, metric and status.
+    /// Stops all producers for the given reason.
     StopProducers(Halt),
 }
 
-/// Execution may lag the tip by this many blocks before a node may not produce. It may again once
-/// it is level.
+/// Maximum number of unexecuted blocks. Beyond this, the node is ineligible until execution has fully caught
+/// up.
 const BACKLOG_TO_STOP: u64 = 2;
 
-/// What is known, and what follows from it.
+/// The current grant and the state that determines it.
 #[derive(Debug, Default)]
 pub struct Plan {
     term: Term,
@@ -158,76 +165,79 @@ pub struct Plan {
     executed: Option<Height>,
     lagging: bool,
     troubles: BTreeMap<Part, String>,
-    /// Why an operator has stopped production. It is no trouble of this node, and no end of a grant:
-    /// it makes no blocks, and everything that follows from those there are goes on (P7).
+    /// Reason for the operator's pause, if any.
+    ///
+    /// A pause neither makes the node ineligible nor ends the grant, because committed blocks must still
+    /// reach DA (P7).
     pause: Option<String>,
     grant: Option<Grant>,
-    /// The producers of the last grant are not gone yet: nothing starts beside them.
+    /// Whether the previous grant's producers are still stopping. No grant is issued until they have
+    /// terminated.
     stopping: bool,
-    /// Leadership is being given away: no grant until that has failed.
+    /// Set during a hand-off, to block new grants until it ends.
     handing_over: Option<Halt>,
-    /// Leadership of this term was given away, or may have been: no grant in it any more.
+    /// Term in which leadership may have been transferred. No further grant is issued for this term.
     given_away: Option<Term>,
     closing: bool,
 }
 
 impl Plan {
-    /// Nothing is known yet.
+    /// Creates a plan without a grant.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The grant in force.
+    /// Returns the current grant.
     #[must_use]
     pub const fn grant(&self) -> Option<Grant> {
         self.grant
     }
 
-    /// The last executed height.
+    /// Returns the last executed height.
     #[must_use]
     pub fn executed(&self) -> Height {
         self.executed.unwrap_or_default()
     }
 
-    /// What this node is, in which term.
+    /// Returns this node's term and role.
     #[must_use]
     pub const fn role(&self) -> (Term, Role) {
         (self.term, self.role)
     }
 
-    /// The last applied height.
+    /// Returns the last applied height.
     #[must_use]
     pub const fn tip(&self) -> Height {
         self.tip
     }
 
-    /// Whether producers of before are not gone yet.
+    /// Returns whether the previous grant's producers are still stopping.
     #[must_use]
     pub const fn is_stopping(&self) -> bool {
         self.stopping
     }
 
-    /// What is wrong with a part, as it was reported.
+    /// Returns the reported problem of a component, if any.
     #[must_use]
     pub fn trouble(&self, part: Part) -> Option<&str> {
         self.troubles.get(&part).map(String::as_str)
     }
 
-    /// Why an operator has stopped production on whoever leads.
+    /// Returns the reason for the operator's cluster-wide pause, if any.
     #[must_use]
     pub fn pause(&self) -> Option<&str> {
         self.pause.as_deref()
     }
 
-    /// Every part in trouble. They do not change while the trouble lasts.
+    /// Returns the unhealthy components. Unlike the reason texts, these stay constant while a problem lasts.
     pub fn parts(&self) -> impl Iterator<Item = Part> + '_ {
         let waits =
             (self.executed.is_none() || self.lagging) && !self.troubles.contains_key(&Part::Execution);
         self.troubles.keys().copied().chain(waits.then_some(Part::Execution))
     }
 
-    /// Every reason why this node should not lead; empty is eligible.
+    /// Returns all reasons why this node is ineligible. The list is empty if it is eligible.
     #[must_use]
     pub fn reasons(&self) -> Vec<String> {
         self.all_troubles().map(|(part, trouble)| Halt::Trouble { part, trouble }.to_string()).collect()
@@ -243,13 +253,14 @@ impl Plan {
         troubles.chain(execution.map(|trouble| (Part::Execution, trouble)))
     }
 
-    /// The first reason why it may not produce.
+    /// Returns the first health problem that rules out a grant.
     fn obstacle(&self) -> Option<Halt> {
         let (part, trouble) = self.all_troubles().find(|(part, _)| part.ends_grant())?;
         Some(Halt::Trouble { part, trouble })
     }
 
-    /// Why a leader makes no blocks: what its grant waits for, or an operator's pause.
+    /// Returns the reason why this node produces no blocks: an unmet requirement for a grant, or an
+    /// operator's pause.
     #[must_use]
     pub fn waiting_for(&self) -> Option<Halt> {
         if self.grant.is_some() {
@@ -279,69 +290,73 @@ impl Plan {
         Some(Halt::Behind { executed: self.executed(), tip: self.tip })
     }
 
-    /// Raft says who leads.
+    /// Handles a change of term or role.
     pub fn leadership_changed(&mut self, term: Term, role: Role) -> Vec<Action> {
         self.term = term;
         self.role = role;
         self.decide()
     }
 
-    /// The first own entry of a term is applied.
+    /// Records that the first entry of the leader's term is applied.
     pub fn term_applied(&mut self, term: Term, tip: Height) -> Vec<Action> {
         self.term_applied = Some(term);
         self.tip = self.tip.max(tip);
         self.decide()
     }
 
-    /// The store grew.
+    /// Records a new applied tip.
     pub fn applied(&mut self, tip: Height) -> Vec<Action> {
         self.tip = self.tip.max(tip);
         self.decide()
     }
 
-    /// The engine executed up to a height. After a rollback that is lower than before.
+    /// Records the executed height, which decreases after a rollback.
     pub fn executed_to(&mut self, height: Height) -> Vec<Action> {
         self.executed = Some(height);
         self.decide()
     }
 
-    /// A hand-off to this member begins: the producers finish their last block, no others start.
+    /// Records the start of a hand-off. Running producers finish their last block, and no new grant is
+    /// issued.
     pub fn hand_over(&mut self, to: String) {
         self.handing_over = Some(Halt::HandingOver(to));
     }
 
-    /// Raft is asked to transfer leadership of this term: there is no way back by ourselves.
+    /// Records a transfer request to Raft, which blocks further grants in this term.
     pub fn give_away(&mut self, term: Term) {
         self.given_away = Some(term);
     }
 
-    /// Whether leadership of the term this node is in was given away, or may have been.
+    /// Returns whether leadership may have been transferred in the current term.
     #[must_use]
     pub fn is_given_away(&self) -> bool {
         self.given_away == Some(self.term)
     }
 
-    /// The transfer did nothing: go on in the same term at once (hazard F4).
+    /// Ends a hand-off that had no effect, so that production resumes in the same term immediately (hazard
+    /// F4).
     pub fn keep(&mut self) -> Vec<Action> {
         self.given_away = None;
         self.handing_over = None;
         self.decide()
     }
 
-    /// The hand-over is over, with or without a new leader.
+    /// Ends a hand-off whose transfer succeeded or has an unknown outcome.
     pub fn handed_over(&mut self) -> Vec<Action> {
         self.handing_over = None;
         self.decide()
     }
 
-    /// The producers are being stopped for another reason than a rule of this plan.
+    /// Revokes the grant and records that the producers are stopping.
     pub fn producers_stopping(&mut self) {
         self.stopping = true;
         self.grant = None;
     }
 
-    /// The engine executed a block. On a leader the executor may be ahead of whoever follows; what
-    /// the engine has is told only after it was found to be on the chain.
+    /// Records a single executed block. On the leader, this can arrive before the syncer's report.
+    ///
+    /// The block is ignored until the syncer has verified that the engine is on the chain and has reported a
+    /// first height.
     pub fn block_executed(&mut self, height: Height) -> Vec<Action> {
         match self.executed {
             Some(executed) if executed < height => self.executed_to(height),
@@ -349,7 +364,7 @@ impl Plan {
         }
     }
 
-    /// A part is in trouble, or out of it.
+    /// Records a component's problem, or its recovery if `trouble` is `None`.
     pub fn health_changed(&mut self, part: Part, trouble: Option<String>) -> Vec<Action> {
         match trouble {
             Some(trouble) => self.troubles.insert(part, trouble),
@@ -358,26 +373,28 @@ impl Plan {
         self.decide()
     }
 
-    /// The same trouble in other words, such as with another number.
+    /// Updates the text of an existing problem, such as a count, without re-evaluating the grant.
     pub fn describe(&mut self, part: Part, trouble: &str) {
         if let Some(known) = self.troubles.get_mut(&part) {
             trouble.clone_into(known);
         }
     }
 
-    /// An operator has stopped production, or lets it go on. A grant is held and given all the same:
-    /// the executor makes no block, and what is committed is still signed, told and brought to DA.
+    /// Records that an operator paused or resumed production.
+    ///
+    /// Grants are unaffected. The executor builds no blocks, but committed blocks are still signed, published
+    /// and posted to DA.
     pub fn pause_changed(&mut self, pause: Option<String>) {
         self.pause = pause;
     }
 
-    /// No grant any more, whatever comes.
+    /// Ends the grant and blocks all future grants, for shutdown.
     pub fn close(&mut self) -> Vec<Action> {
         self.closing = true;
         self.decide()
     }
 
-    /// The producers are gone, stopped or by themselves: the grant is void, and may be given again.
+    /// Records that all producers have terminated, which allows a new grant.
     pub fn producers_ended(&mut self) -> Vec<Action> {
         self.stopping = false;
         self.grant = None;

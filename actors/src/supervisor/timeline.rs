@@ -1,4 +1,4 @@
-//! How long a failover takes, stage by stage: detected, elected, granted, first block.
+//! Measures the duration of each failover stage: detected, elected, granted, first block.
 
 use std::time::Duration;
 
@@ -7,21 +7,21 @@ use baton_messages::types::{MemberId, Role, Term};
 
 use super::peers::Moment;
 
-/// Why there is another leader.
+/// Cause of a leader change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// None was known before.
+    /// No previous leader was known.
     Start,
-    /// The one before gave leadership away.
+    /// The previous leader handed off.
     HandOff,
-    /// The one before stopped its heartbeats.
+    /// The previous leader deliberately paused its heartbeats.
     Silent,
-    /// The one before was not heard any more.
+    /// The previous leader became unreachable.
     Lost,
 }
 
 impl Cause {
-    /// The word in logs, metrics and audit record.
+    /// Returns the label used in logs, metrics and the audit record.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -36,18 +36,18 @@ impl Cause {
 /// A stage of a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// From the last sign of the leader before to knowing that it does not lead any more.
+    /// From the previous leader's last activity until its loss is detected.
     Detected,
-    /// From there to a leader of a later term.
+    /// From detection until a new leader is elected.
     Elected,
-    /// From there to the grant; on the new leader only.
+    /// From the election until the grant. Only the new leader measures this stage.
     Granted,
-    /// From there to the first block, or from the election where the grant is not seen.
+    /// From the grant until the first block. Other members measure from the election.
     FirstBlock,
 }
 
 impl Stage {
-    /// The word in logs and metrics.
+    /// Returns the label used in logs and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -59,59 +59,59 @@ impl Stage {
     }
 }
 
-/// A stage that ended, and how long it took.
+/// A completed stage and its duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ended {
     pub stage: Stage,
-    /// The term, once it is known.
+    /// The term in which the stage ended.
     pub term: Term,
-    /// Why there is another leader.
+    /// Cause of the leader change.
     pub cause: Cause,
-    /// How long it took.
+    /// Duration of the stage.
     pub took: Duration,
 }
 
-/// What is known of the failover that is on its way.
+/// Tracks the failover in progress and remembers the last completed one.
 #[derive(Debug, Default)]
 pub struct Timeline {
     known: Option<(Term, MemberId)>,
-    /// The last sign of a leader.
+    /// Time of the last leader activity.
     sign: Moment,
-    /// The end of the last stage; `None` while nothing is on its way.
+    /// End of the previous stage, or `None` if no failover is in progress.
     since: Option<Moment>,
-    /// Its leader is elected.
+    /// Whether the failover in progress has elected a leader.
     elected: bool,
     cause: Option<Cause>,
     last: Option<Failover>,
 }
 
 impl Timeline {
-    /// A sign of the leader: a condition, a heartbeat, a block.
+    /// Records leader activity: a status report, a heartbeat or a block.
     pub fn sign(&mut self, now: Moment) {
         if self.since.is_none() {
             self.sign = now;
         }
     }
 
-    /// The leader that is known, and its term.
+    /// Returns the last known leader and its term.
     #[must_use]
     pub const fn known(&self) -> Option<(Term, MemberId)> {
         self.known
     }
 
-    /// Why there is, or will be, another leader.
+    /// Returns the cause of the current or most recent leader change.
     #[must_use]
     pub fn cause(&self) -> Cause {
         self.cause.unwrap_or(Cause::Start)
     }
 
-    /// The last failover that ended in a block.
+    /// Returns the last failover that completed with a block.
     #[must_use]
     pub const fn last(&self) -> Option<&Failover> {
         self.last.as_ref()
     }
 
-    /// Role, term or leader changed. `cause`: what the last condition of the leader before says.
+    /// Handles a change of role, term or leader, and returns the stages that it completes.
     pub fn leadership_changed(
         &mut self,
         now: Moment,
@@ -137,7 +137,7 @@ impl Timeline {
             let took = now.saturating_sub(self.sign);
             ended.push(Ended { stage: Stage::Detected, term, cause, took });
         } else if self.cause == Some(Cause::HandOff) {
-            // Who was to take over has failed meanwhile.
+            // The hand-off target may have failed in the meantime, which changes the cause.
             self.cause = Some(cause);
         }
         if let Some(leader) = leader {
@@ -148,7 +148,7 @@ impl Timeline {
         ended
     }
 
-    /// This node got a grant.
+    /// Records that this node received a grant.
     pub fn granted(&mut self, now: Moment, term: Term) -> Option<Ended> {
         if !self.elected {
             return None;
@@ -156,7 +156,7 @@ impl Timeline {
         self.end(Stage::Granted, term, now)
     }
 
-    /// A block of this term is applied.
+    /// Records an applied block of `term`. The new leader's first block completes the failover.
     pub fn applied(&mut self, now: Moment, term: Term) -> Option<Ended> {
         if !self.elected || self.known.is_none_or(|(known, _)| term != known) {
             self.sign(now);
@@ -171,8 +171,9 @@ impl Timeline {
         Some(ended)
     }
 
-    /// An operator wants no blocks: an election that is over ends the failover, and the block that
-    /// comes one day says nothing about it. Whether there was one on its way.
+    /// Ends a failover that has elected a leader but produces no block because an operator paused production.
+    ///
+    /// Otherwise the pause would count as failover time. Returns whether a failover was ended.
     pub fn expects_no_block(&mut self) -> bool {
         let ended = self.elected && self.since.is_some();
         if ended {

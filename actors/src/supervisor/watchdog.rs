@@ -1,7 +1,7 @@
-//! Leaders that make no blocks: a storage thread that hangs, blocks that are due and do not come.
+//! Watchdogs for a leader that produces no blocks, because its storage hangs or its production has stalled.
 //!
-//! Every watch has hysteresis, and a node gives leadership away only to somebody better; when
-//! everybody is in the same trouble the leader stays (hazards E3, L3, S5, S6).
+//! Each watchdog has hysteresis. A leader steps down only in favour of a healthier member, and stays if all
+//! members have the same problem (hazards E3, L3, S5, S6).
 
 use std::time::Duration;
 
@@ -10,49 +10,50 @@ use baton_messages::types::Height;
 
 use super::peers::{Moment, Peers, Times, differs_in_settings_only, hangs};
 
-/// What has not happened for too long.
+/// A stall, with the limit that it exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stuck {
-    /// The storage thread waits for the disk.
+    /// The storage thread is blocked on the disk.
     #[error("the disk has not responded for {0:?}")]
     Disk(Duration),
-    /// A block is due.
+    /// A block is due but has not been produced.
     #[error("no block for {0:?} although one is due")]
     Blocks(Duration),
 }
 
-/// A change of a trouble: what is wrong, or `None` when it has passed.
+/// A watchdog's result: `None` for no change, `Some(Some(_))` for a new stall, and `Some(None)` for a
+/// recovery.
 pub type Change = Option<Option<Stuck>>;
 
-/// Looks whether the storage thread comes back from the disk.
+/// Detects a storage thread that is blocked on the disk.
 #[derive(Debug)]
 pub struct StorageWatch {
     limit: Duration,
     in_trouble: bool,
-    well_since: Option<Moment>,
+    healthy_since: Option<Moment>,
 }
 
-/// How many limits the storage must be well before it counts as healthy again.
-const WELL_FOR: u32 = 4;
+/// Time that storage must stay responsive to count as recovered, as a multiple of the stall limit.
+const RECOVERY_FACTOR: u32 = 4;
 
 impl StorageWatch {
-    /// A watch that reports work of longer than this.
+    /// Creates a watch that reports operations taking longer than `limit`.
     #[must_use]
     pub const fn new(limit: Duration) -> Self {
-        Self { limit, in_trouble: false, well_since: None }
+        Self { limit, in_trouble: false, healthy_since: None }
     }
 
-    /// Whether it hangs, or did a moment ago.
+    /// Returns whether storage is stalled or has not been responsive long enough since a stall.
     #[must_use]
     pub const fn is_in_trouble(&self) -> bool {
         self.in_trouble
     }
 
-    /// Looks again: for how long the storage thread has been busy with one piece of work.
+    /// Updates the watch with the duration of the storage thread's current operation.
     pub fn look(&mut self, now: Moment, busy_for: Option<Duration>) -> Change {
         let busy_for = busy_for.unwrap_or_default();
         if busy_for > self.limit && !planted(Mutation::SpeakWhileDiskHangs) {
-            self.well_since = None;
+            self.healthy_since = None;
             let before = std::mem::replace(&mut self.in_trouble, true);
             return (!before).then_some(Some(Stuck::Disk(self.limit)));
         }
@@ -60,33 +61,35 @@ impl StorageWatch {
             return None;
         }
         if busy_for > self.limit / 2 {
-            self.well_since = None;
+            self.healthy_since = None;
             return None;
         }
-        let since = *self.well_since.get_or_insert(now);
-        if now.saturating_sub(since) < self.limit * WELL_FOR {
+        let since = *self.healthy_since.get_or_insert(now);
+        if now.saturating_sub(since) < self.limit * RECOVERY_FACTOR {
             return None;
         }
         self.in_trouble = false;
         Some(None)
     }
 
-    /// Nobody could take over, and the disk answers again: to wait until it has been well for long would only keep the
-    /// chain from going on, for ever where clients keep a slow disk busy.
+    /// Ends the stall as soon as the disk responds, without hysteresis.
+    ///
+    /// Used when no other member can take over. Waiting would then only halt the chain, possibly forever if
+    /// clients keep a slow disk busy.
     pub fn answers(&mut self, busy_for: Option<Duration>) -> Change {
         let passed = self.in_trouble && busy_for.unwrap_or_default() <= self.limit;
         passed.then(|| {
-            (self.in_trouble, self.well_since) = (false, None);
+            (self.in_trouble, self.healthy_since) = (false, None);
             None
         })
     }
 }
 
-/// Looks whether the blocks come that are due.
+/// Detects that blocks are due but not produced.
 #[derive(Debug)]
 pub struct StallWatch {
     limit: Duration,
-    /// How long the trouble is told after this node stopped producing.
+    /// Time for which a stall is still reported after this node stops producing.
     hold: Duration,
     tip: Height,
     due_since: Option<Moment>,
@@ -95,24 +98,24 @@ pub struct StallWatch {
 }
 
 impl StallWatch {
-    /// A watch that reports when no block came for so long.
+    /// Creates a watch that reports a stall after `limit` without a block.
     #[must_use]
     pub const fn new(limit: Duration, hold: Duration) -> Self {
         Self { limit, hold, tip: Height(0), due_since: None, in_trouble: false, released: None }
     }
 
-    /// Whether blocks do not come, or did not a while ago.
+    /// Returns whether production is stalled or was stalled recently.
     #[must_use]
     pub const fn is_in_trouble(&self) -> bool {
         self.in_trouble
     }
 
-    /// Looks again. `due`: this node holds a grant and there is something to produce.
+    /// Updates the watch. `due` is true if this node holds a grant and should produce a block.
     pub fn look(&mut self, now: Moment, due: bool, tip: Height) -> Change {
         let grew = std::mem::replace(&mut self.tip, tip) < tip;
         if !due {
             self.due_since = None;
-            // Who could not make a block is no better a moment later: somebody else's turn.
+            // Keep reporting the stall for a while, so that this node is not chosen again immediately.
             let released = *self.released.get_or_insert(now);
             return self.passed(now.saturating_sub(released) >= self.hold);
         }
@@ -134,119 +137,124 @@ impl StallWatch {
     }
 }
 
-/// How often a node may give leadership away because blocks do not come.
+/// Rate limit for hand-offs caused by stalled production.
 #[derive(Debug)]
 pub struct Abdication {
     pause: Duration,
     last: Option<Moment>,
 }
 
-/// So many of the longest election time-outs lie between two abdications for lack of progress.
+/// Minimum interval between hand-offs for stalled production, in maximum election timeouts.
 pub const ABDICATION_PAUSE: u32 = 10;
 
 impl Abdication {
-    /// Nothing was given away yet.
+    /// Creates a rate limit that allows the first hand-off immediately.
     #[must_use]
     pub fn new(times: Times) -> Self {
         Self { pause: times.election_max * ABDICATION_PAUSE, last: None }
     }
 
-    /// Whether it may, for a reason that the target may share (S6). A target that is better by
-    /// what it says of itself may be chosen at any time.
+    /// Returns whether a hand-off is allowed now.
+    ///
+    /// The limit applies when the target may have the same problem (S6). A target whose status report shows
+    /// that it is healthier is always allowed.
     #[must_use]
     pub fn may(&self, now: Moment, strictly_better: bool) -> bool {
         strictly_better || self.last.is_none_or(|last| now.saturating_sub(last) >= self.pause)
     }
 
-    /// Leadership is being given away.
+    /// Records the start of a hand-off.
     pub fn begun(&mut self, now: Moment) {
         self.last = Some(now);
     }
 }
 
-/// A leader that only misses somebody speaks for so many turns before it is silent for one.
-const SELDOM: u32 = 4;
-/// How often that is doubled.
-const MOST_SELDOM: u32 = 5;
+/// Initial wait before a leader pauses heartbeats because of an unreachable voter, as a multiple of the pause
+/// duration.
+const PROBE_WAIT_FACTOR: u32 = 4;
+/// Maximum number of times that this wait doubles.
+const MAX_PROBE_DOUBLINGS: u32 = 5;
 
-/// What a leader in trouble sees.
+/// Inputs to the decision whether to pause heartbeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Scene {
     pub leads: bool,
-    /// Its storage hangs.
+    /// Whether this node's storage is stalled.
     pub hangs: bool,
-    /// Its blocks do not come.
+    /// Whether this node's block production is stalled.
     pub stalls: bool,
-    /// Nobody can be given leadership, or it was tried in vain.
+    /// Whether a hand-off has no target or has already failed.
     pub transfer_is_vain: bool,
-    /// The others are enough to elect one of them who is better.
+    /// Whether the other voters can elect a better leader on their own.
     pub others_can: bool,
-    /// It makes no blocks, and a voter that could is not heard here: the others may hear it.
+    /// Whether this node holds no grant and cannot reach a non-witness voter that other members might reach.
     pub misses_somebody: bool,
-    /// The last block here.
+    /// This node's tip.
     pub tip: Height,
 }
 
-/// Whether heartbeats are withheld so that others elect.
+/// Decides when a leader pauses its heartbeats so that the other voters elect a new leader.
 ///
-/// Nothing is replicated meanwhile. When nobody is elected for long, the others may need an entry of this leader, such as
-/// the one that ends a joint membership: it speaks for as long, before it is silent again.
+/// Replication stops during the pause. The other voters may need an entry from this leader before they can
+/// elect, such as the one that ends a joint membership. Therefore, if no leader is elected, heartbeats resume
+/// for as long as the pause lasted.
 ///
-/// A leader that makes no blocks and does not hear a voter that could may be cut off from that one only, as when two
-/// sites lose their link and a witness hears both. It is silent now and then, each time after twice as long until there
-/// is a block again: the voter may be dead, and nobody better (hazard S5).
+/// A leader that produces no blocks also pauses occasionally if a non-witness voter is unreachable. Only the
+/// link between the two may be down, for example between two sites that can both reach a witness. The voter
+/// may also be dead, so the wait between these pauses doubles until a block is produced (hazard S5).
 #[derive(Debug)]
 pub struct Silence {
     longest: Duration,
     on: bool,
-    /// Since when it misses somebody.
+    /// Time since which a voter has been unreachable.
     missing: Option<Moment>,
-    /// How often it was silent for that, and the chain's last block then.
-    in_vain: (u32, Height),
-    /// When it began or ended.
+    /// Number of pauses for an unreachable voter, and the tip at which counting started.
+    probes: (u32, Height),
+    /// Time at which the last pause began or ended.
     since: Option<Moment>,
 }
 
 impl Silence {
-    /// Nothing is withheld yet.
+    /// Creates the state with heartbeats enabled.
     #[must_use]
     pub fn new(times: Times) -> Self {
         Self {
             longest: times.election_max * ABDICATION_PAUSE,
             on: false,
             missing: None,
-            in_vain: (0, Height(0)),
+            probes: (0, Height(0)),
             since: None,
         }
     }
 
-    /// Whether they are withheld.
+    /// Returns whether heartbeats are paused.
     #[must_use]
     pub const fn is_on(&self) -> bool {
         self.on
     }
 
-    /// Looks again. Says whether heartbeats are sent, when that is another answer than before.
+    /// Updates the state. Returns `Some(false)` to pause heartbeats, `Some(true)` to resume them, or `None`
+    /// for no change.
     pub fn look(&mut self, now: Moment, scene: Scene) -> Option<bool> {
         let in_trouble = scene.leads && (scene.hangs || scene.stalls);
         let misses = scene.leads && scene.transfer_is_vain && scene.misses_somebody;
-        if scene.tip > self.in_vain.1 {
-            self.in_vain = (0, scene.tip);
+        if scene.tip > self.probes.1 {
+            self.probes = (0, scene.tip);
         }
-        let seldom = SELDOM << self.in_vain.0.min(MOST_SELDOM);
+        let wait_factor = PROBE_WAIT_FACTOR << self.probes.0.min(MAX_PROBE_DOUBLINGS);
         self.missing = misses.then(|| self.missing.unwrap_or(now));
         let lasts = |since: Moment, turns: u32| now.saturating_sub(since) >= self.longest * turns;
-        let its_turn_ends = self.since.is_none_or(|since| lasts(since, 1));
+        let period_elapsed = self.since.is_none_or(|since| lasts(since, 1));
         let on = match self.on {
-            true => (in_trouble || misses) && !its_turn_ends,
-            false if in_trouble => its_turn_ends && scene.transfer_is_vain && scene.others_can,
-            false => self.missing.max(self.since).is_some_and(|since| misses && lasts(since, seldom)),
+            true => (in_trouble || misses) && !period_elapsed,
+            false if in_trouble => period_elapsed && scene.transfer_is_vain && scene.others_can,
+            false => self.missing.max(self.since).is_some_and(|since| misses && lasts(since, wait_factor)),
         };
         if self.on == on {
             return None;
         }
         if on && !in_trouble {
-            self.in_vain.0 += 1;
+            self.probes.0 += 1;
         }
         self.on = on;
         self.since = Some(now);
@@ -254,16 +262,17 @@ impl Silence {
     }
 }
 
-/// Whether the other voters can elect a better leader without this one's vote: a quorum of them is
-/// there with disks that answer. Any of those leads better than one whose disk hangs; who only
-/// makes no blocks gives way to somebody fit to make them, with whatever settings.
+/// Returns whether the other voters can elect a better leader without this node's vote.
+///
+/// This requires a quorum of reachable voters with responsive disks. If this node's disk hangs, any of them
+/// is better. Otherwise one of them must be eligible apart from its settings.
 #[must_use]
 pub fn others_can_elect(peers: &Peers, now: Moment, times: Times, own_disk_hangs: bool) -> bool {
     let able: Vec<_> = peers
         .recent_voters(now, times.election_max)
-        .filter(|told| !hangs(told) && !told.closing && !told.silent)
+        .filter(|report| !hangs(report) && !report.closing && !report.silent)
         .collect();
-    let better = own_disk_hangs || able.iter().any(|told| differs_in_settings_only(told));
+    let better = own_disk_hangs || able.iter().any(|report| differs_in_settings_only(report));
     better && able.len() >= peers.quorum()
 }
 
