@@ -1,9 +1,12 @@
-//! The executor builds blocks, has them agreed on, and signs them.
+//! The executor builds blocks, proposes them to Raft, and has them executed and signed.
 //!
-//! It lives under one grant. Blocks are serial: h is committed, then executed here and signed
-//! beside that, then h+1 is built on the root. Nothing is executed or signed before it is
-//! committed (P2, P5). A new executor reads the store and carries on from there; it keeps
-//! nothing.
+//! An executor runs for one grant. At startup it waits until earlier proposals are decided and checks the
+//! guard. Then each round takes a batch from the sequencer, filters it through the engine, and proposes a
+//! block.
+//!
+//! Blocks are serial. Block h is committed first, then executed and signed concurrently. Block h+1 is built
+//! on the resulting state root. No block is executed or signed before it is committed (P2, P5). The executor
+//! has no persistent state of its own, so a new one resumes from the store.
 
 pub mod build;
 mod building;
@@ -42,133 +45,137 @@ use crate::da_submitter::batching::Pile;
 use crate::log_throttle::LogThrottle;
 use crate::timer::Timer;
 use crate::world::World;
-use building::Building;
+use building::BlockBuilder;
 pub use metrics::{Metrics, Operation};
-use notify::Telling;
+use notify::PublishQueue;
 
-/// How blocks are made.
+/// Block production settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Time between two blocks.
     pub block_time: Duration,
-    /// Produce only when there are transactions, or after `lazy_interval`.
+    /// Whether to produce a block only when there are transactions or `lazy_interval` has elapsed.
     pub lazy: bool,
-    /// The longest time without a block in lazy mode.
+    /// Maximum time between blocks in lazy mode.
     pub lazy_interval: Duration,
-    /// Most transaction bytes in a block.
+    /// Maximum transaction bytes per block.
     pub max_bytes: usize,
-    /// Production pauses while so many blocks are not on DA yet. Zero: no limit.
+    /// Number of blocks waiting for DA at which production pauses. Zero disables the limit.
     pub max_da_backlog: u64,
-    /// Production pauses while blocks with so many bytes of transactions wait for DA; zero is no limit. See
+    /// Maximum transaction bytes waiting for DA before production pauses. Zero disables the limit. See
     /// [`bytes_in_time`](crate::da_submitter::batching::bytes_in_time).
     pub max_da_bytes: usize,
-    /// How long an answer may take before it counts as missing.
+    /// Timeout for replies from other actors.
     pub reply_within: Duration,
-    /// The pause after a failure, and the longest one between two checks of what a block waits for.
+    /// Retry delay after a failure, and the polling interval while production is blocked.
     pub retry_after: Duration,
-    /// A signature that no block has carried for so long gets a record of its own.
+    /// Idle time after which a pending signature gets its own log entry instead of waiting for the next
+    /// block.
     pub record_signature_after: Duration,
-    /// A block is signed before the signature of its parent is in the log. Signing then runs beside the next block's
-    /// commit, and each signature reaches the log one block later: see [`signs_ahead`].
+    /// Whether a block may be signed before its parent's signature is in the log.
+    ///
+    /// Signing then overlaps with the next block's commit, and each signature reaches the log one block
+    /// later. See [`signs_ahead`].
     pub signs_ahead: bool,
-    /// Each block's time is in a later second than its parent's, as most Ethereum clients need it.
+    /// Whether each block's timestamp must be in a later second than its parent's, as most Ethereum clients
+    /// require.
     pub rising_seconds: bool,
 }
 
-/// Whether blocks of this time are due before the previous one can be expected to be signed.
+/// Returns whether the block time is so short that a block is due before its parent is likely to be signed.
 #[must_use]
 pub fn signs_ahead(block_time: Duration) -> bool {
-    block_time < SIGNED_WITHIN
+    block_time < MAX_SIGNATURE_WAIT
 }
 
-/// So many blocks, and bytes of them, are counted in one round.
-const COUNTED_AT_ONCE: (usize, usize) = (256, 8 << 20);
+/// Maximum number of blocks and bytes added to the DA backlog count per round.
+const BACKLOG_SCAN_LIMIT: (usize, usize) = (256, 8 << 20);
 
-/// Longest wait of a due block for the previous block's signature. The block carries it, which saves a log entry.
-const SIGNED_WITHIN: Duration = Duration::from_millis(5);
-/// Lateness that the next blocks make up for. Timers fire up to two milliseconds late, which would otherwise be added to
-/// each of the shortest block times.
-const MADE_UP: Duration = Duration::from_millis(5);
-/// No block is built while more blocks than this wait for their signature.
+/// Maximum time that a due block waits for its parent's signature. Proposing both together saves a log entry.
+const MAX_SIGNATURE_WAIT: Duration = Duration::from_millis(5);
+/// Maximum delay that later blocks compensate for. Timers fire up to 2 ms late, which would otherwise
+/// noticeably lengthen very short block times.
+const MAX_TIMER_SLIP: Duration = Duration::from_millis(5);
+/// Maximum number of unsigned blocks before production pauses.
 const MAX_UNSIGNED: usize = 4;
-/// A hand-off is done within this, whatever the block time is.
-const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(1);
+/// Time that is enough for a hand-off, regardless of the block time.
+const HAND_OFF_ALLOWANCE: Duration = Duration::from_secs(1);
 
-/// Everything the executor says, and to whom.
+/// The executor's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Shows the next batch.
+    /// Returns the next batch without removing it from the queue.
     pub next_batch: Recipient<NextBatch>,
-    /// Says when there is something to sequence.
+    /// Replies once the queue has transactions.
     pub await_txs: Recipient<AwaitTxs>,
-    /// Forgets what can never be executed.
+    /// Removes transactions that can never be executed from the queue.
     pub drop_txs: Recipient<DropTxs>,
-    /// Learns what waits for something else: the sequencer.
+    /// Marks queued transactions that cannot be executed yet.
     pub hold_txs: Recipient<HoldTxs>,
-    /// Classifies a batch.
+    /// Returns the engine's verdict on each transaction of a batch.
     pub filter: Recipient<FilterTxs>,
-    /// Says where the engine is.
+    /// Returns the engine's height and state root.
     pub position: Recipient<GetPosition>,
     /// Executes a committed block.
     pub execute: Recipient<ExecuteBlock>,
-    /// Says when what was proposed before is decided.
+    /// Replies once all earlier proposals are decided.
     pub settle: Recipient<Settle>,
     /// Replicates a block.
     pub propose: Recipient<ProposeBlock>,
-    /// Records a signature.
+    /// Appends a signature to the log.
     pub record: Recipient<Record>,
-    /// Moves the guard up to what other members have signed.
+    /// Advances the guard to the last header that another member signed.
     pub note_signed: Recipient<NoteSigned>,
     /// Compares the guard with the chain before anything is signed.
     pub check_guard: Recipient<CheckGuard>,
     /// Signs a committed header.
     pub sign: Recipient<SignHeader>,
-    /// Signs the parent of the guarded header, whose signature did not reach the log before a crash.
+    /// Signs the parent of the guard's header again, if a crash lost its signature before it reached the log.
     pub sign_again: Recipient<SignAgain>,
-    /// Reports the guarded header.
+    /// Returns the header that the guard holds.
     pub signer_view: Recipient<GetSignerView>,
-    /// Hears when production pauses and goes on.
+    /// Notifies the supervisor when production pauses or resumes.
     pub production: Recipient<ProductionChanged>,
-    /// Ends the process when a person is needed.
+    /// Ends the process when manual intervention is required.
     pub integrity_stop: Recipient<IntegrityStop>,
-    /// Tells the network; `None` where this node is not part of one.
+    /// Publishes blocks to peers. `None` if p2p is disabled.
     pub publish: Option<Publish>,
-    /// Shows what users force through DA; `None` where nobody can.
+    /// Provides forced transactions from DA. `None` if forced inclusion is disabled.
     pub inbox: Option<Inbox>,
 }
 
-/// Forced transactions.
+/// Messages to the inbox, which reads forced transactions from DA.
 #[derive(Clone, Debug)]
 pub struct Inbox {
-    /// Shows what comes next.
+    /// Returns the next forced transactions.
     pub next: Recipient<NextForced>,
-    /// Replies once every epoch that has ended is read.
+    /// Replies once all completed DA epochs have been read.
     pub read: Recipient<AwaitForced>,
-    /// In lazy mode it is asked that often.
+    /// Interval at which the inbox is polled in lazy mode.
     pub every: Duration,
 }
 
-/// What is said to the network.
+/// Messages to the p2p actor.
 #[derive(Clone, Debug)]
 pub struct Publish {
-    /// Tells a block that is signed and executed.
+    /// Publishes a block that is signed and executed.
     pub block: Recipient<PublishBlock>,
-    /// Tells again what the leader before may not have told.
+    /// Republishes the latest blocks, which the previous leader may not have published.
     pub tail: Recipient<PublishTail>,
 }
 
-/// Why a due block was not made, or what stands after it is not known yet.
+/// Reason why a round failed to produce or execute a block.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No answer in time.
+    /// A request to another actor timed out or could not be delivered.
     #[error("no reply from the {callee}: {source}")]
     NoReply {
-        /// Who was asked.
+        /// Name of the actor.
         callee: &'static str,
-        /// What the mailbox says.
+        /// The mailbox error.
         source: MailboxError,
     },
-    /// The sequencer has not taken the tip into account yet.
+    /// The sequencer has not processed the tip yet.
     #[error("the sequencer has not processed height {0} yet")]
     SequencerBehind(Height),
     /// The engine is not at the tip.
@@ -176,25 +183,25 @@ pub enum Error {
     EngineNotLevel {
         /// The engine's height.
         engine: Height,
-        /// The chain's.
+        /// The height of the tip.
         tip: Height,
     },
-    /// The engine refuses or fails.
+    /// The engine returned an error.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The proposal has no success to report.
+    /// The proposal failed, or its outcome is unknown.
     #[error(transparent)]
     Propose(#[from] ProposeError),
     /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// An epoch of DA may be due that cannot be read: no block leaves its transactions out.
+    /// A DA epoch that may be due cannot be read. No block is built, because it could omit forced
+    /// transactions.
     #[error("forced inclusion: {0}")]
     ForcedInclusion(String),
 }
 
-/// A block and the position of forced inclusion after it. They are proposed together, as often as
-/// it takes.
+/// A block and the forced inclusion position after it. A retry proposes both unchanged.
 #[derive(Clone, Debug)]
 struct Proposal {
     block: Arc<Block>,
@@ -208,64 +215,65 @@ pub struct Executor {
     world: World,
     reader: Reader,
     grant: Grant,
-    /// Whose key signs; every header names its address.
+    /// The signing identity. Every header contains its address.
     signer: Signer,
-    /// State after a height, as the engine said last.
+    /// Last executed height and its state root, as reported by the engine.
     executed: Option<(Height, StateRoot)>,
-    /// What was said last about blocks that were not made.
-    quiet: LogThrottle,
-    quiet_pause: LogThrottle,
-    /// A proposed block whose fate is not known: it is proposed again, never a sibling.
+    /// Throttles warnings about failed rounds.
+    failure_log: LogThrottle,
+    pause_log: LogThrottle,
+    /// A proposal with an unknown outcome. It is retried unchanged, never replaced by another block at that
+    /// height.
     in_doubt: Option<Proposal>,
     /// Blocks committed but not signed, oldest first.
     unsigned: VecDeque<Arc<Block>>,
-    /// Signatures no log entry carries yet, oldest first.
+    /// Signatures that are not in the log yet, oldest first.
     unrecorded: VecDeque<HeaderSignature>,
-    /// The last height that was queued for signing, or is signed.
+    /// Highest block that is signed or queued for signing.
     queued_to: Height,
-    /// The last block that this executor saw committed.
+    /// Highest block that this executor knows to be committed.
     committed_to: Height,
     signing: bool,
     signing_since: Instant,
-    /// The guard was compared with the chain under this grant.
+    /// Whether the guard has been compared with the chain under this grant.
     guard_checked: bool,
-    /// The height of the guard at that check, if several blocks were unsigned.
+    /// The guard's height at that check. Set only if several blocks were unsigned.
     guarded: Option<Height>,
-    /// Why the last attempt to sign failed.
-    unsigned_because: Option<String>,
+    /// Error from the last signing attempt.
+    signing_error: Option<String>,
     recording: bool,
-    /// When the next block is due; the cadence does not drift.
+    /// Time at which the next block is due. It advances by the block time, so the schedule does not drift.
     slot: Instant,
     round_began: Instant,
-    /// What is logged about a block carries its height and term.
+    /// Tracing span of the current round, with the block's height and term.
     round: Span,
-    /// The change of leadership that this grant came from. Its first block is a part of it, the
-    /// others follow from it: one trace tells what a failover cost.
+    /// Tracing span of the failover that led to this grant. The first block's span is its child, so one trace
+    /// covers the whole failover. Later blocks link to it with `follows_from`.
     failover: Span,
     last_block_at: Option<Instant>,
     pause: Option<String>,
-    /// A block is due.
+    /// Whether a block is due.
     due: bool,
-    /// Between two rounds: nothing is on its way.
-    resting: bool,
-    /// The next round begins with this timer, or with the event that it waits for.
+    /// Whether the executor is between rounds.
+    between_rounds: bool,
+    /// Fallback timer, set while the next round waits for an event.
     waiting: Option<Timer>,
-    /// The inbox was asked to say when it has read what is due.
+    /// Whether an `AwaitForced` request to the inbox is in flight.
     awaits_forced: bool,
-    /// Who wants no further block.
+    /// Reply channels of pending `StopProducing` requests.
     stopping: Vec<oneshot::Sender<()>>,
-    /// They were answered: nothing begins any more.
+    /// Whether `StopProducing` has been acknowledged. No further round starts after that.
     closed: bool,
-    /// What is signed or executed and not told yet.
-    telling: Telling,
-    /// What waits for DA, as far as it was counted.
+    /// Signed blocks that wait for execution before they are published.
+    publish_queue: PublishQueue,
+    /// Running count of the blocks and bytes that wait for DA.
     pile: Pile,
-    /// Most transaction bytes in a block now; less than configured where DA takes less.
+    /// Current limit on transaction bytes per block. It is below the configured limit if DA accepts less.
     max_bytes: usize,
 }
 
 impl Executor {
-    /// An executor for this grant, with this signer's key.
+    /// Creates an executor for one grant.
     #[must_use]
     pub fn new(
         config: Config,
@@ -287,8 +295,8 @@ impl Executor {
             grant,
             signer,
             executed: None,
-            quiet: LogThrottle::default(),
-            quiet_pause: LogThrottle::default(),
+            failure_log: LogThrottle::default(),
+            pause_log: LogThrottle::default(),
             in_doubt: None,
             unsigned: VecDeque::new(),
             unrecorded: VecDeque::new(),
@@ -298,7 +306,7 @@ impl Executor {
             signing_since: Instant::now(),
             guard_checked: false,
             guarded: None,
-            unsigned_because: None,
+            signing_error: None,
             recording: false,
             slot: Instant::now(),
             round_began: Instant::now(),
@@ -307,17 +315,17 @@ impl Executor {
             last_block_at: None,
             pause: None,
             due: true,
-            resting: true,
+            between_rounds: true,
             waiting: None,
             awaits_forced: false,
             stopping: Vec::new(),
             closed: false,
-            telling: Telling::default(),
+            publish_queue: PublishQueue::default(),
             pile: Pile::default(),
         }
     }
 
-    /// What an executor before this one proposed may still be on its way: first it is decided.
+    /// Waits until any proposal from a previous executor is decided, then checks the guard.
     fn begin_settling(&mut self, ctx: &mut Context<Self>) {
         let settled = self.links.settle.send(Settle).timeout(self.config.reply_within).into_actor(self);
         ctx.spawn(settled.map(|reply, this, ctx| match reply {
@@ -330,9 +338,11 @@ impl Executor {
         }));
     }
 
-    /// The cadence goes on across a change of leader: the first block is due one block time after
-    /// the last one's header says, and at once when that is over. So it is when the header is of a time that
-    /// has not come here: then it does not say how long ago the block was made (seed 404).
+    /// Schedules the first round one block time after the tip's timestamp, to keep the cadence across a
+    /// leader change.
+    ///
+    /// The block is due immediately if that time has passed. It is also due immediately if the tip's
+    /// timestamp is ahead of the local clock, because the tip's age is then unknown.
     fn begin_first_round(&mut self, ctx: &mut Context<Self>) {
         let tip = self.reader.tip();
         let mut wait = Duration::ZERO;
@@ -349,19 +359,20 @@ impl Executor {
         self.slot = Instant::now() + wait;
         match wait.is_zero() && self.stopping.is_empty() {
             true => self.begin_round(ctx),
-            false => self.rest(wait, ctx),
+            false => self.schedule_round(wait, ctx),
         }
     }
 
-    /// Ends a round. The next one begins after a pause, unless no further block is wanted; a block in
-    /// doubt is decided even then.
-    fn rest(&mut self, pause: Duration, ctx: &mut Context<Self>) {
-        self.resting = true;
+    /// Ends a round and schedules the next one after `pause`.
+    ///
+    /// If a stop was requested, closes the executor instead, unless a proposal still has an unknown outcome.
+    fn schedule_round(&mut self, pause: Duration, ctx: &mut Context<Self>) {
+        self.between_rounds = true;
         if !self.stopping.is_empty() && self.in_doubt.is_none() {
             return self.close();
         }
         if pause.is_zero() {
-            // A timer of zero would wait for the next millisecond.
+            // A zero-length timer would wait until the next millisecond, so yield instead.
             let others_first = tokio::task::yield_now().into_actor(self);
             ctx.spawn(others_first.map(|(), this, ctx| this.begin_round(ctx)));
         } else {
@@ -369,10 +380,9 @@ impl Executor {
         }
     }
 
-    /// Ends a round that can build no block before something changes. The next round begins with that change:
-    /// the timer is for changes without an event.
+    /// Ends a blocked round. The next round starts at `check_again`, or after `longest` at the latest.
     fn wait(&mut self, longest: Duration, ctx: &mut Context<Self>) {
-        self.resting = true;
+        self.between_rounds = true;
         if !self.stopping.is_empty() && self.in_doubt.is_none() {
             return self.close();
         }
@@ -383,7 +393,7 @@ impl Executor {
         self.waiting = Some(timer);
     }
 
-    /// Something has changed that the next block may wait for.
+    /// Starts the next round if it is waiting for an event.
     fn check_again(&mut self, ctx: &mut Context<Self>) {
         if let Some(timer) = self.waiting.take() {
             timer.cancel(ctx);
@@ -402,7 +412,7 @@ impl Executor {
         if self.closed {
             return;
         }
-        self.resting = false;
+        self.between_rounds = false;
         self.round_began = Instant::now();
         if let Some(reason) = self.reader.pause() {
             return self.begin_paused_round(&reason, ctx);
@@ -411,7 +421,8 @@ impl Executor {
             return self.begin_proposal(proposal, ctx);
         }
         if let Some((reason, due)) = self.reason_to_wait() {
-            // Blocks that are due faster than they are signed are made at the signer's pace: no pause.
+            // Do not report a short wait for the signer as a pause. Production simply runs at the signer's
+            // pace.
             if !due || self.slot.elapsed() >= self.config.retry_after {
                 self.pause(Some(reason), due);
             }
@@ -420,7 +431,7 @@ impl Executor {
         if let Some(left) = self.awaits_signature().filter(|_| self.stopping.is_empty()) {
             return self.wait(left, ctx);
         }
-        let building = Building {
+        let building = BlockBuilder {
             config: self.config.clone(),
             max_bytes: self.max_bytes,
             links: self.links.clone(),
@@ -443,10 +454,11 @@ impl Executor {
         ctx.spawn(building.map(|built, this, ctx| this.end_building(built, ctx)));
     }
 
-    /// Why no block is made now, and whether another leader might make one.
+    /// Returns the reason why no block can be built now, and whether a different leader might be able to
+    /// build one.
     fn reason_to_wait(&mut self) -> Option<(String, bool)> {
         if self.unsigned.len() > MAX_UNSIGNED {
-            let reason = self.unsigned_because.as_deref().unwrap_or("the signer is slow");
+            let reason = self.signing_error.as_deref().unwrap_or("the signer is slow");
             return Some((format!("{} blocks are not signed: {reason}", self.unsigned.len()), true));
         }
         let tip = self.reader.tip().height;
@@ -456,7 +468,7 @@ impl Executor {
             let reason = format!("{backlog} blocks wait for the DA layer, the limit is {limit}");
             return Some((reason, false));
         }
-        let (bytes, limit) = (self.waits_for_da(), self.config.max_da_bytes);
+        let (bytes, limit) = (self.da_backlog_bytes(), self.config.max_da_bytes);
         if bytes > limit {
             let reason = format!(
                 "{bytes} bytes of transactions wait for the DA layer, the limit with forced inclusion is {limit}"
@@ -470,16 +482,17 @@ impl Executor {
         None
     }
 
-    /// Bytes of transactions in blocks that are not on DA, where that is limited. A new leader counts what waits in
-    /// several rounds.
-    fn waits_for_da(&mut self) -> usize {
+    /// Returns the transaction bytes that wait for DA, or zero if they are not limited.
+    ///
+    /// A new leader may need several rounds to count the whole backlog.
+    fn da_backlog_bytes(&mut self) -> usize {
         if self.config.max_da_bytes == 0 {
             return 0;
         }
         let done = self.reader.da_progress().data.max(self.reader.initial_height().previous());
         let (mut height, mut turn) = (self.pile.settle(done), (0, 0));
-        while height <= self.reader.tip().height && turn.0 < COUNTED_AT_ONCE.0 && turn.1 < COUNTED_AT_ONCE.1 {
-            // What cannot be read now is counted in the next round.
+        while height <= self.reader.tip().height && turn.0 < BACKLOG_SCAN_LIMIT.0 && turn.1 < BACKLOG_SCAN_LIMIT.1 {
+            // An unreadable block is retried in the next round.
             let Ok(Some(block)) = self.reader.block(height) else { break };
             turn = (turn.0 + 1, turn.1 + block.tx_bytes());
             self.pile.count(height, Some(block.tx_bytes()));
@@ -495,14 +508,15 @@ impl Executor {
     fn end_building(&mut self, built: Result<Option<Proposal>, Error>, ctx: &mut Context<Self>) {
         let _in_round = self.round.clone().entered();
         if let Some(reason) = self.reader.pause() {
-            // It came while the block was built, which took nothing from anybody.
+            // The pause began while the block was being built. Discarding the block is safe, because its
+            // transactions are still queued.
             return self.begin_paused_round(&reason, ctx);
         }
         match built {
             Ok(Some(proposal)) => {
                 self.pause(self.pause.clone(), true);
-                if self.round_began.saturating_duration_since(self.slot) > self.config.block_time + MADE_UP {
-                    // Slots that passed in a pause are not made up for.
+                if self.round_began.saturating_duration_since(self.slot) > self.config.block_time + MAX_TIMER_SLIP {
+                    // Skip the slots that were missed during a pause.
                     self.slot = self.round_began;
                 }
                 self.begin_proposal(proposal, ctx);
@@ -511,14 +525,15 @@ impl Executor {
                 self.pause(None, false);
                 self.begin_waiting(ctx);
             }
-            // Mostly the hint is on its way. After a start it may have the whole replay window to read.
+            // Usually the sequencer's notification is just in flight. After a restart, the sequencer may
+            // first have to read the whole replay window.
             Err(error @ Error::SequencerBehind(_)) => {
                 if self.slot.elapsed() >= self.config.retry_after {
                     self.pause(Some(error.to_string()), true);
                 }
-                self.rest(Duration::from_millis(1), ctx);
+                self.schedule_round(Duration::from_millis(1), ctx);
             }
-            // Another leader reads the same DA layer.
+            // Report the block as not due, because another leader would read the same DA layer.
             Err(error @ Error::ForcedInclusion(_)) => {
                 self.pause(Some(error.to_string()), false);
                 self.wait(self.config.retry_after, ctx);
@@ -573,40 +588,42 @@ impl Executor {
         let _in_round = self.round.clone().entered();
         let failure = match reply {
             Ok(Ok(_)) => return self.committed(&proposal.block, ctx),
-            // Nothing was appended now. A block in doubt from before stays in doubt.
+            // This attempt appended nothing. The outcome of an earlier attempt remains unknown.
             Ok(Err(error @ (ProposeError::NotLeader { .. } | ProposeError::NoQuorum))) => {
                 Error::Propose(error)
             }
-            // Nor would it be at another leader that hears the same members. What there is goes on to DA.
+            // Report the block as not due, because another leader would find the same members out of disk
+            // space. Existing blocks are still posted to DA.
             Ok(Err(error @ ProposeError::NoRoom(_))) => {
                 self.pause(Some(error.to_string()), false);
-                return self.rest(self.config.retry_after, ctx);
+                return self.schedule_round(self.config.retry_after, ctx);
             }
-            // The log says what stands at that height.
+            // The log has decided this height, so the next round starts from the new tip.
             Ok(Err(error @ ProposeError::Refused { .. })) => {
                 self.in_doubt = None;
                 self.executed = None;
                 Error::Propose(error)
             }
             Ok(Err(error @ (ProposeError::Unknown(_) | ProposeError::Stopped(_)))) => {
-                self.doubt(proposal);
+                self.mark_in_doubt(proposal);
                 Error::Propose(error)
             }
             Err(source) => {
-                self.doubt(proposal);
+                self.mark_in_doubt(proposal);
                 Error::NoReply { callee: "raft", source }
             }
         };
         self.end_in_failure(&failure, ctx);
     }
 
-    /// Nobody knows whether it is committed: the same bytes again or none, never a sibling (A6).
-    fn doubt(&mut self, proposal: &Proposal) {
+    /// Records that a proposal's outcome is unknown. Only the same bytes may be proposed again at this height
+    /// (A6).
+    fn mark_in_doubt(&mut self, proposal: &Proposal) {
         self.metrics.unknown.inc();
         self.in_doubt = (!planted(Mutation::RetryWithSibling)).then(|| proposal.clone());
     }
 
-    /// The block is committed: it may be signed and executed now, and not before (P2, P5).
+    /// Starts signing and executing a block, which is allowed only once it is committed (P2, P5).
     fn committed(&mut self, block: &Arc<Block>, ctx: &mut Context<Self>) {
         self.in_doubt = None;
         self.last_block_at = Some(self.round_began);
@@ -632,10 +649,10 @@ impl Executor {
         match reply {
             Ok(Ok(executed)) => {
                 fail::fail_point!("executor.after_execute");
-                // The engine has a line for each block: this one carries the span of the failover before it.
+                // The engine also logs each block, but only this event is linked to the failover span.
                 trace!(height = executed.height.0, root = %executed.root, "produced a block");
-                let ready = self.telling.executed(executed.height);
-                self.begin_telling(ready, ctx);
+                let ready = self.publish_queue.executed(executed.height);
+                self.begin_publishing(ready, ctx);
                 self.executed = Some((executed.height, executed.root));
                 self.metrics.took("block_production", self.round_began);
                 if self.reader.pause().is_none() {
@@ -643,24 +660,24 @@ impl Executor {
                 }
                 self.end_round(ctx);
             }
-            // The block stands; the next round waits until the engine is level with it.
+            // The block remains committed. The next round waits until the engine has executed it.
             Ok(Err(error)) => self.end_in_failure(&Error::Engine(error), ctx),
             Err(source) => self.end_in_failure(&Error::NoReply { callee: "engine", source }, ctx),
         }
     }
 
-    /// The next round begins in the next slot.
+    /// Schedules the next round for the next slot.
     fn end_round(&mut self, ctx: &mut Context<Self>) {
         let now = Instant::now();
         let earliest = match self.until_later_second() {
-            Duration::ZERO => now.checked_sub(MADE_UP).unwrap_or(now),
+            Duration::ZERO => now.checked_sub(MAX_TIMER_SLIP).unwrap_or(now),
             wait => now + wait,
         };
         self.slot = (self.slot + self.config.block_time).max(earliest);
-        self.rest(self.slot.saturating_duration_since(now), ctx);
+        self.schedule_round(self.slot.saturating_duration_since(now), ctx);
     }
 
-    /// How long the next block waits for a second of its own, where it needs one.
+    /// Returns how long the next block must wait to satisfy `rising_seconds`.
     fn until_later_second(&self) -> Duration {
         let tip = self.reader.tip();
         match self.config.rising_seconds && tip.height >= self.reader.initial_height() {
@@ -673,23 +690,23 @@ impl Executor {
         self.metrics.failures.inc();
         self.executed = None;
         let reason = error.to_string();
-        match self.quiet.says(&reason) {
+        match self.failure_log.says(&reason) {
             true => warn!(%error, "failed to produce a block"),
             false => debug!(%error, "failed to produce a block"),
         }
         self.pause(Some(reason), true);
         match error {
-            // Nothing was proposed: the next try costs a question.
+            // Nothing was appended and a retry is cheap, so retry at the next event.
             Error::EngineNotLevel { .. } | Error::Propose(ProposeError::NoQuorum) => {
                 self.wait(self.config.retry_after, ctx)
             }
-            _ => self.rest(self.config.retry_after, ctx),
+            _ => self.schedule_round(self.config.retry_after, ctx),
         }
     }
 
     fn count(&mut self, block: &Block) {
         let gauge = |value: usize| i64::try_from(value).unwrap_or(i64::MAX);
-        self.quiet.is_over();
+        self.failure_log.is_over();
         self.metrics.blocks.inc();
         self.metrics.txs.inc_by(gauge(block.txs().len()));
         self.metrics.txs_per_block.observe(block.txs().len() as f64);
@@ -698,9 +715,9 @@ impl Executor {
         self.metrics.last_height.set(i64::try_from(block.height().0).unwrap_or(i64::MAX));
     }
 
-    /// Lazy mode: the next round begins when there are transactions, or when it must.
+    /// Waits in lazy mode until transactions arrive, the lazy interval ends, or the inbox must be polled.
     fn begin_waiting(&mut self, ctx: &mut Context<Self>) {
-        self.resting = true;
+        self.between_rounds = true;
         if !self.stopping.is_empty() {
             return self.close();
         }
@@ -709,7 +726,7 @@ impl Executor {
         let every = self.links.inbox.as_ref().map_or(Duration::MAX, |inbox| inbox.every);
         let at_most = at_most.min(every).max(Duration::from_millis(1));
         let available = self.links.await_txs.send(AwaitTxs).timeout(at_most);
-        // A batch that stays empty although something waits must not make this spin.
+        // The minimum delay prevents a busy loop when queued transactions keep yielding an empty batch.
         let not_before = self.config.block_time.saturating_sub(idle).max(Duration::from_millis(5));
         let waiting = async move {
             let _ = available.await;
@@ -724,10 +741,10 @@ impl Executor {
         }
         match &pause {
             _ if self.pause == pause => {}
-            Some(reason) if self.quiet_pause.says(reason) => warn!(%reason, "block production pauses"),
+            Some(reason) if self.pause_log.says(reason) => warn!(%reason, "block production pauses"),
             Some(reason) => debug!(%reason, "block production still pauses"),
             None => {
-                self.quiet_pause.is_over();
+                self.pause_log.is_over();
                 info!("block production resumes");
             }
         }
@@ -750,21 +767,23 @@ impl Actor for Executor {
 impl Handler<StopProducing> for Executor {
     type Result = ResponseFuture<()>;
 
-    /// Between two blocks nothing is on its way. Close to the next block that one is still made, so
-    /// that whoever takes over has most of a block time for it, or `TAKEN_OVER_WITHIN`, and misses no slot (L4).
+    /// Stops production at a block boundary.
+    ///
+    /// If the next block is due soon, it is produced first. The next leader then has half a block time or
+    /// `HAND_OFF_ALLOWANCE`, whichever is shorter, to take over without missing a slot (L4).
     fn handle(&mut self, message: StopProducing, _: &mut Context<Self>) -> Self::Result {
         debug!(reason = %message.reason, "finishing the last block");
         let (stopped, done) = oneshot::channel();
         self.stopping.push(stopped);
         let until_next = self.slot.saturating_duration_since(Instant::now());
-        let enough = (self.config.block_time / 2).min(TAKEN_OVER_WITHIN);
+        let enough = (self.config.block_time / 2).min(HAND_OFF_ALLOWANCE);
         let waits = self.waiting.is_some() && self.awaits_signature().is_none();
         let early = until_next >= enough || waits || self.pause.is_some() || !self.due;
-        if self.closed || (self.resting && self.in_doubt.is_none() && early) {
+        if self.closed || (self.between_rounds && self.in_doubt.is_none() && early) {
             self.close();
         }
         Box::pin(async move {
-            // The executor answers, or is dropped; there is nothing more to wait for.
+            // An error means that the executor was dropped, which also ends production.
             let _ = done.await;
         })
     }

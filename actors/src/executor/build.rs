@@ -1,4 +1,4 @@
-//! What a block holds, as a function of its parent and its batch.
+//! Pure functions that assemble a block from its parent and a batch of transactions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,8 +10,9 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, StateRoot, Timestamp, Tx};
 use bytes::Bytes;
 
-/// The one place where a block's time is decided (hazard E8): the genesis time for the first
-/// block, then the clock, but always later than the parent.
+/// Returns the timestamp of the next block. No other code decides block times (hazard E8).
+///
+/// The first block has the genesis time. Later blocks use the clock, but are always later than their parent.
 #[must_use]
 pub fn time_after(genesis: &Genesis, parent: Option<&Block>, now: Timestamp) -> Timestamp {
     parent.map_or(genesis.start_time, |parent| now.max(parent.header().time.next()))
@@ -19,21 +20,23 @@ pub fn time_after(genesis: &Genesis, parent: Option<&Block>, now: Timestamp) -> 
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The earliest time in a later second than this one.
+/// Returns the start of the second that follows `time`.
 #[must_use]
 pub const fn next_second(time: Timestamp) -> Timestamp {
     Timestamp((time.0 / SECOND + 1).saturating_mul(SECOND))
 }
 
-/// How long the block after `parent` waits until its time is in a later second and not ahead of the clock. A parent that is
-/// ahead by more than two seconds was made by another clock, and is not waited for.
+/// Returns the time until the clock reaches the second that follows the parent's timestamp.
+///
+/// Returns zero if the wait would exceed two seconds, because the parent's timestamp then came from a skewed
+/// clock.
 #[must_use]
 pub const fn until_later_second(parent: Timestamp, now: Timestamp) -> Duration {
     let wait = next_second(parent).0.saturating_sub(now.0);
     if wait > 2 * SECOND { Duration::ZERO } else { Duration::from_nanos(wait) }
 }
 
-/// The block after `parent`; the first of the chain when there is none.
+/// Builds the block after `parent`, or the chain's first block if `parent` is `None`.
 #[must_use]
 pub fn next_block(
     genesis: &Genesis,
@@ -60,22 +63,23 @@ pub fn next_block(
     Block::committing(header, data)
 }
 
-/// A batch after the engine has looked at it.
+/// A batch split according to the engine's verdicts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Filtered {
-    /// What goes into the block, in order.
+    /// Transactions for the block, in order.
     pub take: Vec<Tx>,
-    /// What waits for something else.
+    /// Queued transactions that cannot be executed yet.
     pub hold: Vec<Hash>,
-    /// What never will; forced transactions are not among them.
+    /// Queued transactions that can never be executed. Forced transactions are not listed.
     pub remove: Vec<Hash>,
-    /// How many forced transactions are done with: they are in the block, or never will be in one.
+    /// Number of forced transactions consumed, either included in the block or permanently rejected.
     pub forced: usize,
-    /// How many of them never will be.
+    /// Number of forced transactions permanently rejected.
     pub forced_out: usize,
 }
 
-/// Forced transactions, then what is queued; what is among both is forced.
+/// Returns the forced transactions followed by the queued ones, omitting queued copies of forced
+/// transactions.
 #[must_use]
 pub fn batch(forced: &Forced, queued: Vec<Tx>) -> Vec<Tx> {
     let forced: Vec<Tx> = forced.txs.iter().map(|forced| forced.tx.clone()).collect();
@@ -84,8 +88,10 @@ pub fn batch(forced: &Forced, queued: Vec<Tx>) -> Vec<Tx> {
     forced.iter().cloned().chain(queued).collect()
 }
 
-/// Applies the engine's verdicts; the first so many transactions are forced. The first postponed
-/// one ends the batch: nothing overtakes it. What is held is left out alone.
+/// Applies the engine's verdicts to `txs`, of which the first `forced` are forced transactions.
+///
+/// A postponed transaction ends the batch, so that no later transaction overtakes it. A held transaction from
+/// the queue is skipped without ending the batch.
 #[must_use]
 pub fn filtered(txs: Vec<Tx>, statuses: &[FilterStatus], forced: usize) -> Filtered {
     let (mut result, mut take) = (Filtered::default(), Vec::with_capacity(txs.len()));
@@ -94,7 +100,7 @@ pub fn filtered(txs: Vec<Tx>, statuses: &[FilterStatus], forced: usize) -> Filte
         match status {
             FilterStatus::Ok => take.push((index, tx)),
             FilterStatus::At(place) if !is_forced => take.push((forced.max(*place as usize), tx)),
-            // What is forced keeps its order.
+            // Forced transactions are never reordered.
             FilterStatus::At(_) => take.push((index, tx)),
             FilterStatus::Remove if is_forced => result.forced_out += 1,
             FilterStatus::Remove => result.remove.push(tx.hash()),

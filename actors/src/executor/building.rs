@@ -1,4 +1,4 @@
-//! Building the next block: asking sequencer and engine, without touching the executor.
+//! Builds the next block from the inbox's and the sequencer's transactions, filtered by the engine.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use tracing::warn;
 use super::{Config, Error, Links, Metrics, Proposal, build};
 use crate::world::World;
 
-/// Everything the next block is built from, so that the actor is untouched while it is built.
-pub(super) struct Building {
+/// The inputs for building one block, copied so that the future does not borrow the executor.
+pub(super) struct BlockBuilder {
     pub(super) config: Config,
-    /// Most transaction bytes, unless one transaction is larger.
+    /// Maximum transaction bytes. A single larger transaction gets a block of its own.
     pub(super) max_bytes: usize,
     pub(super) links: Links,
     pub(super) metrics: Metrics,
@@ -30,8 +30,9 @@ pub(super) struct Building {
     pub(super) may_be_empty: bool,
 }
 
-impl Building {
-    /// The block after the tip, or nothing when there is nothing to put into one.
+impl BlockBuilder {
+    /// Builds the block after the tip. Returns `None` if the block would be empty and no empty block is
+    /// needed.
     pub(super) async fn next_block(self) -> Result<Option<Proposal>, Error> {
         let tip = self.reader.tip();
         let parent = match tip.height < self.reader.initial_height() {
@@ -40,8 +41,8 @@ impl Building {
         };
         let height = parent.as_ref().map_or(self.reader.initial_height(), |parent| parent.height().next());
         let root = self.root_before(height).await?;
-        let Batch { txs, forced, passes } = self.batch(height).await?;
-        if txs.is_empty() && !self.may_be_empty && !passes {
+        let Batch { txs, forced, advances_forced } = self.batch(height).await?;
+        if txs.is_empty() && !self.may_be_empty && !advances_forced {
             return Ok(None);
         }
         let genesis = self.reader.genesis();
@@ -72,8 +73,7 @@ impl Building {
         Ok(position.root)
     }
 
-    /// What goes into the block, and the position of forced inclusion after it: forced transactions
-    /// first, then what is queued.
+    /// Selects the block's transactions: first forced ones, then queued ones.
     async fn batch(&self, height: Height) -> Result<Batch, Error> {
         let began = Instant::now();
         let forced = self.forced().await?;
@@ -82,7 +82,8 @@ impl Building {
         let mut max_bytes = self.max_bytes.max(bytes);
         let mut batch = self.next_queued(height, max_bytes - bytes).await?;
         if batch.txs.is_empty() && bytes == 0 && self.max_bytes < self.config.max_bytes {
-            // What was accepted under a larger limit goes alone, or nothing would pass it.
+            // A transaction accepted under a larger limit gets its own block. Otherwise it would block the
+            // queue.
             max_bytes = self.config.max_bytes;
             batch = self.next_queued(height, max_bytes).await?;
             batch.txs.truncate(1);
@@ -95,7 +96,7 @@ impl Building {
         let txs = build::batch(&forced, queued);
         self.metrics.took("block_choose", began);
         if txs.is_empty() {
-            return Ok(Batch { txs, forced: forced.end, passes: false });
+            return Ok(Batch { txs, forced: forced.end, advances_forced: false });
         }
         let began = Instant::now();
         let filter = FilterTxs { txs: txs.clone(), max_bytes, forced: forced.txs.len() };
@@ -115,8 +116,8 @@ impl Building {
             dropped.map_err(|source| Error::NoReply { callee: "sequencer", source })?;
         }
         self.metrics.took("block_filter", began);
-        let passes = filtered.forced_out > 0;
-        Ok(Batch { txs: filtered.take, forced: forced.after(filtered.forced), passes })
+        let advances_forced = filtered.forced_out > 0;
+        Ok(Batch { txs: filtered.take, forced: forced.after(filtered.forced), advances_forced })
     }
 
     async fn next_queued(&self, height: Height, max_bytes: usize) -> Result<QueuedBatch, Error> {
@@ -129,8 +130,10 @@ impl Building {
         Ok(batch)
     }
 
-    /// What is forced next. The position stays where it is while nobody reads forced transactions
-    /// here, or a voter is of a version that would build blocks without them.
+    /// Returns the next forced transactions.
+    ///
+    /// Returns none, with an unchanged position, if this node has no inbox or if a voter's version does not
+    /// support forced inclusion.
     async fn forced(&self) -> Result<Forced, Error> {
         let in_force = self.reader.command_version() >= FORCED_VERSION;
         let Some(inbox) = self.links.inbox.as_ref().filter(|_| in_force) else {
@@ -143,11 +146,13 @@ impl Building {
     }
 }
 
-/// What goes into a block.
+/// The contents of a block, and the forced inclusion position after it.
 struct Batch {
     txs: Vec<Tx>,
     forced: ForcedPosition,
-    /// Forced transactions were refused for good: the position moves past them, in an empty block too. What stands
-    /// behind them has a time limit (wire section 4.6).
-    passes: bool,
+    /// Whether the engine permanently rejected forced transactions.
+    ///
+    /// The position must then advance even if the block is empty, because later forced transactions have an
+    /// inclusion deadline.
+    advances_forced: bool,
 }

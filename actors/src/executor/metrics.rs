@@ -1,4 +1,4 @@
-//! What the executor counts and measures.
+//! Prometheus metrics of the executor.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -8,29 +8,31 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 
-/// What the executor counts.
+/// Executor metrics.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    /// Blocks this node had committed.
+    /// Committed blocks produced by this node.
     pub blocks: Counter,
-    /// Transactions in them; a gauge that only rises, as in ev-node.
+    /// Transactions in those blocks. The value only rises, but is a gauge to match ev-node.
     pub txs: Gauge,
     /// Transactions in the last block.
     pub last_txs: Gauge,
     /// Transaction bytes in the last block.
     pub last_bytes: Gauge,
-    /// Height of the last block made here.
+    /// Height of the last block produced by this node.
     pub last_height: Gauge,
     /// Transactions per block.
     pub txs_per_block: Histogram,
-    /// Seconds by operation: `block_production` is from asking for a batch to the executed block; `block_choose`,
-    /// `block_filter` and `block_encode` are its parts before the proposal.
+    /// Duration of each operation, in seconds.
+    ///
+    /// `block_production` runs from the batch request until the block is executed. `block_choose`,
+    /// `block_filter` and `block_encode` are its steps before the proposal.
     pub operations: Family<Operation, Histogram>,
-    /// Seconds from proposing to committed.
+    /// Time from proposal to commit, in seconds.
     pub commit: Histogram,
-    /// Seconds the engine took for a block.
+    /// Time to execute a block, in seconds.
     pub execution: Histogram,
-    /// Seconds from asking for a signature to having it, guard included.
+    /// Time to sign a header, including the guard write, in seconds.
     pub signing: Histogram,
     /// Proposals whose outcome was unknown at first.
     pub unknown: Counter,
@@ -38,14 +40,14 @@ pub struct Metrics {
     pub failures: Counter,
 }
 
-/// The label of a duration.
+/// Label for an operation's duration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Operation {
-    /// ev-node's word for it, where ev-node measures it.
+    /// Name of the operation. Operations that ev-node also measures use ev-node's name.
     pub operation: &'static str,
 }
 
-/// Durations from a quarter of a millisecond to ten seconds.
+/// Creates a histogram with buckets from 0.25 ms to 10 s.
 fn seconds() -> Histogram {
     Histogram::new([
         0.000_25, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0,
@@ -73,12 +75,12 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Records an operation that ends now.
+    /// Records the duration of an operation that has just ended.
     pub(super) fn took(&self, operation: &'static str, began: Instant) {
         self.operations.get_or_create(&Operation { operation }).observe(began.elapsed().as_secs_f64());
     }
 
-    /// Makes the metrics visible, under ev-node's names where the meaning is equal.
+    /// Registers the metrics, using ev-node's names where the meaning is the same.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("sequencer");
         registry.register(

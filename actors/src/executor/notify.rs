@@ -1,5 +1,5 @@
-//! Which blocks may be told to the network: those that are signed and executed here (P10), in
-//! the order of heights.
+//! Releases blocks for publication in height order, once they are both signed and executed on this node
+//! (P10).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,22 +9,22 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::Height;
 use bytes::Bytes;
 
-/// What is signed, or executed, and not yet both.
+/// Holds signed blocks until they are executed.
 #[derive(Debug, Default)]
-pub(super) struct Telling {
+pub(super) struct PublishQueue {
     executed: Height,
     signed: BTreeMap<Height, (Arc<Block>, Bytes)>,
 }
 
-impl Telling {
-    /// Everything up to a height is executed here. What may be told now.
+impl PublishQueue {
+    /// Records that all blocks up to `height` are executed, and returns the blocks that are ready to publish.
     pub(super) fn executed(&mut self, height: Height) -> Vec<(Arc<Block>, Bytes)> {
         self.executed = self.executed.max(height);
         let later = self.signed.split_off(&self.executed.next());
         std::mem::replace(&mut self.signed, later).into_values().collect()
     }
 
-    /// A block is signed. What may be told now.
+    /// Records a signed block, and returns the blocks that are ready to publish.
     pub(super) fn signed(&mut self, block: Arc<Block>, signature: Bytes) -> Vec<(Arc<Block>, Bytes)> {
         if planted(Mutation::TellBeforeExecution) {
             return vec![(block, signature)];
@@ -44,18 +44,18 @@ mod tests {
         Block::shared(Header { height: Height(height), ..Header::default() }, Data::default())
     }
 
-    fn heights(told: &[(Arc<Block>, Bytes)]) -> Vec<u64> {
-        told.iter().map(|(block, _)| block.height().0).collect()
+    fn heights(published: &[(Arc<Block>, Bytes)]) -> Vec<u64> {
+        published.iter().map(|(block, _)| block.height().0).collect()
     }
 
     #[test]
     fn a_block_is_told_once_when_it_is_both_signed_and_executed() {
-        let mut telling = Telling::default();
-        assert_eq!(heights(&telling.executed(Height(2))), [0; 0]);
-        assert_eq!(heights(&telling.signed(block(1), Bytes::new())), [1]);
-        assert_eq!(heights(&telling.signed(block(3), Bytes::new())), [0; 0]);
-        assert_eq!(heights(&telling.signed(block(4), Bytes::new())), [0; 0]);
-        assert_eq!(heights(&telling.executed(Height(4))), [3, 4]);
-        assert_eq!(heights(&telling.executed(Height(5))), [0; 0]);
+        let mut publish_queue = PublishQueue::default();
+        assert_eq!(heights(&publish_queue.executed(Height(2))), [0; 0]);
+        assert_eq!(heights(&publish_queue.signed(block(1), Bytes::new())), [1]);
+        assert_eq!(heights(&publish_queue.signed(block(3), Bytes::new())), [0; 0]);
+        assert_eq!(heights(&publish_queue.signed(block(4), Bytes::new())), [0; 0]);
+        assert_eq!(heights(&publish_queue.executed(Height(4))), [3, 4]);
+        assert_eq!(heights(&publish_queue.executed(Height(5))), [0; 0]);
     }
 }

@@ -1,8 +1,8 @@
-//! What an executor does while an operator wants no blocks: it makes none.
+//! The executor's behaviour while an operator has paused production.
 //!
-//! Its grant holds. What is committed is signed, executed and told as ever, and goes to DA (P7). The
-//! pause is read where blocks begin, from what is applied: whoever asked for it has its answer from
-//! the same log.
+//! The grant remains valid. No blocks are built, but committed blocks are still signed, executed, published
+//! and posted to DA (P7). Each round reads the pause from the applied log, which is also the source of the
+//! operator's confirmation.
 
 use std::sync::Arc;
 
@@ -14,8 +14,9 @@ use tracing::{debug, warn};
 use super::Executor;
 
 impl Executor {
-    /// A round that makes no block. One in doubt may be in the log: that is found out, and it is not
-    /// proposed again.
+    /// Runs a round without building a block.
+    ///
+    /// If a proposal has an unknown outcome, waits for Raft to decide it instead of proposing it again.
     pub(super) fn begin_paused_round(&mut self, reason: &str, ctx: &mut Context<Self>) {
         self.pause(Some(format!("operator: paused: {reason}")), false);
         let Some(proposal) = self.in_doubt.clone() else { return self.wait(self.config.retry_after, ctx) };
@@ -24,12 +25,12 @@ impl Executor {
             Ok(()) => this.end_doubt(&proposal.block, ctx),
             Err(error) => {
                 warn!(%error, "waiting for raft to decide the last block before the pause");
-                this.rest(this.config.retry_after, ctx);
+                this.schedule_round(this.config.retry_after, ctx);
             }
         }));
     }
 
-    /// Nothing is on its way any more: what stands at its height decides.
+    /// Resolves an unknown outcome from the block stored at its height, once no proposal is in flight.
     fn end_doubt(&mut self, block: &Arc<Block>, ctx: &mut Context<Self>) {
         match self.reader.hash(block.height()) {
             Ok(Some(hash)) if hash == block.hash() => return self.committed(block, ctx),
@@ -38,13 +39,13 @@ impl Executor {
                 self.in_doubt = None;
                 self.executed = None;
             }
-            // Kept: after the pause it is proposed again, never a sibling.
+            // Keep the proposal. After the pause, this same block must be proposed again.
             Ok(None) if self.stopping.is_empty() => {}
             Ok(None) => return self.close(),
             Err(error) => {
                 warn!(%error, "cannot find out whether the last block before the pause was committed")
             }
         }
-        self.rest(self.config.retry_after, ctx);
+        self.schedule_round(self.config.retry_after, ctx);
     }
 }

@@ -1,5 +1,7 @@
-//! What an executor does about signatures: the check of the guard before its first block, then signing what is committed,
-//! recording each signature in the log, and publishing signed blocks.
+//! The executor's signing pipeline.
+//!
+//! The executor checks the guard before its first block. It then signs committed blocks in order, records
+//! each signature in the log, and publishes the signed blocks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +19,13 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
 
-use super::{Executor, SIGNED_WITHIN};
+use super::{Executor, MAX_SIGNATURE_WAIT};
 
 impl Executor {
-    /// Everything committed is applied here: the guard can be compared with it (P2). Where others
-    /// vote they may have signed since this member led: their signatures are in the log, and the
-    /// guard is moved up to the last one first.
+    /// Compares the guard with the chain, which is fully applied at this point (P2).
+    ///
+    /// Other members may have signed blocks since this node last led. The guard is therefore first advanced
+    /// to the last signature in the log.
     pub(super) fn begin_guard_check(&mut self, ctx: &mut Context<Self>) {
         let last_signed = match self.find_unsigned() {
             Ok(last_signed) => last_signed,
@@ -37,15 +40,15 @@ impl Executor {
         let last_signed = last_signed.map(|signed| (signed.header.height, signed.header.hash()));
         let check = CheckGuard { last_block, last_signed };
         let (check_guard, within) = (self.links.check_guard.clone(), self.config.reply_within);
-        // An earlier proposal may have been committed since the grant, and is told by nobody before it
-        // is executed here (P10).
+        // An earlier proposal may have been committed since the grant. Fetch the engine's height, because
+        // that block must not be published before it is executed here (P10).
         let position = self.links.position.send(GetPosition).timeout(within);
         let view = (self.unsigned.len() > 1).then(|| self.links.signer_view.clone());
         let checking = async move {
             if let Some(note) = note {
-                // A refusal that lasts is also the answer to the next question, with the reason.
+                // If the refusal persists, `CheckGuard` below reports it with the reason.
                 match note.timeout(within).await? {
-                    Err(error) if is_for_a_person(&error) => return Ok(Err(error)),
+                    Err(error) if needs_operator(&error) => return Ok(Err(error)),
                     Err(error) => warn!(%error, "cannot update the guard"),
                     Ok(()) => {}
                 }
@@ -62,12 +65,12 @@ impl Executor {
             Ok(Ok((Ok(position), guarded))) => {
                 this.guard_checked = true;
                 this.guarded = guarded.map(|(height, _)| height);
-                this.telling.executed(position.height);
-                this.begin_telling_tail(ctx);
+                this.publish_queue.executed(position.height);
+                this.begin_publishing_tail(ctx);
                 this.begin_signing(ctx);
                 this.begin_first_round(ctx);
             }
-            Ok(Err(error)) if is_for_a_person(&error) => {
+            Ok(Err(error)) if needs_operator(&error) => {
                 error!(%error, "the guard refuses");
                 this.links.integrity_stop.do_send(IntegrityStop { reason: error.to_string() });
             }
@@ -82,12 +85,12 @@ impl Executor {
         ctx.run_later(self.config.retry_after * 8, Self::begin_guard_check);
     }
 
-    /// The unsigned tail of earlier reigns is signed before anything else. Returns the last
-    /// header whose signature is recorded.
+    /// Queues the unsigned blocks left by earlier leaders for signing, and returns the last header with a
+    /// recorded signature.
     fn find_unsigned(&mut self) -> Result<Option<SignedHeader>, StoreError> {
         self.unsigned.clear();
         let tip = self.reader.tip().height;
-        // Below the chain's first block there is none to sign.
+        // There is nothing to sign below the initial height.
         self.queued_to = tip.max(self.reader.initial_height().previous());
         self.committed_to = tip;
         let mut height = tip;
@@ -103,28 +106,31 @@ impl Executor {
         Ok(None)
     }
 
-    /// Most signatures that exist and are not in the log. The guard holds the last signed header, and that header names
-    /// its parent: after a crash these two can be signed again, and no other.
+    /// Returns the maximum number of signatures that may be missing from the log.
+    ///
+    /// After a crash, only two headers can be signed again: the one in the guard, and its parent, whose hash
+    /// that header contains.
     fn max_unrecorded(&self) -> usize {
         1 + usize::from(self.config.signs_ahead)
     }
 
-    /// Committed blocks whose signature is not in the log.
+    /// Returns the number of committed blocks whose signature is not in the log.
     fn outstanding(&self) -> usize {
         self.unsigned.len() + self.unrecorded.len()
     }
 
-    /// For how long the next block may wait for the signature that it can carry.
+    /// Returns how much longer the next proposal should wait so that it can carry a pending signature.
     pub(super) fn awaits_signature(&self) -> Option<Duration> {
         let is_signing = self.signing || (self.recording && !self.unsigned.is_empty());
-        let left = SIGNED_WITHIN.saturating_sub(self.signing_since.elapsed());
-        // Without the wait, the next block could not be signed when it is committed.
+        let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signing_since.elapsed());
+        // Wait only if the next block could otherwise not be signed as soon as it is committed.
         let is_needed = self.outstanding() + usize::from(self.unrecorded.is_empty()) > self.max_unrecorded();
-        (is_signing && is_needed && self.unsigned_because.is_none() && !left.is_zero()).then_some(left)
+        (is_signing && is_needed && self.signing_error.is_none() && !left.is_zero()).then_some(left)
     }
 
-    /// Heights are signed without a gap, also when one of them came from somebody else. One that
-    /// cannot be read now is read again at the next tick.
+    /// Queues all committed blocks for signing without gaps, including blocks that another executor proposed.
+    ///
+    /// An unreadable block is retried at the next tick.
     fn queue_for_signing(&mut self) {
         while self.queued_to < self.committed_to {
             let height = self.queued_to.next();
@@ -156,8 +162,10 @@ impl Executor {
         }));
     }
 
-    /// Requests the signature of the first unsigned block. If the guard holds the next one, that one is signed first: it
-    /// proves its parent.
+    /// Requests the signature of the first unsigned block.
+    ///
+    /// If the guard already holds the block's child, the child is signed first. The signed child then proves
+    /// to the signer that the parent may be signed again.
     fn signature(
         &self,
         block: &Arc<Block>,
@@ -190,25 +198,25 @@ impl Executor {
             Ok(Ok(signature)) => {
                 debug!(height = block.height().0, "signed");
                 self.unsigned.pop_front();
-                self.unsigned_because = None;
+                self.signing_error = None;
                 let (height, hash) = (block.height(), block.hash());
-                let ready = self.telling.signed(block, signature.clone());
-                self.begin_telling(ready, ctx);
+                let ready = self.publish_queue.signed(block, signature.clone());
+                self.begin_publishing(ready, ctx);
                 self.unrecorded.push_back(HeaderSignature { height, hash, signature });
                 self.begin_recording(ctx);
                 self.check_again(ctx);
             }
-            // Another leader has signed since, and the guard follows the chain: nothing is left to do.
+            // Another leader has signed this block, and the guard has moved past it.
             Ok(Err(error @ (SignError::BelowGuard { .. } | SignError::Gap { .. })))
                 if matches!(self.reader.signature(block.height()), Ok(Some(_))) =>
             {
                 debug!(%error, height = block.height().0, "signed by another leader");
                 self.unsigned.pop_front();
-                self.unsigned_because = None;
+                self.signing_error = None;
                 self.begin_signing(ctx);
                 self.check_again(ctx);
             }
-            Ok(Err(error)) if is_for_a_person(&error) => {
+            Ok(Err(error)) if needs_operator(&error) => {
                 error!(%error, "the guard refuses");
                 self.links.integrity_stop.do_send(IntegrityStop { reason: error.to_string() });
             }
@@ -217,29 +225,29 @@ impl Executor {
         }
     }
 
-    /// What is lost on the way to the network can be asked for there.
-    pub(super) fn begin_telling(&self, ready: Vec<(Arc<Block>, Bytes)>, ctx: &mut Context<Self>) {
+    /// Publishes blocks without retrying. Peers can request any block that they miss.
+    pub(super) fn begin_publishing(&self, ready: Vec<(Arc<Block>, Bytes)>, ctx: &mut Context<Self>) {
         let Some(publish) = &self.links.publish else { return };
         for (block, signature) in ready {
             let (header, signer) = (block.header().clone(), self.signer.clone());
             let signed = Arc::new(SignedHeader { header, signature, signer });
-            let told = publish.block.send(PublishBlock { grant: self.grant, signed, block });
-            let told = told.timeout(self.config.reply_within).into_actor(self);
-            ctx.spawn(told.map(|reply, _, _| end_telling(reply)));
+            let published = publish.block.send(PublishBlock { grant: self.grant, signed, block });
+            let published = published.timeout(self.config.reply_within).into_actor(self);
+            ctx.spawn(published.map(|reply, _, _| end_publishing(reply)));
         }
     }
 
-    fn begin_telling_tail(&self, ctx: &mut Context<Self>) {
+    fn begin_publishing_tail(&self, ctx: &mut Context<Self>) {
         let Some(publish) = &self.links.publish else { return };
-        let told = publish.tail.send(PublishTail { grant: self.grant });
-        let told = told.timeout(self.config.reply_within).into_actor(self);
-        ctx.spawn(told.map(|reply, _, _| end_telling(reply)));
+        let published = publish.tail.send(PublishTail { grant: self.grant });
+        let published = published.timeout(self.config.reply_within).into_actor(self);
+        ctx.spawn(published.map(|reply, _, _| end_publishing(reply)));
     }
 
-    /// Tried again after a pause; until then nobody else tries.
+    /// Schedules a retry after a signing failure. `signing` stays set to block other attempts until then.
     fn end_unsigned(&mut self, block: &Block, reason: &str, ctx: &mut Context<Self>) {
         warn!(reason, height = block.height().0, "not signed");
-        self.unsigned_because = Some(reason.to_owned());
+        self.signing_error = Some(reason.to_owned());
         self.signing = true;
         ctx.run_later(self.config.retry_after, |this, ctx| {
             this.signing = false;
@@ -247,11 +255,13 @@ impl Executor {
         });
     }
 
-    /// The next block carries the signature. It gets a record of its own if no block comes, or if another block waits to
-    /// be signed after it. Also begins to sign that one.
+    /// Starts signing the next block, and appends the oldest pending signature to the log if necessary.
+    ///
+    /// Normally the next proposal carries that signature. It gets its own log entry if the chain is idle, or
+    /// if it holds up the signing of another block.
     pub(super) fn begin_recording(&mut self, ctx: &mut Context<Self>) {
         if self.closed {
-            // Nothing is appended any more: whoever takes over has matched the last entry.
+            // Append nothing more, because the hand-off target must match the last log entry.
             return;
         }
         self.forget_recorded();
@@ -280,7 +290,7 @@ impl Executor {
         }));
     }
 
-    /// Drops what the log carries by now.
+    /// Drops pending signatures that are now in the log.
     pub(super) fn forget_recorded(&mut self) {
         while let Some(first) = self.unrecorded.front() {
             if !matches!(self.reader.signature(first.height), Ok(Some(_))) {
@@ -291,7 +301,7 @@ impl Executor {
     }
 }
 
-fn end_telling(reply: Result<Result<(), NotPublished>, MailboxError>) {
+fn end_publishing(reply: Result<Result<(), NotPublished>, MailboxError>) {
     match reply {
         Ok(Ok(())) => {}
         Ok(Err(error @ NotPublished::StaleGrant { .. })) => debug!(%error, "block not gossiped"),
@@ -300,8 +310,8 @@ fn end_telling(reply: Result<Result<(), NotPublished>, MailboxError>) {
     }
 }
 
-/// A guard that holds another header or another chain: no retry can help.
-const fn is_for_a_person(error: &SignError) -> bool {
+/// Returns whether the error requires manual intervention, because the guard conflicts with the chain.
+const fn needs_operator(error: &SignError) -> bool {
     match error {
         SignError::DoubleSign { .. }
         | SignError::BelowGuard { .. }
