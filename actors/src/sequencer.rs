@@ -1,13 +1,13 @@
-//! The sequencer holds what this node has accepted until it is in a committed block.
+//! The sequencer holds accepted transactions until they are in a committed block.
 //!
-//! Transactions are on disk before they are *accepted* (P3). The executor is shown the next
-//! batch and takes nothing; what leaves the queue leaves it because a committed block holds it
-//! (hazard B3). The replay window answers for what the last blocks hold. A node that does not lead
-//! forwards what it holds to the leader, and again to each new one (E23).
+//! Transactions arrive from clients, the reaper and other members. They are written to disk before they count
+//! as accepted (P3). The executor reads batches without removing them: a transaction stays queued until a
+//! committed block contains it or the engine rejects it (hazard B3). The replay window detects duplicates of
+//! transactions in recent blocks. A follower forwards its queue to the leader, and again to each new leader
+//! (E23).
 //!
-//! It looks at every block, one after the other: what is still in the queue is in none of them.
-//! The height it has looked up to goes with everything it forwards, and is on disk with the queue
-//! for the next start. Where bodies are missing it waits for them.
+//! The sequencer scans committed blocks in order and waits for any missing body. No queued transaction is in
+//! a scanned block. The scanned height is stored with the queue and sent with each forwarded batch.
 
 pub mod forward;
 mod handlers;
@@ -45,39 +45,40 @@ use refusals::Refusals;
 use waiters::Waiters;
 use window::Window;
 
-/// So many blocks are taken into account in one turn: the thread is for others too.
-const TURN: u64 = 256;
+/// Maximum number of blocks scanned before yielding to the other actors on the thread.
+const SCAN_STEP_BLOCKS: u64 = 256;
 
-/// No more bytes of blocks in one turn: each is decoded and hashed.
-const TURN_BYTES: usize = 4 << 20;
+/// Maximum transaction bytes scanned before yielding, because each block is decoded and hashed.
+const SCAN_STEP_BYTES: usize = 4 << 20;
 
-/// The pause between two turns.
-const BETWEEN_TURNS: Duration = Duration::from_millis(1);
+/// Delay between two scan steps.
+const SCAN_STEP_DELAY: Duration = Duration::from_millis(1);
 
-/// How often it looks after what nobody tells.
+/// Interval of the housekeeping tick.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Most requests that wait for a transaction to sequence; the executor has one.
+/// Maximum number of pending `AwaitTxs` requests. The executor needs only one.
 const MAX_IDLE: usize = 64;
 
-/// How the sequencer behaves.
+/// Sequencer settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Most transactions in the queue.
+    /// Maximum number of queued transactions.
     pub max_txs: usize,
-    /// Most bytes in the queue.
+    /// Maximum total size of queued transactions, in bytes.
     pub max_bytes: usize,
-    /// Most bytes of one transaction: what fits into a block.
+    /// Maximum size of a transaction in bytes, chosen so that it fits into a block.
     pub max_tx_bytes: usize,
-    /// Blocks in the replay window.
+    /// Length of the replay window, in blocks.
     pub replay_window: usize,
-    /// Most requests that wait for an outcome.
+    /// Maximum number of requests waiting for a transaction's outcome.
     pub max_waiting: usize,
-    /// The longest that a request waits.
+    /// Maximum time that a request waits.
     pub longest_wait: Duration,
-    /// Other members form the cluster or are in it already: until then nobody would take what is accepted.
+    /// Whether to reject transactions until this node has joined a cluster. Before that, there is no leader
+    /// to forward them to.
     pub awaits_cluster: bool,
-    /// How transactions are forwarded.
+    /// Forwarding settings.
     pub forward: forward::Config,
 }
 
@@ -96,10 +97,10 @@ impl Default for Config {
     }
 }
 
-/// Everything the sequencer says, and to whom.
+/// The sequencer's outgoing messages.
 #[derive(Clone, Debug, Default)]
 pub struct Links {
-    /// Takes transactions to the leader: Raft. `None` where this node is all there is.
+    /// Forwards transactions to the leader through Raft. `None` on a standalone node.
     pub forward: Option<Recipient<ForwardTxs>>,
 }
 
@@ -113,41 +114,42 @@ pub struct Sequencer {
     queue: Queue,
     window: Window,
     waiters: Waiters,
-    /// The last height that queue and window have taken into account: nothing in the queue is in
-    /// a block up to here.
-    seen: Height,
-    /// Up to where the disk says so.
-    noted: Height,
+    /// Highest block scanned into the queue and the replay window. No queued transaction is in a block up to
+    /// this height.
+    scanned: Height,
+    /// The scanned height that is stored on disk.
+    scanned_on_disk: Height,
     incoming: Vec<Submission>,
     incoming_posts: usize,
     incoming_txs: usize,
     incoming_bytes: usize,
     appending: bool,
-    /// Up to which height blocks were looked at for the oldest of what is being appended.
+    /// The scanned height when the oldest submission of the current append arrived.
     appending_since: Option<Height>,
     refusals: Refusals,
     idle: Vec<oneshot::Sender<()>>,
-    /// This node leads: what is in the queue goes into its blocks.
+    /// Whether this node is the leader.
     leads: bool,
     forwarder: Forwarder,
-    /// When forwarding goes on, and its timer.
+    /// Time and timer of the next forwarding attempt.
     forward_at: Option<(Instant, Timer)>,
-    /// The timer of the next turn of catching up.
-    next_turn: Option<SpawnHandle>,
-    /// The store's generation that the queue was read in; `None` when it was not yet.
+    /// Timer of the next scan step.
+    next_scan_step: Option<SpawnHandle>,
+    /// Store generation from which the queue was loaded, or `None` before the first load.
     generation: Option<u64>,
-    /// Why the queue or the chain cannot be read.
+    /// Error from the last attempt to read the queue or the chain.
     trouble: Option<String>,
-    /// What the disk watch says.
+    /// Problem reported by the disk monitor.
     disk_trouble: Option<String>,
-    /// A member that says this node is none: nobody would take what is accepted here.
+    /// Name of a member which reports that this node is no longer in the cluster. New transactions are then
+    /// rejected, because they could not be forwarded.
     stranger_to: Option<String>,
-    /// The node stops; each is told when nothing is open any more.
+    /// Reply channels of pending shutdown requests. `Some` once shutdown has begun.
     leaving: Option<Vec<oneshot::Sender<()>>>,
 }
 
 impl Sequencer {
-    /// A sequencer over this store's queue. It reads queue and window when it starts.
+    /// Creates a sequencer. The queue and the replay window are loaded when the actor starts.
     #[must_use]
     pub fn new(
         config: Config,
@@ -170,8 +172,8 @@ impl Sequencer {
             queue: Queue::default(),
             window,
             waiters: Waiters::default(),
-            seen: Height::default(),
-            noted: Height::default(),
+            scanned: Height::default(),
+            scanned_on_disk: Height::default(),
             incoming: Vec::new(),
             incoming_posts: 0,
             incoming_txs: 0,
@@ -183,7 +185,7 @@ impl Sequencer {
             leads: false,
             forwarder,
             forward_at: None,
-            next_turn: None,
+            next_scan_step: None,
             generation: None,
             trouble: None,
             disk_trouble: None,
@@ -192,11 +194,12 @@ impl Sequencer {
         }
     }
 
-    /// Reads the queue when it was not read yet, and when the store was opened again: a failed
-    /// append may be on disk and removals may be undone. What stayed there unnoticed would come
-    /// back after a restart, perhaps when the replay window has gone on. Says whether it did.
+    /// Loads the queue at startup and after the store is reopened. Returns whether it loaded.
     ///
-    /// The window is built anew from where the queue was checked to, however long ago that was.
+    /// After a reopen, the disk may contain a failed append or lack a removal. Without a reload, such a
+    /// transaction would reappear at the next restart, possibly after it has left the replay window.
+    ///
+    /// Scanning restarts from the height stored with the queue, even if that is older than the window.
     fn load(&mut self) -> Result<bool, StoreError> {
         let generation = self.store.generation();
         if self.generation == Some(generation) {
@@ -210,24 +213,25 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
-        // Blocks that the window would forget again are not read: a thousand full ones take many seconds.
+        // Skip blocks that the window would evict again, because reading a thousand full blocks takes many
+        // seconds.
         let begin = self.window_start().max(self.store.window_begin()?.unwrap_or_default().previous());
-        self.seen = match checked {
+        self.scanned = match checked {
             Some(checked) if !queue.is_empty() => {
                 begin.min(checked).max(self.reader.initial_height().previous())
             }
             Some(_) | None => begin,
         };
-        self.noted = checked.unwrap_or_default();
+        self.scanned_on_disk = checked.unwrap_or_default();
         self.window = Window::new(self.config.replay_window, window::MAX_TXS);
         self.queue = queue;
         self.forwarder.start_over();
         self.generation = Some(generation);
-        info!(txs = self.queue.len(), checked = self.noted.0, from = self.seen.next().0, "loaded the queue");
+        info!(txs = self.queue.len(), checked = self.scanned_on_disk.0, from = self.scanned.next().0, "loaded the queue");
         Ok(true)
     }
 
-    /// The replay window begins so many blocks before the tip, after this one.
+    /// Returns the height just below a full-length replay window that ends at the tip.
     fn window_start(&self) -> Height {
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);
         let window = if planted(Mutation::WindowFromTip) { 0 } else { window };
@@ -235,35 +239,37 @@ impl Sequencer {
         Height(before).max(self.reader.initial_height().previous())
     }
 
-    /// The first height whose transactions are remembered.
+    /// Returns the first height in the replay window.
     fn window_begins(&self) -> Height {
-        self.window.first().unwrap_or_else(|| self.seen.next())
+        self.window.first().unwrap_or_else(|| self.scanned.next())
     }
 
-    /// Where nothing is queued, nothing needs the blocks below the window: a new member need not
-    /// wait for all of their bodies.
-    fn leap(&mut self) {
+    /// Skips the blocks below the replay window if no transaction is queued or incoming.
+    ///
+    /// A new member therefore does not have to wait for all old block bodies.
+    fn skip_to_window(&mut self) {
         let start = self.window_start();
-        if start > self.seen && self.queue.is_empty() && self.incoming.is_empty() && !self.appending {
-            debug!(from = self.seen.0, to = start.0, "the queue is empty: rebuilding the replay window");
-            self.seen = start;
+        if start > self.scanned && self.queue.is_empty() && self.incoming.is_empty() && !self.appending {
+            debug!(from = self.scanned.0, to = start.0, "the queue is empty: rebuilding the replay window");
+            self.scanned = start;
             self.window = Window::new(self.config.replay_window, window::MAX_TXS);
         }
     }
 
-    /// Takes blocks up to the tip into account, so many in one turn: what they hold leaves the
-    /// queue. Says whether there are more.
+    /// Scans a bounded number of committed blocks and removes their transactions from the queue.
+    ///
+    /// Returns whether another scan step should follow.
     fn catch_up(&mut self) -> Result<bool, StoreError> {
-        // The window at a start is read at once.
+        // After a load, allow enough blocks to read the whole window in one step.
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);
-        let turn = if self.load()? { TURN.saturating_add(window) } else { TURN };
-        self.leap();
+        let step = if self.load()? { SCAN_STEP_BLOCKS.saturating_add(window) } else { SCAN_STEP_BLOCKS };
+        self.skip_to_window();
         let tip = self.reader.tip().height;
-        let end = tip.0.min(self.seen.0.saturating_add(turn)).min(self.may_see_up_to().0);
+        let end = tip.0.min(self.scanned.0.saturating_add(step)).min(self.scan_limit().0);
         let mut bytes = 0;
-        while self.seen.0 < end && bytes < TURN_BYTES {
-            let Some(block) = self.reader.block(self.seen.next())? else {
-                debug!(height = self.seen.next().0, "waiting for the body of a block");
+        while self.scanned.0 < end && bytes < SCAN_STEP_BYTES {
+            let Some(block) = self.reader.block(self.scanned.next())? else {
+                debug!(height = self.scanned.next().0, "waiting for the body of a block");
                 self.gauge();
                 return Ok(false);
             };
@@ -280,15 +286,16 @@ impl Sequencer {
             }
             fail::fail_point!("sequencer.before_remove");
             self.store.remove(&done);
-            self.seen = self.seen.next();
+            self.scanned = self.scanned.next();
         }
-        // What is being appended may be in a block that was seen meanwhile.
-        if self.seen > self.noted && !self.queue.is_empty() && !self.appending {
-            self.store.note_checked(self.seen);
-            self.noted = self.seen;
+        // Do not store the height during an append, because its transactions may be in a block that was just
+        // scanned.
+        if self.scanned > self.scanned_on_disk && !self.queue.is_empty() && !self.appending {
+            self.store.note_checked(self.scanned);
+            self.scanned_on_disk = self.scanned;
         }
         self.gauge();
-        Ok(self.seen < tip)
+        Ok(self.scanned < tip)
     }
 
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
@@ -297,12 +304,12 @@ impl Sequencer {
                 if self.trouble.take().is_some() {
                     info!("reading queue and chain again");
                 }
-                if more && self.next_turn.is_none() {
-                    let turn = ctx.run_later(BETWEEN_TURNS, |this, ctx| {
-                        this.next_turn = None;
+                if more && self.next_scan_step.is_none() {
+                    let step = ctx.run_later(SCAN_STEP_DELAY, |this, ctx| {
+                        this.next_scan_step = None;
                         this.catch_up_or_report(ctx);
                     });
-                    self.next_turn = Some(turn);
+                    self.next_scan_step = Some(step);
                 }
             }
             Err(error) => {
@@ -312,10 +319,10 @@ impl Sequencer {
         }
     }
 
-    /// Once a second: whatever nobody tells.
+    /// Runs periodic housekeeping that no message triggers.
     fn tick(&mut self, ctx: &mut Context<Self>) {
-        // Missing bodies come without a hint.
-        if self.trouble.is_some() || self.seen < self.reader.tip().height {
+        // No message announces the arrival of a missing body.
+        if self.trouble.is_some() || self.scanned < self.reader.tip().height {
             self.catch_up_or_report(ctx);
         }
         self.waiters.forget_absent();
@@ -336,7 +343,7 @@ impl Sequencer {
         self.metrics.window_blocks.set(gauge(self.window.blocks()));
     }
 
-    /// Transactions leave the queue because the engine will never take them.
+    /// Removes transactions that the engine has permanently rejected.
     fn drop_txs<'a>(&mut self, refused: impl Iterator<Item = (Hash, &'a str)>) {
         let mut orders = Vec::new();
         for (hash, reason) in refused {
@@ -349,7 +356,7 @@ impl Sequencer {
         self.gauge();
     }
 
-    /// Sends the leader what it has not taken yet, when it is time for that.
+    /// Forwards the next batch to the leader if one is due.
     fn begin_forward(&mut self, ctx: &mut Context<Self>) {
         let Some(forward) = self.links.forward.clone() else { return };
         match self.forwarder.next(Instant::now(), &self.queue) {
@@ -357,7 +364,7 @@ impl Sequencer {
             Next::Wait(at) => self.forward_at(at, ctx),
             Next::Send(batch) => {
                 debug!(txs = batch.txs.len(), again = batch.repeated, "forwarding");
-                let message = ForwardTxs { leader: batch.leader, txs: batch.txs.clone(), checked: self.seen };
+                let message = ForwardTxs { leader: batch.leader, txs: batch.txs.clone(), checked: self.scanned };
                 let answer = forward.send(message).timeout(self.config.forward.reply_within);
                 let done = answer
                     .into_actor(self)
@@ -367,7 +374,7 @@ impl Sequencer {
         }
     }
 
-    /// One timer, for the earliest time.
+    /// Schedules a forwarding attempt, unless an earlier one is already scheduled.
     fn forward_at(&mut self, at: Instant, ctx: &mut Context<Self>) {
         if self.forward_at.as_ref().is_some_and(|(set, _)| *set <= at) {
             return;
@@ -423,8 +430,8 @@ impl Sequencer {
                 }
             }
             Err(error) => {
-                let chance = self.generator.random::<f64>();
-                if self.forwarder.failed(batch, &error, now, chance) {
+                let jitter = self.generator.random::<f64>();
+                if self.forwarder.failed(batch, &error, now, jitter) {
                     let cause = metrics::Cause { cause: forward::cause(&error) };
                     self.metrics.forward_failures.get_or_create(&cause).inc();
                     debug!(%error, txs = batch.txs.len(), "failed to forward transactions: retrying");

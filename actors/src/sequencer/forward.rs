@@ -1,10 +1,11 @@
-//! What a node that does not lead sends to the leader next, without the actor around it.
+//! State machine that decides which transactions a follower forwards to the leader.
 //!
-//! Everything in the queue goes to the leader in order, one batch at a time; a batch that failed
-//! is sent again before later ones, so nothing overtakes (hazard B7). What was sent stays in the
-//! queue until a committed block holds it: the next leader gets all of it again (E23, B6). Of what
-//! the leader has taken, one batch every few seconds is sent again: its receipts say whether the
-//! engine has refused something for good, and a leader that lost it gets it back.
+//! The queue is sent in order, one batch at a time. A failed batch is retried before later ones, which
+//! preserves the order (hazard B7). Forwarded transactions stay queued until they are committed, and each new
+//! leader receives all of them again (E23, B6).
+//!
+//! Every few seconds, one batch that the leader has already accepted is resent. The receipts reveal
+//! transactions that the engine has permanently rejected, and the leader regains any that it has lost.
 
 use std::time::Duration;
 
@@ -14,20 +15,20 @@ use tokio::time::Instant;
 
 use super::queue::Queue;
 
-/// How transactions are forwarded.
+/// Forwarding settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Most transactions in a batch.
+    /// Maximum number of transactions per batch.
     pub max_txs: usize,
-    /// Most bytes in a batch; one transaction in any case.
+    /// Maximum size of a batch, in bytes. A batch always has at least one transaction.
     pub max_bytes: usize,
-    /// How long the leader may take to make a batch durable.
+    /// Timeout for the leader to store a batch and reply.
     pub reply_within: Duration,
-    /// Pause between two batches that are sent again.
+    /// Interval between resends of batches that the leader has already accepted.
     pub again_after: Duration,
-    /// The pause after a failure.
+    /// Initial backoff after a failure.
     pub first_pause: Duration,
-    /// The longest pause after many.
+    /// Maximum backoff.
     pub longest_pause: Duration,
 }
 
@@ -44,51 +45,52 @@ impl Default for Config {
     }
 }
 
-/// So often halved, a batch holds one transaction.
-const MOST_HALVED: u32 = 20;
+/// Maximum number of times that the batch size is halved. By then, a batch has a single transaction.
+const MAX_HALVINGS: u32 = 20;
 
-/// What to do.
+/// The forwarder's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     Send(Batch),
-    /// Ask again then.
+    /// Call `next` again at this time.
     Wait(Instant),
-    /// Ask again when something changes.
+    /// Call `next` again after a state change.
     Idle,
 }
 
-/// Transactions on their way to a leader.
+/// A batch of transactions for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// They are for the leader of this reign.
-    reign: u64,
-    /// Who that is: what comes before them was taken by nobody else, perhaps (B7).
+    /// The forwarder's generation when the batch was created.
+    generation: u64,
+    /// The only valid recipient. Another leader may not have received the preceding transactions (B7).
     pub leader: MemberId,
-    /// The number of the last one.
+    /// Sequence number of the last transaction.
     last: u64,
-    /// The leader has taken them before.
+    /// Whether the leader has already accepted these transactions.
     pub repeated: bool,
     /// The transactions, in order.
     pub txs: Vec<Tx>,
 }
 
-/// The state of forwarding: a few numbers, whatever is in the queue.
+/// Forwarding state. Its size does not depend on the queue length.
 #[derive(Debug)]
 pub struct Forwarder {
     config: Config,
-    /// Another member that leads.
+    /// Term and ID of the leader, if another member leads.
     leader: Option<(Term, MemberId)>,
-    /// Counts leaders, so that an answer of the one before says nothing.
-    reign: u64,
-    /// Everything below was taken by this leader.
+    /// Counter that rises with each leader change or queue reload, so that stale replies are ignored.
+    generation: u64,
+    /// Sequence number below which the current leader has received all transactions.
     taken: u64,
-    /// Where the next batch that is sent again begins.
-    again: u64,
-    /// When it may be sent.
-    again_at: Option<Instant>,
-    /// Below this number batches hold one transaction: the leader refused one of several.
+    /// Sequence number at which the next resend starts.
+    resend_from: u64,
+    /// Time of the next resend.
+    resend_at: Option<Instant>,
+    /// Sequence number below which transactions are sent individually, to isolate one that the leader
+    /// refused.
     one_by_one: u64,
-    /// How many times batches were halved: the leader had no room for a whole one.
+    /// Number of times that the batch size is currently halved because the leader's queue was full.
     halved: u32,
     in_flight: bool,
     failures: u32,
@@ -96,16 +98,16 @@ pub struct Forwarder {
 }
 
 impl Forwarder {
-    /// Nobody is known to lead.
+    /// Creates a forwarder without a known leader.
     #[must_use]
     pub const fn new(config: Config) -> Self {
         Self {
             config,
             leader: None,
-            reign: 0,
+            generation: 0,
             taken: 0,
-            again: 0,
-            again_at: None,
+            resend_from: 0,
+            resend_at: None,
             one_by_one: 0,
             halved: 0,
             in_flight: false,
@@ -114,42 +116,43 @@ impl Forwarder {
         }
     }
 
-    /// How long the leader may take for an answer.
+    /// Returns the timeout for the leader's reply.
     #[must_use]
     pub const fn reply_within(&self) -> Duration {
         self.config.reply_within
     }
 
-    /// Whether another member leads.
+    /// Returns whether another member is the leader.
     #[must_use]
     pub const fn is_led(&self) -> bool {
         self.leader.is_some()
     }
 
-    /// The number below which this leader has taken everything.
+    /// Returns the sequence number below which the current leader has received all transactions.
     #[must_use]
     pub const fn taken(&self) -> u64 {
         self.taken
     }
 
-    /// Another member leads this term, or nobody does, or this node itself (`None`). Another
-    /// leader gets everything from the beginning, at once.
+    /// Sets the leader. `None` means that no leader is known or that this node leads.
+    ///
+    /// After a change, forwarding restarts immediately from the front of the queue.
     pub fn led_by(&mut self, term: Term, leader: Option<MemberId>) {
         let leader = leader.map(|id| (term, id));
         if self.leader == leader {
             return;
         }
-        let (config, reign) = (self.config.clone(), self.reign + 1);
-        *self = Self { leader, reign, ..Self::new(config) };
+        let (config, generation) = (self.config.clone(), self.generation + 1);
+        *self = Self { leader, generation, ..Self::new(config) };
     }
 
-    /// The queue's numbers mean something else: it was read again.
+    /// Restarts from the front after a queue reload, which invalidates the tracked sequence numbers.
     pub fn start_over(&mut self) {
-        let (config, leader, reign) = (self.config.clone(), self.leader, self.reign + 1);
-        *self = Self { leader, reign, ..Self::new(config) };
+        let (config, leader, generation) = (self.config.clone(), self.leader, self.generation + 1);
+        *self = Self { leader, generation, ..Self::new(config) };
     }
 
-    /// What to do now. What is to be sent counts as on its way.
+    /// Returns the next action. A returned batch is marked as in flight.
     pub fn next(&mut self, now: Instant, queue: &Queue) -> Next {
         let Some((_, leader)) = self.leader else { return Next::Idle };
         if self.in_flight || queue.is_empty() {
@@ -161,9 +164,9 @@ impl Forwarder {
             return Next::Wait(at);
         }
         let has_taken = queue.first_order().is_some_and(|first| first < self.taken);
-        if has_taken && self.again_at.is_some_and(|at| at <= now) {
-            let batch = self.batch(leader, queue, self.again, self.taken);
-            // From the beginning again when the end was reached.
+        if has_taken && self.resend_at.is_some_and(|at| at <= now) {
+            let batch = self.batch(leader, queue, self.resend_from, self.taken);
+            // Wrap around at the end of the accepted range.
             if let Some(batch) = batch.or_else(|| self.batch(leader, queue, 0, self.taken)) {
                 self.in_flight = true;
                 return Next::Send(Batch { repeated: true, ..batch });
@@ -174,7 +177,7 @@ impl Forwarder {
                 self.in_flight = true;
                 Next::Send(batch)
             }
-            None => self.again_at.map_or(Next::Idle, Next::Wait),
+            None => self.resend_at.map_or(Next::Idle, Next::Wait),
         }
     }
 
@@ -182,64 +185,69 @@ impl Forwarder {
         let one = queue.first_order_from(from).is_some_and(|first| first < self.one_by_one);
         let max_txs = if one { 1 } else { self.config.max_txs >> self.halved };
         let (last, txs) = queue.some(from, below, max_txs, self.config.max_bytes >> self.halved)?;
-        Some(Batch { reign: self.reign, leader, last, repeated: false, txs })
+        Some(Batch { generation: self.generation, leader, last, repeated: false, txs })
     }
 
-    /// The leader has taken a batch. `learned`: its receipts removed something from the queue.
-    /// `false`: that leader leads no more.
+    /// Records that the leader accepted a batch. Returns `false` if the reply is stale.
+    ///
+    /// `learned` is true if the receipts reported a queued transaction as rejected.
     pub fn taken_over(&mut self, batch: &Batch, now: Instant, learned: bool) -> bool {
-        if batch.reign != self.reign {
+        if batch.generation != self.generation {
             return false;
         }
         self.in_flight = false;
         self.halved = self.halved.saturating_sub(1);
         self.failures = 0;
         self.not_before = None;
-        self.pass(batch, now, learned);
+        self.advance(batch, now, learned);
         true
     }
 
-    /// The leader has not taken a batch. `chance` is between zero and one: members that failed
-    /// together do not come back together (S20). `false`: that leader leads no more.
-    pub fn failed(&mut self, batch: &Batch, error: &ForwardError, now: Instant, chance: f64) -> bool {
-        if batch.reign != self.reign {
+    /// Records that a batch failed. Returns `false` if the reply is stale.
+    ///
+    /// `jitter` is a random number between 0 and 1. It adds jitter to the backoff, so that members do not
+    /// retry in lockstep (S20).
+    pub fn failed(&mut self, batch: &Batch, error: &ForwardError, now: Instant, jitter: f64) -> bool {
+        if batch.generation != self.generation {
             return false;
         }
         self.in_flight = false;
         if matches!(error, ForwardError::Full) {
-            // It takes all of a batch or nothing, and its own clients fill what a block frees.
-            self.halved = (self.halved + 1).min(MOST_HALVED);
+            // The leader accepts only whole batches, and its own clients compete for freed space. A smaller
+            // batch is more likely to fit.
+            self.halved = (self.halved + 1).min(MAX_HALVINGS);
         }
         match error {
             ForwardError::NoLeader(_) | ForwardError::Full | ForwardError::TooOld { .. } => {
                 self.failures += 1;
                 let pause = self.config.first_pause * 2u32.pow(self.failures.min(16) - 1);
                 let pause = pause.min(self.config.longest_pause);
-                self.not_before = Some(now + pause.mul_f64(0.5 + chance.clamp(0.0, 1.0) / 2.0));
+                self.not_before = Some(now + pause.mul_f64(0.5 + jitter.clamp(0.0, 1.0) / 2.0));
             }
-            // Which one it is shows when each is sent alone.
+            // Send the transactions individually to find the refused one.
             ForwardError::Refused(_) if batch.txs.len() > 1 => self.one_by_one = batch.last + 1,
-            // It stays here: another leader may take it. The others do not wait for that.
-            ForwardError::Refused(_) => self.pass(batch, now, false),
+            // Skip the transaction so that it does not block later ones. It stays queued, because another
+            // leader may accept it.
+            ForwardError::Refused(_) => self.advance(batch, now, false),
         }
         true
     }
 
-    fn pass(&mut self, batch: &Batch, now: Instant, learned: bool) {
+    fn advance(&mut self, batch: &Batch, now: Instant, learned: bool) {
         if batch.repeated {
-            self.again = batch.last + 1;
-            // Where something was learned, more may be to learn at once.
-            self.again_at = Some(if learned { now } else { now + self.config.again_after });
+            self.resend_from = batch.last + 1;
+            // After a rejection, resend the next batch immediately, because it may contain more.
+            self.resend_at = Some(if learned { now } else { now + self.config.again_after });
         } else {
             self.taken = batch.last + 1;
-            if self.again_at.is_none() {
-                self.again_at = Some(now + self.config.again_after);
+            if self.resend_at.is_none() {
+                self.resend_at = Some(now + self.config.again_after);
             }
         }
     }
 }
 
-/// The word for a failure in metrics.
+/// Returns the metric label for a forwarding error.
 #[must_use]
 pub const fn cause(error: &ForwardError) -> &'static str {
     match error {

@@ -1,4 +1,4 @@
-//! What the sequencer hears.
+//! The sequencer's message handlers.
 
 use actix::{Actor, AsyncContext, Context, Handler, MessageResult, ResponseFuture};
 use baton_messages::cluster::{ForwardError, ForwardedTxs, StandingChanged};
@@ -47,7 +47,8 @@ impl Handler<PostEach> for Sequencer {
 impl Handler<ForwardedTxs> for Sequencer {
     type Result = ResponseFuture<Result<Vec<Receipt>, ForwardError>>;
 
-    /// Whether this node leads is Raft's to know: what it takes by mistake it forwards itself.
+    /// Accepts transactions from another member. Raft checks leadership: if this node no longer leads, it
+    /// forwards them in turn.
     fn handle(&mut self, message: ForwardedTxs, ctx: &mut Context<Self>) -> Self::Result {
         let ForwardedTxs { from, txs, checked } = message;
         let window = self.window_begins();
@@ -96,7 +97,7 @@ impl Sequencer {
                     Ok(posted.receipts)
                 }
                 Err(error) => {
-                    let error = not_taken(&error);
+                    let error = to_forward_error(&error);
                     metrics.take_over_failures.get_or_create(&Cause { cause: forward::cause(&error) }).inc();
                     Err(error)
                 }
@@ -105,8 +106,8 @@ impl Sequencer {
     }
 }
 
-/// What a refusal is to another member.
-fn not_taken(error: &SubmitError) -> ForwardError {
+/// Converts a submission error into the error for the forwarding member.
+fn to_forward_error(error: &SubmitError) -> ForwardError {
     match error {
         SubmitError::QueueFull { .. } => ForwardError::Full,
         SubmitError::TooLarge { .. } | SubmitError::Empty => ForwardError::Refused(error.to_string()),
@@ -132,7 +133,8 @@ impl Handler<LeadershipChanged> for Sequencer {
 impl Handler<StandingChanged> for Sequencer {
     type Result = ();
 
-    /// What is queued stays and is sent again and again: the node may be added again.
+    /// Rejects new transactions after removal from the cluster. Queued ones are kept and retried, because the
+    /// node may be added again.
     fn handle(&mut self, message: StandingChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             Some(_) => {
@@ -151,7 +153,7 @@ impl Handler<StandingChanged> for Sequencer {
 impl Handler<CountAccepted> for Sequencer {
     type Result = Option<u64>;
 
-    /// Those on their way to the disk count: they are answered in a moment.
+    /// Includes transactions that are being written to disk, because they are about to be accepted.
     fn handle(&mut self, _: CountAccepted, ctx: &mut Context<Self>) -> Self::Result {
         self.catch_up_or_report(ctx);
         let count = self.queue.len() + self.incoming_txs;
@@ -164,8 +166,8 @@ impl Handler<NextBatch> for Sequencer {
 
     fn handle(&mut self, message: NextBatch, ctx: &mut Context<Self>) -> Self::Result {
         self.catch_up_or_report(ctx);
-        // Everything in the queue is checked up to here, then (P3).
-        let current = self.seen.next() == message.height;
+        // Return a batch only if the queue has been checked against all earlier blocks (P3).
+        let current = self.scanned.next() == message.height;
         let txs = if current { self.queue.next(message.max_bytes) } else { Vec::new() };
         if planted(Mutation::DrainEarly) {
             let orders: Vec<u64> = txs.iter().filter_map(|tx| self.queue.remove(&tx.hash())).collect();
@@ -186,7 +188,7 @@ impl Handler<AwaitTxs> for Sequencer {
         }
         let (reply, available) = oneshot::channel();
         self.idle.push(reply);
-        // The caller may have given up; this future would hold its place for ever.
+        // Without a timeout, this future would leak if the caller has gone away.
         let waiting = tokio::time::timeout(self.config.longest_wait, available);
         Box::pin(async move {
             let _ = waiting.await;
@@ -198,7 +200,7 @@ impl Handler<DropTxs> for Sequencer {
     type Result = ();
 
     fn handle(&mut self, message: DropTxs, _: &mut Context<Self>) {
-        // Whoever posts can make as many of these as they like: one line for all of them.
+        // Log one line per batch, because clients can submit any number of invalid transactions.
         if let Some(first) = message.hashes.first() {
             let txs = message.hashes.len();
             warn!(txs, %first, reason = %message.reason, "the engine rejected transactions: dropping them");
@@ -238,7 +240,7 @@ impl Handler<BlockExecuted> for Sequencer {
 impl Handler<ExecutionFollowed> for Sequencer {
     type Result = ();
 
-    /// After a restart nobody executes again what the engine has.
+    /// Completes requests for blocks that were executed before a restart, which produce no `BlockExecuted`.
     fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
         self.waiters.followed(message.height);
         self.review_leaving();
@@ -254,7 +256,7 @@ impl Handler<AwaitTx> for Sequencer {
         if self.leaving.as_ref().is_some_and(Vec::is_empty) {
             return refuse(AwaitError::Stopping);
         }
-        // What is known needs no place to wait in.
+        // The limit does not apply to requests that can be answered immediately.
         let has_room = self.waiters.len() < self.config.max_waiting;
         let (reply, outcome) = oneshot::channel();
         match (self.window.place(&message.hash), message.level) {
@@ -279,7 +281,7 @@ impl Handler<AwaitTx> for Sequencer {
             }
         }
         self.gauge();
-        // The caller may have given up; this future would hold its place for ever.
+        // Without a timeout, this future would leak if the caller has gone away.
         let waiting = tokio::time::timeout(self.config.longest_wait, outcome);
         Box::pin(async move {
             match waiting.await {
@@ -304,7 +306,7 @@ impl Handler<FindTxs> for Sequencer {
     fn handle(&mut self, message: FindTxs, ctx: &mut Context<Self>) -> Self::Result {
         self.catch_up_or_report(ctx);
         let places = message.0.iter().map(|hash| self.window.place(hash)).collect();
-        MessageResult(Found { places, window: self.window_begins(), seen: self.seen })
+        MessageResult(Found { places, window: self.window_begins(), seen: self.scanned })
     }
 }
 
@@ -335,10 +337,11 @@ impl Actor for Sequencer {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // Bounded by the protocol: the queue's limits, one hint per block, the RPC's connections.
+        // The protocol bounds the mailbox: queue limits, one notification per block, and the RPC connection
+        // limit.
         ctx.set_mailbox_capacity(1024);
         self.catch_up_or_report(ctx);
-        debug!(txs = self.queue.len(), height = self.seen.0, "loaded the queue and the replay window");
+        debug!(txs = self.queue.len(), height = self.scanned.0, "loaded the queue and the replay window");
         ctx.run_interval(super::TICK, Self::tick);
     }
 }

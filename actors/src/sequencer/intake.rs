@@ -1,4 +1,6 @@
-//! How transactions come in: checked, on disk, then accepted.
+//! Transaction intake: validate, write to disk, then accept.
+//!
+//! A *post* is one request's list of transactions, which is accepted or refused as a whole.
 
 use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
@@ -12,33 +14,33 @@ use tracing::error;
 
 use super::Sequencer;
 
-/// Where the chain has transactions that were submitted again.
+/// Chain positions of submitted transactions that are already in a block.
 type Found = HashMap<Hash, Place>;
 
-/// Why a node that waits for its cluster refuses transactions.
+/// Reason given for refusing transactions before this node has joined a cluster.
 pub const NO_CLUSTER: &str = "this node has not joined a cluster yet";
 
 /// The result of each post of a submission, in order.
 type Results = Vec<Result<Posted, SubmitError>>;
 
-/// Posts that arrived together and wait for the disk.
+/// Posts that arrived together and are waiting to be written to disk.
 pub(super) struct Submission {
-    /// Of all admitted posts.
+    /// Transactions of all admitted posts.
     txs: Vec<(Hash, Tx)>,
-    /// How many of them each post has, or why it was refused.
+    /// For each post, its number of transactions or the reason why it was refused.
     posts: Vec<Result<usize, SubmitError>>,
-    /// What was in the chain when it came: the window may forget it before the answer.
+    /// Transactions found in the chain on arrival. The replay window may evict them before the reply is sent.
     found: Found,
-    /// Up to this height blocks were looked at for them.
+    /// The scanned height on arrival.
     checked: Height,
     reply: oneshot::Sender<Results>,
 }
 
 impl Submission {
-    /// Gives each admitted post this result.
+    /// Replies with `error` for each admitted post.
     fn fail(self, error: &SubmitError) {
         let results = self.posts.into_iter().map(|post| post.and_then(|_| Err(error.clone())));
-        // The client may have gone.
+        // The client may have disconnected.
         let _ = self.reply.send(results.collect());
     }
 }
@@ -48,7 +50,7 @@ fn stopping() -> SubmitError {
 }
 
 impl Sequencer {
-    /// Takes transactions into the queue, all or none. Answers when they are durable.
+    /// Adds all transactions to the queue, or none. The future resolves once they are durable.
     pub(super) fn submit(
         &mut self,
         txs: Vec<Tx>,
@@ -59,7 +61,7 @@ impl Sequencer {
         Box::pin(async move { results.await.pop().expect("each post has a result") })
     }
 
-    /// As `submit`, for several posts that share a sync and a reply.
+    /// Like `submit`, but for several posts that share one disk sync and one reply.
     pub(super) fn submit_each(
         &mut self,
         posts: Vec<PostTxs>,
@@ -70,7 +72,7 @@ impl Sequencer {
         let admit = |post| ready.clone().and_then(|()| self.admit(post, &mut txs, &mut found));
         let posts: Vec<_> = posts.into_iter().map(admit).collect();
         let (reply, results) = oneshot::channel();
-        let submission = Submission { txs, posts, found, checked: self.seen, reply };
+        let submission = Submission { txs, posts, found, checked: self.scanned, reply };
         if submission.posts.iter().any(Result::is_ok) {
             self.incoming.push(submission);
             self.begin_append(ctx);
@@ -80,7 +82,7 @@ impl Sequencer {
         async move { results.await.unwrap_or_else(|_| vec![Err(stopping()); count]) }
     }
 
-    /// Adds the transactions of a post to those of the next append, all or none. Returns how many it has.
+    /// Adds all of a post's transactions to the next append, or none. Returns their number.
     fn admit(
         &mut self,
         PostTxs { txs, since }: PostTxs,
@@ -108,7 +110,7 @@ impl Sequencer {
         Ok(txs.len())
     }
 
-    /// Whether this node accepts any transaction now.
+    /// Checks whether this node currently accepts transactions.
     fn check_ready(&self) -> Result<(), SubmitError> {
         if self.leaving.is_some() {
             return Err(stopping());
@@ -120,8 +122,8 @@ impl Sequencer {
             return Err(SubmitError::NotReady(NO_CLUSTER.to_owned()));
         }
         let start = self.window_start();
-        if self.seen < start {
-            let left = self.reader.tip().height.0 - self.seen.0;
+        if self.scanned < start {
+            let left = self.reader.tip().height.0 - self.scanned.0;
             return Err(SubmitError::NotReady(format!(
                 "this node is catching up: {left} blocks behind its cluster"
             )));
@@ -135,7 +137,7 @@ impl Sequencer {
         Ok(())
     }
 
-    /// What can be refused without a hash of each transaction: a flood of requests must cost less than blocks.
+    /// Runs the checks that avoid hashing every transaction, so that a flood of requests is cheap to refuse.
     fn check(&self, txs: &[Tx], since: Option<Height>) -> Result<(), SubmitError> {
         for tx in txs {
             if tx.0.is_empty() {
@@ -145,9 +147,9 @@ impl Sequencer {
                 return Err(SubmitError::TooLarge { bytes: tx.0.len(), limit: self.config.max_tx_bytes });
             }
         }
-        // Known transactions need no room in the queue, but their request waits for the disk too.
+        // Known transactions need no queue space, but their post still counts towards `max_waiting`.
         let is_new = |tx: &Tx| !self.is_known(&tx.hash());
-        // What is refused as too old must not be sent again when there is room.
+        // `TooOld` takes precedence over `QueueFull`, which would invite the client to retry.
         let is_too_old = since.is_some_and(|since| self.is_too_old(since));
         let has_no_room = || !is_too_old && !self.has_room(1, 0) && txs.iter().any(is_new);
         match self.incoming_posts >= self.config.max_waiting || has_no_room() {
@@ -156,7 +158,7 @@ impl Sequencer {
         }
     }
 
-    /// Looks transactions up; refuses those that the queue cannot take.
+    /// Looks up duplicates, and refuses new transactions if the post is too old or the queue is full.
     fn examine(
         &self,
         txs: &[(Hash, Tx)],
@@ -182,12 +184,13 @@ impl Sequencer {
         Ok(())
     }
 
-    /// Whether blocks since then have left the replay window: a transaction may have been in one of them.
+    /// Returns whether blocks after `since` have left the replay window, so that a duplicate could go
+    /// undetected.
     fn is_too_old(&self, since: Height) -> bool {
         since < self.window_begins().previous()
     }
 
-    /// Transactions and bytes in the queue, with those on their way to the disk.
+    /// Returns the number and total size of queued transactions, including those not yet on disk.
     fn held(&self) -> (usize, usize) {
         let incoming = if planted(Mutation::QueueWithoutIncoming) { 0 } else { self.incoming_txs };
         (self.queue.len() + incoming, self.queue.bytes() + self.incoming_bytes)
@@ -207,21 +210,24 @@ impl Sequencer {
         self.queue.contains(hash) || self.window.place(hash).is_some()
     }
 
-    /// What comes in is compared with the window once more when it is on disk: until then nothing leaves the
-    /// window that came after it was looked at first.
-    pub(super) fn may_see_up_to(&self) -> Height {
+    /// Returns the highest block that may be scanned while submissions are pending.
+    ///
+    /// A submission is checked against the replay window again once it is on disk. Until then, blocks scanned
+    /// after its arrival must not be evicted.
+    pub(super) fn scan_limit(&self) -> Height {
         let since = self.appending_since.or_else(|| self.incoming.first().map(|first| first.checked));
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);
         since.map_or(Height(u64::MAX), |since| Height(since.0.saturating_add(window)))
     }
 
-    /// Where the chain has a transaction of this submission. The window is asked again only after a new block.
+    /// Returns the chain position of a submitted transaction. The window is searched again only if new blocks
+    /// were scanned.
     fn place_of(&self, submission: &Submission, hash: &Hash) -> Option<Place> {
-        let since = || if self.seen > submission.checked { self.window.place(hash) } else { None };
+        let since = || if self.scanned > submission.checked { self.window.place(hash) } else { None };
         submission.found.get(hash).copied().or_else(since)
     }
 
-    /// Everything that came in while the last append was on its way goes to disk together.
+    /// Writes all submissions that arrived during the previous append to disk in one batch.
     fn begin_append(&mut self, ctx: &mut Context<Self>) {
         if self.appending || self.incoming.is_empty() {
             return;
@@ -241,10 +247,10 @@ impl Sequencer {
             .filter(|(hash, _)| !self.queue.contains(hash) && fresh.insert(*hash))
             .cloned()
             .collect();
-        // Counted until they are in the queue proper.
+        // These transactions count as incoming until they are in the queue.
         self.incoming_txs += txs.len();
         self.incoming_bytes += bytes_of(&txs);
-        let append = self.store.append(txs.iter().map(|(_, tx)| tx.clone()).collect(), self.seen);
+        let append = self.store.append(txs.iter().map(|(_, tx)| tx.clone()).collect(), self.scanned);
         let done = append.into_actor(self).map(move |orders, this, ctx| {
             this.end_append(orders, txs, submissions, ctx);
         });
@@ -280,12 +286,12 @@ impl Sequencer {
 
     fn accept(&mut self, orders: &[u64], txs: Vec<(Hash, Tx)>, submissions: Vec<Submission>) {
         let (now, mut obsolete) = (Instant::now(), Vec::new());
-        let has_new_blocks = submissions.first().is_some_and(|first| self.seen > first.checked);
+        let has_new_blocks = submissions.first().is_some_and(|first| self.scanned > first.checked);
         self.metrics.accepted.inc_by(txs.len() as u64);
         for (order, (hash, tx)) in orders.iter().zip(txs) {
-            // A block may have brought it in the meantime.
+            // A block may have included the transaction during the append.
             let is_in_chain = has_new_blocks && self.window.place(&hash).is_some();
-            // Or it was read from the disk before its append was known to be durable.
+            // A reload of the queue may already have inserted this same entry.
             let is_new = !is_in_chain
                 && (self.queue.insert(*order, hash, tx, now) || self.queue.order(&hash) == Some(*order));
             if !is_new {
@@ -300,9 +306,9 @@ impl Sequencer {
                     Some(place) => Receipt::InChain(*hash, place),
                     None => Receipt::Queued(*hash),
                 });
-            let mut posted = |count| Posted::new(receipts.by_ref().take(count).collect(), self.seen);
+            let mut posted = |count| Posted::new(receipts.by_ref().take(count).collect(), self.scanned);
             let results = posts.map(|post| post.map(&mut posted)).collect();
-            // The client may have gone.
+            // The client may have disconnected.
             let _ = submission.reply.send(results);
         }
         if !self.queue.is_empty() {

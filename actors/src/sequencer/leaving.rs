@@ -1,8 +1,9 @@
-//! The end of a sequencer: clients that wait get their result, or the answer that the node stops.
+//! Graceful shutdown of the sequencer.
 //!
-//! Leadership was handed over before. The new leader takes what is queued here within milliseconds, and its next block
-//! carries it: so this node lives on for a moment, as long as something is open. What is not taken in time stays on the
-//! disk, and is forwarded after the next start (P3).
+//! Leadership has already been handed off at this point. The new leader normally receives this node's queue
+//! within milliseconds and includes it in its next block, so the sequencer keeps running briefly while work
+//! is pending. Each waiting client gets either its result or a shutdown error. Transactions that are not
+//! forwarded in time stay on disk and are forwarded after the restart (P3).
 
 use std::time::Duration;
 
@@ -13,10 +14,10 @@ use tracing::info;
 
 use super::Sequencer;
 
-/// The longest time that the node lives on for its clients.
-const WITHIN: Duration = Duration::from_secs(2);
-/// Without another leader after this time there is none to wait for.
-const LED_WITHIN: Duration = Duration::from_millis(300);
+/// Maximum time that shutdown waits for pending work.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time that shutdown waits for another member to become leader.
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl Handler<Shutdown> for Sequencer {
     type Result = ResponseFuture<()>;
@@ -24,22 +25,22 @@ impl Handler<Shutdown> for Sequencer {
     fn handle(&mut self, _: Shutdown, ctx: &mut Context<Self>) -> Self::Result {
         let (ended, end) = oneshot::channel();
         self.leaving.get_or_insert_default().push(ended);
-        ctx.run_later(WITHIN, |this, _| this.leave());
-        ctx.run_later(LED_WITHIN, |this, _| {
+        ctx.run_later(DRAIN_TIMEOUT, |this, _| this.leave());
+        ctx.run_later(NEW_LEADER_TIMEOUT, |this, _| {
             if !this.forwarder.is_led() {
                 this.leave();
             }
         });
         self.review_leaving();
         Box::pin(async move {
-            // A sequencer that is gone has ended too.
+            // An error means that the sequencer was dropped, which also completes the shutdown.
             let _ = end.await;
         })
     }
 }
 
 impl Sequencer {
-    /// Ends once nothing is open.
+    /// Completes a pending shutdown once no client is waiting and all transactions are forwarded.
     pub(super) fn review_leaving(&mut self) {
         if self.leaving.is_none() || !self.waiters.is_empty() || self.appending || self.incoming_txs > 0 {
             return;
@@ -56,7 +57,7 @@ impl Sequencer {
             info!(waiting, queued = self.queue.len(), "stopping: referring waiting clients to the leader");
         }
         for ended in leaving.drain(..) {
-            // The caller may have given up.
+            // The caller may have timed out.
             let _ = ended.send(());
         }
     }

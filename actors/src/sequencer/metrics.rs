@@ -1,4 +1,4 @@
-//! What the sequencer counts.
+//! Prometheus metrics of the sequencer.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -6,52 +6,53 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// Why a batch was not taken by the leader.
+/// Label for a failed forwarding attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Cause {
-    /// One word.
+    /// Short name of the cause.
     pub cause: &'static str,
 }
 
-/// What the sequencer counts.
+/// Sequencer metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Transactions waiting.
+    /// Number of queued transactions.
     pub txs: Gauge,
-    /// Bytes waiting.
+    /// Total size of queued transactions, in bytes.
     pub bytes: Gauge,
-    /// How long the first of them has been waiting here, whole seconds.
+    /// Age of the oldest queued transaction, in whole seconds.
     pub oldest: Gauge,
     /// Requests waiting for an outcome.
     pub waiting: Gauge,
-    /// Blocks in the replay window: fewer than configured when they hold very many transactions.
+    /// Blocks in the replay window. This is below the configured length when the window's transaction limit
+    /// applies.
     pub window_blocks: Gauge,
     /// Transactions accepted.
     pub accepted: Counter,
-    /// Transactions that were known already.
+    /// Submitted transactions that were already queued or in the chain.
     pub duplicates: Counter,
     /// Submissions refused because the queue was full.
     pub refused_full: Counter,
-    /// Submissions refused because they were posted first before the replay window.
+    /// Submissions refused because their first attempt predates the replay window.
     pub refused_old: Counter,
-    /// Transactions the engine will never take.
+    /// Transactions permanently rejected by the engine.
     pub dropped: Counter,
-    /// Transactions this node's leader has not taken yet.
+    /// Queued transactions that the leader has not accepted yet.
     pub to_forward: Gauge,
-    /// Transactions the leader has taken.
+    /// Forwarded transactions that the leader accepted.
     pub forwarded: Counter,
-    /// Transactions that were sent once more to a leader that had taken them.
+    /// Transactions resent to a leader that had already accepted them.
     pub sent_again: Counter,
-    /// Batches the leader did not take, by cause.
+    /// Batches that could not be forwarded, by cause.
     pub forward_failures: Family<Cause, Counter>,
-    /// Transactions other members forwarded to this one.
+    /// Transactions that other members forwarded to this node.
     pub taken_over: Counter,
-    /// Batches of other members that were refused here, by cause.
+    /// Batches from other members that this node refused, by cause.
     pub take_over_failures: Family<Cause, Counter>,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `queue`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("queue");
         registry.register("txs", "Transactions waiting for a block", self.txs.clone());

@@ -1,4 +1,6 @@
-//! What waits to be sequenced, in order of arrival, without the actor around it.
+//! The in-memory queue of accepted transactions, in arrival order.
+//!
+//! Each transaction has a sequence number, `order`, which is also its key on disk.
 
 mod entries;
 
@@ -13,7 +15,9 @@ use tokio::time::Instant;
 
 use entries::{Entries, Queued};
 
-/// The number of a transaction, with a keyed digest of its hash. The table is read at random: its size decides its speed.
+/// A hash table entry: a transaction's sequence number and a keyed digest of its hash.
+///
+/// Entries are small because lookups are random accesses, whose speed depends on the table size.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     tag: u64,
@@ -26,82 +30,83 @@ impl Slot {
     }
 }
 
-/// The queue's contents in memory; the disk holds the same.
+/// In-memory copy of the queue on disk.
 #[derive(Debug, Default)]
 pub struct Queue {
     by_order: Entries,
     by_hash: HashTable<Slot>,
     hasher: DefaultHashBuilder,
     bytes: usize,
-    /// What waits for something else.
+    /// Sequence numbers of *held* transactions, which the engine cannot execute yet.
     held: BTreeSet<u64>,
     held_bytes: usize,
-    /// From which number on the held are shown next.
-    turn: u64,
+    /// Sequence number at which the round-robin over held transactions continues.
+    held_cursor: u64,
 }
 
 impl Queue {
-    /// How many transactions wait.
+    /// Returns the number of queued transactions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_order.len()
     }
 
-    /// Whether nothing waits.
+    /// Returns whether the queue is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_hash.is_empty()
     }
 
-    /// How many bytes wait.
+    /// Returns the total size of queued transactions, in bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether this transaction waits.
+    /// Returns whether the transaction is queued.
     #[must_use]
     pub fn contains(&self, hash: &Hash) -> bool {
         self.order(hash).is_some()
     }
 
-    /// Under which number the disk has a transaction that waits.
+    /// Returns the sequence number of a queued transaction.
     #[must_use]
     pub fn order(&self, hash: &Hash) -> Option<u64> {
         let tag = self.hasher.hash_one(hash);
         Some(self.by_hash.find(tag, |slot| slot.holds(tag, hash, &self.by_order))?.order)
     }
 
-    /// The transaction with a number that is in the queue.
+    /// Returns the transaction with this sequence number, which must be queued.
     fn tx(&self, order: u64) -> &Tx {
         &self.by_order.get(order).expect("the number is of a queued transaction").tx
     }
 
-    /// The number of the first transaction.
+    /// Returns the lowest sequence number in the queue.
     #[must_use]
     pub fn first_order(&self) -> Option<u64> {
         self.first_order_from(0)
     }
 
-    /// The number of the first transaction from this number on.
+    /// Returns the lowest sequence number that is at least `from`.
     #[must_use]
     pub fn first_order_from(&self, from: u64) -> Option<u64> {
         self.by_order.from(from).next().map(|(order, _)| order)
     }
 
-    /// How many transactions have this number or a later one.
+    /// Counts the transactions whose sequence number is at least `from`.
     #[must_use]
     pub fn count_from(&self, from: u64) -> usize {
         self.by_order.from(from).count()
     }
 
-    /// Since when the first one is here; since the start if it is older.
+    /// Returns the arrival time of the oldest transaction. For a transaction loaded from disk, this is the
+    /// load time.
     #[must_use]
     pub fn oldest(&self) -> Option<Instant> {
         self.by_order.from(0).next().map(|(_, queued)| queued.since)
     }
 
-    /// Adds a transaction that is on disk. `false`: it was there already, under another number.
+    /// Adds a transaction that is already on disk. Returns `false` if it is already queued.
     pub fn insert(&mut self, order: u64, hash: Hash, tx: Tx, now: Instant) -> bool {
         let tag = self.hasher.hash_one(hash);
         let is_same = |slot: &Slot| slot.holds(tag, &hash, &self.by_order);
@@ -112,7 +117,7 @@ impl Queue {
         true
     }
 
-    /// Takes a transaction out and says under which number the disk has it.
+    /// Removes a transaction and returns its sequence number.
     pub fn remove(&mut self, hash: &Hash) -> Option<u64> {
         let tag = self.hasher.hash_one(hash);
         let found = self.by_hash.find_entry(tag, |slot| slot.holds(tag, hash, &self.by_order));
@@ -126,9 +131,11 @@ impl Queue {
         Some(order)
     }
 
-    /// Takes the transactions of a block out. Returns the hashes of all, and the numbers of those that waited here.
+    /// Removes a committed block's transactions.
+    ///
+    /// Returns the hashes of all its transactions, and the sequence numbers of those that were queued.
     pub fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
-        // Blocks mostly keep the order of the queue, and comparing bytes is cheaper than hashing them again.
+        // Blocks mostly keep the queue's order, and comparing bytes is cheaper than hashing them again.
         let mut queued = self.by_order.from(0).map(|(_, queued)| queued).peekable();
         let hash =
             move |tx: &Tx| queued.next_if(|next| next.tx == *tx).map_or_else(|| tx.hash(), |next| next.hash);
@@ -137,7 +144,7 @@ impl Queue {
         (hashes, orders)
     }
 
-    /// These wait for something else.
+    /// Marks transactions as held.
     pub fn hold(&mut self, hashes: &[Hash]) {
         for hash in hashes {
             if let Some(order) = self.order(hash)
@@ -148,8 +155,10 @@ impl Queue {
         }
     }
 
-    /// What the next block may hold, in order of arrival. What waits for something else gets a quarter of the room, and
-    /// what the others leave: all of it has its turn.
+    /// Returns the candidates for the next block, in arrival order.
+    ///
+    /// Held transactions get up to a quarter of the space, plus any space that the other transactions leave.
+    /// They are offered round-robin, so none of them starves.
     pub fn next(&mut self, max_bytes: usize) -> Vec<Tx> {
         if self.held.is_empty() {
             return self.first(max_bytes);
@@ -167,17 +176,18 @@ impl Queue {
             || self.by_order.from(0).map(|(order, _)| order).filter(|order| !self.held.contains(order));
         let mut shown = fit(&mut fresh(), &mut room, MAX_TXS - MAX_TXS / 4);
         room += kept;
-        let mut in_turn = self.held.range(self.turn..).chain(self.held.range(..self.turn)).copied();
+        let mut in_turn = self.held.range(self.held_cursor..).chain(self.held.range(..self.held_cursor)).copied();
         let held = fit(&mut in_turn, &mut room, MAX_TXS - shown.len());
-        self.turn = held.last().map_or(0, |last| last + 1);
+        self.held_cursor = held.last().map_or(0, |last| last + 1);
         shown.extend(held);
         shown.sort_unstable();
         shown.iter().map(|order| self.tx(*order).clone()).collect()
     }
 
-    /// The first transactions whose encoding fits into so many bytes together, in order. A
-    /// transaction that does not fit ends the batch: nothing overtakes it. There are never more
-    /// than peers take of one block.
+    /// Returns the oldest transactions whose total encoded size is at most `max_bytes`.
+    ///
+    /// The first transaction that does not fit ends the batch, so that no later one overtakes it. The batch
+    /// never exceeds `MAX_TXS`, the most that peers accept in one block.
     #[must_use]
     pub fn first(&self, max_bytes: usize) -> Vec<Tx> {
         let mut room = max_bytes;
@@ -191,8 +201,10 @@ impl Queue {
             .collect()
     }
 
-    /// Some transactions in order, from one number to below another, bounded in count and bytes
-    /// (one in any case), and the number of the last. `None` when there are none.
+    /// Returns the transactions with sequence numbers in `from..below`, and the last number returned.
+    ///
+    /// The result is limited by count and size, but has at least one transaction. Returns `None` if the range
+    /// is empty.
     #[must_use]
     pub fn some(&self, from: u64, below: u64, max_txs: usize, max_bytes: usize) -> Option<(u64, Vec<Tx>)> {
         let (mut room, mut last, mut txs) = (max_bytes, None, Vec::new());
@@ -252,7 +264,7 @@ mod tests {
         let mut queue = queue(&["h=1", "h=2", "h=3", "h=4", "f=1", "f=2", "f=3", "f=4"]);
         let hashes: Vec<Hash> = ["h=1", "h=2", "h=3", "h=4"].iter().map(|text| tx(text).hash()).collect();
         queue.hold(&hashes);
-        // Five bytes each: room for four.
+        // Each transaction encodes to five bytes, so four fit.
         assert_eq!(queue.next(20), [tx("h=1"), tx("f=1"), tx("f=2"), tx("f=3")]);
         assert_eq!(queue.next(20), [tx("h=2"), tx("f=1"), tx("f=2"), tx("f=3")]);
         for text in ["f=1", "f=2", "f=3", "f=4"] {

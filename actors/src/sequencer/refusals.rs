@@ -1,17 +1,17 @@
-//! What the engine has refused for good lately, without the actor around it.
+//! Cache of transactions that the engine has recently rejected as permanently invalid.
 
 use std::num::NonZeroUsize;
 
 use baton_messages::types::Hash;
 
-/// So many refusals are remembered at least, and at most.
-const LEAST: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
-const MOST: NonZeroUsize = NonZeroUsize::new(1_000_000).expect("not zero");
+/// Lower bound of the cache capacity.
+const MIN_CAPACITY: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
+const MAX_CAPACITY: NonZeroUsize = NonZeroUsize::new(1_000_000).expect("not zero");
 
-/// Most bytes of a reason.
+/// Maximum length of a stored reason, in bytes.
 const MAX_REASON: usize = 200;
 
-/// Refused transactions and why.
+/// Rejection reasons by transaction hash.
 #[derive(Debug)]
 pub struct Refusals {
     by_hash: lru::LruCache<Hash, Refusal>,
@@ -20,36 +20,40 @@ pub struct Refusals {
 #[derive(Debug)]
 struct Refusal {
     reason: String,
-    told: bool,
+    reported: bool,
 }
 
 impl Refusals {
-    /// An empty memory for as many as two members hold in queues of this length: a member sends its whole queue
-    /// before it begins again, and what was forgotten by then would never leave it.
+    /// Creates a cache with room for two full queues of `queue` transactions.
+    ///
+    /// A member resends its whole queue before it repeats a transaction. If a rejection were evicted within
+    /// that cycle, the member would never drop the transaction.
     #[must_use]
     pub fn new(queue: usize) -> Self {
-        let most = NonZeroUsize::new(queue.saturating_mul(2)).map_or(LEAST, |most| most.clamp(LEAST, MOST));
-        Self { by_hash: lru::LruCache::new(most) }
+        let capacity = NonZeroUsize::new(queue.saturating_mul(2)).map_or(MIN_CAPACITY, |capacity| capacity.clamp(MIN_CAPACITY, MAX_CAPACITY));
+        Self { by_hash: lru::LruCache::new(capacity) }
     }
 
-    /// The engine has refused a transaction.
+    /// Records that the engine rejected a transaction.
     pub fn insert(&mut self, hash: Hash, reason: &str) {
         let ends = reason.char_indices().map(|(at, character)| at + character.len_utf8());
         let end = ends.take_while(|end| *end <= MAX_REASON).last().unwrap_or(0);
         let reason = reason[..end].to_owned();
-        self.by_hash.put(hash, Refusal { reason, told: false });
+        self.by_hash.put(hash, Refusal { reason, reported: false });
     }
 
-    /// Why a transaction was refused.
+    /// Returns the reason why a transaction was rejected.
     pub fn reason(&mut self, hash: &Hash) -> Option<String> {
         self.by_hash.get(hash).map(|refusal| refusal.reason.clone())
     }
 
-    /// Why a transaction was refused, once: a member that has it in its queue is told. When it
-    /// comes again it is another attempt, or the answer was lost; the engine decides anew.
+    /// Returns the rejection reason for a forwarded transaction, but only once.
+    ///
+    /// If the transaction is forwarded again, it is either a new attempt or the reply was lost. The engine
+    /// then evaluates it again.
     pub fn tell(&mut self, hash: &Hash) -> Option<String> {
         let refusal = self.by_hash.get_mut(hash)?;
-        (!std::mem::replace(&mut refusal.told, true)).then(|| refusal.reason.clone())
+        (!std::mem::replace(&mut refusal.reported, true)).then(|| refusal.reason.clone())
     }
 
     #[must_use]

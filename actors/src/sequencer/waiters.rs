@@ -1,4 +1,4 @@
-//! Who waits for which transaction, without the actor around it.
+//! Tracks requests that wait for a transaction to be committed or executed.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -10,12 +10,12 @@ use tokio::sync::oneshot;
 
 type Reply = oneshot::Sender<Result<Outcome, AwaitError>>;
 
-/// Results of so many blocks are kept for those who ask a little later.
-const KEPT_RESULTS: usize = 64;
-/// Of so many transactions, whatever the blocks hold; those of the last block in any case.
-const KEPT_TXS: usize = 200_000;
+/// Maximum number of blocks whose results are cached for late requests.
+const MAX_CACHED_BLOCKS: usize = 64;
+/// Maximum number of cached transaction results. The newest block's results are always kept.
+const MAX_CACHED_TXS: usize = 200_000;
 
-/// Requests that wait, and the results of the last blocks.
+/// Pending requests, and the execution results of recent blocks.
 #[derive(Debug, Default)]
 pub struct Waiters {
     for_commit: HashMap<Hash, Vec<(Level, Reply)>>,
@@ -26,25 +26,25 @@ pub struct Waiters {
 }
 
 impl Waiters {
-    /// How many requests wait.
+    /// Returns the number of pending requests.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether nobody waits.
+    /// Returns whether no request is pending.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Waits for a transaction that is not in the chain yet.
+    /// Registers a request for a transaction that is not committed yet.
     pub fn wait_for_commit(&mut self, hash: Hash, level: Level, reply: Reply) {
         self.count += 1;
         self.for_commit.entry(hash).or_default().push((level, reply));
     }
 
-    /// Waits for the execution of a transaction in the chain, or answers if that is past.
+    /// Registers a request for a committed transaction, or replies immediately if it is already executed.
     pub fn wait_for_execution(&mut self, place: Place, reply: Reply) {
         if self.is_executed(place.height) {
             let _ = reply.send(Ok(Outcome { place, result: self.result(place) }));
@@ -54,7 +54,8 @@ impl Waiters {
         self.for_execution.entry(place.height).or_default().push((place, reply));
     }
 
-    /// A transaction is in a committed block.
+    /// Handles the commit of a transaction: each request either gets its reply or continues to wait for
+    /// execution.
     pub fn committed(&mut self, hash: &Hash, place: Place) {
         for (level, reply) in self.for_commit.remove(hash).unwrap_or_default() {
             self.count -= 1;
@@ -69,7 +70,7 @@ impl Waiters {
         }
     }
 
-    /// The engine will never take a transaction.
+    /// Fails the requests for a transaction that the engine has permanently rejected.
     pub fn dropped(&mut self, hash: &Hash, reason: &str) {
         for (_, reply) in self.for_commit.remove(hash).unwrap_or_default() {
             self.count -= 1;
@@ -77,25 +78,25 @@ impl Waiters {
         }
     }
 
-    /// The engine has executed everything up to here, whoever saw the results.
+    /// Records that all blocks up to `height` are executed, without their results.
     pub fn followed(&mut self, height: Height) {
         self.executed(height, Results::default());
     }
 
-    /// Whether a block is executed.
+    /// Returns whether the block is executed.
     #[must_use]
     pub fn is_executed(&self, height: Height) -> bool {
         height <= self.executed
     }
 
-    /// A block is executed.
+    /// Caches an executed block's results, and replies to all requests up to that height.
     pub fn executed(&mut self, height: Height, results: Results) {
         self.executed = self.executed.max(height);
         if !results.is_empty() {
             self.results.push_back((height, results));
         }
         let mut txs: usize = self.results.iter().map(|(_, results)| results.len()).sum();
-        while self.results.len() > KEPT_RESULTS || (txs > KEPT_TXS && self.results.len() > 1) {
+        while self.results.len() > MAX_CACHED_BLOCKS || (txs > MAX_CACHED_TXS && self.results.len() > 1) {
             txs -= self.results.pop_front().map_or(0, |(_, results)| results.len());
         }
         let later = self.for_execution.split_off(&height.next());
@@ -106,7 +107,7 @@ impl Waiters {
         }
     }
 
-    /// The node stops: everybody is answered. Returns how many that were.
+    /// Fails all requests at shutdown. Returns the number of callers that were still waiting.
     pub fn stop(&mut self) -> usize {
         let for_commit = std::mem::take(&mut self.for_commit).into_values().flatten();
         let for_execution = std::mem::take(&mut self.for_execution).into_values().flatten();
@@ -119,7 +120,7 @@ impl Waiters {
         answered
     }
 
-    /// Forgets those who gave up.
+    /// Removes requests whose callers have gone away.
     pub fn forget_absent(&mut self) {
         for waiting in self.for_commit.values_mut() {
             waiting.retain(|(_, reply)| !reply.is_closed());
@@ -194,13 +195,13 @@ mod tests {
     fn results_are_kept_of_so_many_blocks_and_transactions() {
         let mut waiters = Waiters::default();
         (1..=100).for_each(|height| waiters.executed(Height(height), results()));
-        assert_eq!(waiters.results.len(), KEPT_RESULTS);
-        let many: Results = Arc::new(vec![TxResult::Applied(Bytes::new()); KEPT_TXS / 2 + 1]);
+        assert_eq!(waiters.results.len(), MAX_CACHED_BLOCKS);
+        let many: Results = Arc::new(vec![TxResult::Applied(Bytes::new()); MAX_CACHED_TXS / 2 + 1]);
         waiters.executed(Height(101), many.clone());
-        assert_eq!(waiters.results.len(), KEPT_RESULTS);
+        assert_eq!(waiters.results.len(), MAX_CACHED_BLOCKS);
         waiters.executed(Height(102), many);
         assert_eq!(waiters.results.len(), 1);
-        waiters.executed(Height(103), Arc::new(vec![TxResult::Applied(Bytes::new()); KEPT_TXS + 1]));
+        waiters.executed(Height(103), Arc::new(vec![TxResult::Applied(Bytes::new()); MAX_CACHED_TXS + 1]));
         assert_eq!(waiters.results.len(), 1, "those of the last block are kept");
     }
 

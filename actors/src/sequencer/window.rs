@@ -1,6 +1,6 @@
-//! The replay window: which transactions the last blocks hold (P3).
+//! The replay window: an index of the transactions in recent blocks, used to detect duplicates (P3).
 //!
-//! It is a function of the chain alone, so every member rebuilds the same one before it leads.
+//! The window depends only on the chain, so every member builds the same window before it leads.
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
@@ -10,86 +10,88 @@ use baton_messages::types::{Hash, Height, Place};
 use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 
-/// Most transactions it remembers, about 60 bytes each: full blocks make it shorter than its
-/// number of blocks.
+/// Maximum number of transactions in the window, at about 60 bytes each. With full blocks, this limit
+/// shortens the window.
 pub const MAX_TXS: usize = 1_000_000;
 
-/// A block in the window: its place and what it holds.
+/// A block in the window, with its transaction hashes.
 #[derive(Debug)]
-struct Remembered {
+struct WindowBlock {
     height: Height,
     header_hash: Hash,
     txs: Vec<Hash>,
 }
 
-/// Where a remembered block has a transaction. The table holds no hashes: it is read at random, so its size decides
-/// its speed.
+/// A hash table entry: the position of a transaction in the window.
+///
+/// It omits the full hash, because lookups are random accesses whose speed depends on the table size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Slot {
-    /// A keyed digest of the hash, from which the table can grow without reading the blocks.
+    /// A keyed digest of the transaction hash, which lets the table grow without reading the blocks.
     tag: u32,
-    /// The low bits of the height.
+    /// The low 32 bits of the height.
     height: u32,
     index: u32,
 }
 
 impl Slot {
-    fn block(self, blocks: &VecDeque<Remembered>) -> &Remembered {
+    fn block(self, blocks: &VecDeque<WindowBlock>) -> &WindowBlock {
         &blocks[self.height.wrapping_sub(blocks[0].height.0 as u32) as usize]
     }
 
-    fn holds(self, tag: u32, hash: &Hash, blocks: &VecDeque<Remembered>) -> bool {
+    fn holds(self, tag: u32, hash: &Hash, blocks: &VecDeque<WindowBlock>) -> bool {
         self.tag == tag && self.block(blocks).txs[self.index as usize] == *hash
     }
 }
 
-/// The table uses both ends of a 64-bit hash.
+/// Repeats the tag in both halves of a `u64`, because the table uses both the high and the low bits of a
+/// hash.
 const fn spread(tag: u32) -> u64 {
     (tag as u64) << 32 | tag as u64
 }
 
-/// The transactions of the last blocks.
+/// An index of the transactions in the most recent blocks.
 #[derive(Debug)]
 pub struct Window {
-    most: usize,
+    max_blocks: usize,
     max_txs: usize,
-    remembered: VecDeque<Remembered>,
+    remembered: VecDeque<WindowBlock>,
     /// Keyed, so that senders cannot choose colliding transactions.
     hasher: DefaultHashBuilder,
-    /// The first place of each transaction.
+    /// First position of each transaction.
     places: HashTable<Slot>,
-    /// The last place of each that has several: a transaction can be forced through DA more than once.
+    /// Last position of each transaction that occurs more than once, which forced inclusion allows.
     repeated: HashMap<Hash, Slot>,
 }
 
 impl Window {
-    /// An empty window of so many blocks with at most so many transactions together, but of one
-    /// block at least.
+    /// Creates an empty window for up to `blocks` blocks and `max_txs` transactions. The transaction limit
+    /// never evicts the newest block.
     #[must_use]
     pub fn new(blocks: usize, max_txs: usize) -> Self {
         let (remembered, hasher, places, repeated) = Default::default();
-        Self { most: blocks, max_txs, remembered, hasher, places, repeated }
+        Self { max_blocks: blocks, max_txs, remembered, hasher, places, repeated }
     }
 
-    /// How many transactions it remembers.
+    /// Returns the number of distinct transactions in the window.
     #[must_use]
     pub fn len(&self) -> usize {
         self.places.len()
     }
 
-    /// How many blocks it remembers.
+    /// Returns the number of blocks in the window.
     #[must_use]
     pub fn blocks(&self) -> usize {
         self.remembered.len()
     }
 
-    /// Whether it remembers nothing.
+    /// Returns whether the window has no transactions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.places.is_empty()
     }
 
-    /// The first height it remembers; `None` when it remembers no block.
+    /// Returns the lowest height in the window, or `None` if it has no blocks.
     #[must_use]
     pub fn first(&self) -> Option<Height> {
         self.remembered.front().map(|block| block.height)
@@ -99,7 +101,7 @@ impl Window {
         self.hasher.hash_one(hash) as u32
     }
 
-    /// Where a transaction stands.
+    /// Returns the position of a transaction in the chain.
     #[must_use]
     pub fn place(&self, hash: &Hash) -> Option<Place> {
         let tag = self.tag(hash);
@@ -108,11 +110,12 @@ impl Window {
         Some(Place { height: block.height, index: slot.index, header_hash: block.header_hash })
     }
 
-    /// Takes the next block in, with the hashes of its transactions, and forgets the oldest. Returns whether a
-    /// block was forgotten for lack of room for its transactions.
+    /// Adds the next block with its transaction hashes, and evicts the oldest blocks as needed.
+    ///
+    /// Returns whether the transaction limit caused an eviction.
     pub fn push(&mut self, block: &Block, txs: Vec<Hash>) -> bool {
         let (height, header_hash) = (block.height(), block.hash());
-        self.remembered.push_back(Remembered { height, header_hash, txs });
+        self.remembered.push_back(WindowBlock { height, header_hash, txs });
         let blocks = &self.remembered;
         for (index, hash) in (0..).zip(&blocks[blocks.len() - 1].txs) {
             let here = Slot { tag: self.tag(hash), height: height.0 as u32, index };
@@ -124,7 +127,7 @@ impl Window {
                 self.repeated.insert(*hash, here);
             }
         }
-        while self.remembered.len() > self.most {
+        while self.remembered.len() > self.max_blocks {
             self.forget_oldest();
         }
         let blocks = self.remembered.len();
@@ -221,7 +224,7 @@ mod tests {
         fn it_finds_exactly_what_the_last_blocks_hold(
             blocks in proptest::collection::vec(proptest::collection::vec(0..12_u8, 0..6), 1..20),
         ) {
-            // The low bits of the height wrap.
+            // Start just below the point where the 32-bit height wraps.
             let (mut window, first) = (Window::new(3, 100), u64::from(u32::MAX) - 5);
             for (at, txs) in blocks.iter().enumerate() {
                 push(&mut window, &block(first + at as u64, txs));

@@ -1,4 +1,7 @@
-//! Transactions by their numbers. They mostly arrive at one end and leave at the other, where a tree would be slower.
+//! An ordered map from sequence number to queued transaction.
+//!
+//! It uses a deque, which is faster than a tree because transactions are mostly added at the back and removed
+//! from the front.
 
 use std::collections::VecDeque;
 
@@ -12,12 +15,13 @@ pub(super) struct Queued {
     pub(super) since: Instant,
 }
 
-/// Places that stay allocated while nothing is queued.
-const KEPT_PLACES: usize = 16_384;
+/// Capacity that stays allocated when the queue is empty.
+const IDLE_CAPACITY: usize = 16_384;
 
 #[derive(Debug, Default)]
 pub(super) struct Entries {
-    /// Ascending. A removed transaction leaves a gap; the first place is no gap, and at most half of them are.
+    /// Entries sorted by sequence number. A removal leaves a `None` gap. The first entry is never a gap, and
+    /// at most half of the entries are gaps.
     places: VecDeque<(u64, Option<Queued>)>,
     len: usize,
 }
@@ -27,7 +31,7 @@ impl Entries {
         self.len
     }
 
-    /// The place of a number, or where it belongs.
+    /// Returns the index of a sequence number, or its insertion point as the error.
     fn place(&self, order: u64) -> Result<usize, usize> {
         let first = self.places.front().map_or(order, |(first, _)| *first);
         let guess = order.checked_sub(first).and_then(|guess| usize::try_from(guess).ok());
@@ -42,15 +46,17 @@ impl Entries {
         self.places[self.place(order).ok()?].1.as_ref()
     }
 
-    /// The transactions with this number or a later one, in order.
+    /// Iterates over the transactions whose sequence number is at least `order`.
     pub(super) fn from(&self, order: u64) -> impl Iterator<Item = (u64, &Queued)> {
         let (Ok(first) | Err(first)) = self.place(order);
         self.places.range(first..).filter_map(|(order, queued)| Some((*order, queued.as_ref()?)))
     }
 
+    /// Inserts a transaction.
+    ///
     /// # Panics
     ///
-    /// When a transaction has this number.
+    /// Panics if the sequence number is already in use.
     pub(super) fn insert(&mut self, order: u64, queued: Queued) {
         match self.place(order) {
             Ok(place) => {
@@ -72,7 +78,7 @@ impl Entries {
             self.places.retain(|(_, queued)| queued.is_some());
         }
         if self.len == 0 {
-            self.places.shrink_to(KEPT_PLACES);
+            self.places.shrink_to(IDLE_CAPACITY);
         }
         Some(queued)
     }
