@@ -1,12 +1,12 @@
-//! Work that waits for a disk, away from the thread of the actors.
+//! Runs blocking disk I/O off the actors' thread.
 
 use baton_storage::Completion;
 
-/// Does the work on a thread of its own, or at once in a simulation.
+/// Runs `work` on a blocking thread, or inline in a simulation.
 ///
 /// # Panics
 ///
-/// When the work does.
+/// Panics if `work` panics.
 pub(crate) async fn blocking<T: Send + 'static>(
     completion: Completion,
     work: impl FnOnce() -> T + Send + 'static,

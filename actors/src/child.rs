@@ -1,7 +1,7 @@
-//! Actors that come and go: started by the supervisor, dropped between two handlers.
+//! Handles for actors that the supervisor starts and stops.
 //!
-//! A stop is a crash at a polite moment, so recovery is written once: the next producer reads
-//! the store and carries on from there.
+//! Stopping a child drops its actor between two message handlers. A stop therefore looks like a crash and
+//! needs no separate recovery code: the next producer resumes from the store.
 
 use std::time::Duration;
 
@@ -20,79 +20,81 @@ pub struct Child {
 }
 
 impl Child {
-    /// A task that ends after `stop` was sent, and says so by `done`. For an actor use [`spawn`].
+    /// Wraps a task that ends when it receives `stop` and then signals `done`. For an actor, use [`spawn`].
     #[must_use]
     pub const fn new(name: &'static str, stop: oneshot::Sender<()>, done: oneshot::Receiver<()>) -> Self {
         Self { name, stop: Some(stop), done, finish: None, check: None }
     }
 
-    /// One that finishes what it is doing when it is asked to; others are just stopped.
+    /// Sets the recipient of `StopProducing`, so that the child can finish its current work before it is
+    /// stopped.
     #[must_use]
     pub fn finishing_by(mut self, finish: Recipient<StopProducing>) -> Self {
         self.finish = Some(finish);
         self
     }
 
-    /// One that pauses now and then, and checks again when it is told to.
+    /// Sets the recipient of `CheckAgain`, so that the child can be woken from a pause.
     #[must_use]
     pub fn checking_by(mut self, check: Recipient<CheckAgain>) -> Self {
         self.check = Some(check);
         self
     }
 
-    /// Something changed that it may wait for.
+    /// Notifies the child that the cause of its pause may have ended.
     pub fn check_again(&self, message: CheckAgain) {
         if let Some(check) = &self.check {
             check.do_send(message);
         }
     }
 
-    /// Whom to ask to finish before it is stopped.
+    /// Returns the recipient of `StopProducing`, if the child supports a graceful stop.
     #[must_use]
     pub const fn finish(&self) -> Option<&Recipient<StopProducing>> {
         self.finish.as_ref()
     }
 
-    /// The name it was given.
+    /// Returns the child's name.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         self.name
     }
 
-    /// Whether it has ended by itself.
+    /// Returns whether the child has terminated or a stop has been requested.
     #[must_use]
     pub fn has_ended(&self) -> bool {
         self.stop.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 
-    /// Drops the actor with everything it waits for, and returns when it is gone.
+    /// Drops the actor and its pending futures, and waits until it has terminated.
     pub async fn stop(mut self) {
-        self.ask();
+        self.request_stop();
         let _ = self.done.await;
     }
 
-    /// As [`Child::stop`], but for so long only.
+    /// Like [`Child::stop`], but with a timeout.
     ///
     /// # Errors
     ///
-    /// The child, when it is not gone by then: it was asked, and can be waited for again.
+    /// Returns the child if it has not terminated within `limit`. The stop request remains in effect, and the
+    /// caller can wait again.
     pub async fn stop_within(mut self, limit: Duration) -> Result<(), Self> {
-        self.ask();
+        self.request_stop();
         match tokio::time::timeout(limit, &mut self.done).await {
             Ok(_) => Ok(()),
             Err(_) => Err(self),
         }
     }
 
-    fn ask(&mut self) {
+    fn request_stop(&mut self) {
         if let Some(stop) = self.stop.take() {
             let _ = stop.send(());
         }
     }
 }
 
-/// Starts an actor on this thread. Its futures, also one it waits for with `ctx.wait`, die
-/// with it.
+/// Starts an actor on this thread. Stopping the child cancels all of the actor's futures, including one
+/// passed to `ctx.wait`.
 pub fn spawn<A, F>(name: &'static str, build: F) -> (Addr<A>, Child)
 where
     A: Actor<Context = Context<A>>,
@@ -106,7 +108,7 @@ where
     let (gone, done) = oneshot::channel();
     let kept = address.clone();
     tokio::task::spawn_local(async move {
-        // An actor that nobody can reach and that waits for nothing would end by itself.
+        // Keep an address, because actix stops an actor that has no addresses and no pending futures.
         let _kept = kept;
         tokio::select! {
             biased;
@@ -127,9 +129,9 @@ mod tests {
 
     use super::*;
 
-    struct Waiting(Rc<Cell<bool>>);
+    struct BlockedActor(Rc<Cell<bool>>);
 
-    impl Actor for Waiting {
+    impl Actor for BlockedActor {
         type Context = Context<Self>;
 
         fn started(&mut self, ctx: &mut Context<Self>) {
@@ -138,7 +140,7 @@ mod tests {
         }
     }
 
-    impl Drop for Waiting {
+    impl Drop for BlockedActor {
         fn drop(&mut self) {
             self.0.set(true);
         }
@@ -166,7 +168,7 @@ mod tests {
             .run_until(async {
                 let dropped = Rc::new(Cell::new(false));
                 let seen = dropped.clone();
-                let (address, child) = spawn("waiting", move |_| Waiting(seen));
+                let (address, child) = spawn("waiting", move |_| BlockedActor(seen));
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 assert!(!dropped.get());
                 assert!(!child.has_ended());

@@ -1,11 +1,12 @@
-//! The inbox reads what users have put on DA themselves, epoch after epoch, and shows the executor
-//! what comes next.
+//! The inbox reads forced transactions from DA and provides them to the executor.
 //!
-//! Where forced inclusion stands is in the log, with the block that moved it: the inbox of every
-//! member reads on from there, so that whoever leads next goes on exactly where the last one was
-//! (hazards E7, I8). What cannot be read is never passed over. A block may leave out an epoch that
-//! has ended for half a length of an epoch, so that it comes to DA before full nodes miss
-//! something; from then on there are no blocks without forced transactions until the epoch is read.
+//! Users post forced transactions directly to DA, where they are grouped into *epochs*: fixed ranges of DA
+//! heights. Each block's log entry records the position reached in this sequence. Every member reads ahead
+//! from that position, so a new leader continues exactly where the previous one stopped (hazards E7, I8).
+//!
+//! An unreadable DA height is retried, never skipped. Blocks may omit a completed epoch for half an epoch
+//! length. This leaves time for the including block to reach DA before full nodes consider the transactions
+//! missing. After that, blocks contain only forced transactions until the epoch has been read.
 
 pub mod stream;
 
@@ -36,67 +37,68 @@ use crate::timer::Timer;
 use crate::world::World;
 use stream::Stream;
 
-/// How forced transactions are read.
+/// Inbox settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where they are.
+    /// DA namespace of forced transactions.
     pub namespace: Namespace,
-    /// Larger ones are skipped: no block with one of them would fit into a blob.
+    /// Maximum transaction size, in bytes. Larger transactions are skipped, because their block would not fit
+    /// into a blob.
     pub max_tx_bytes: usize,
-    /// Reading rests while so many bytes wait.
+    /// Number of buffered bytes at which reading pauses.
     pub max_bytes: usize,
-    /// Reading rests while so many transactions wait.
+    /// Number of buffered transactions at which reading pauses.
     pub max_txs: usize,
-    /// The DA layer's block time: the pause between two questions for its head, and the unit in
-    /// which its height is estimated until its own is measured.
+    /// The DA layer's block time. It is the interval for polling the DA head, and is used to estimate the DA
+    /// height until the real block time is measured.
     pub da_block_time: Duration,
-    /// How long one answer of the DA layer may take.
+    /// Timeout for one DA request.
     pub reply_within: Duration,
 }
 
-/// DA heights that are read at the same time.
+/// Maximum number of DA heights read concurrently.
 const IN_FLIGHT: usize = 4;
-/// DA heights that are read before anything else is looked at.
-const TOGETHER: u64 = 32;
-/// A DA block that is so many block times old may be the newest.
-const FRESH: u128 = 3;
-/// The clock of this machine may be ahead of DA's by so much.
-const AHEAD: Duration = Duration::from_secs(120);
-/// The first pause after a failure.
+/// Maximum number of DA heights read per round.
+const HEIGHTS_PER_ROUND: u64 = 32;
+/// Maximum age, in DA block times, at which a reported head is considered current.
+const MAX_HEAD_AGE_BLOCKS: u128 = 3;
+/// Maximum assumed lead of the local clock over the DA layer's clock.
+const MAX_CLOCK_LEAD: Duration = Duration::from_secs(120);
+/// Initial backoff after a failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
-/// Everything the inbox says, and to whom.
+/// The inbox's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
     /// Reads blobs.
     pub get: Recipient<GetBlobs>,
-    /// Says how far DA is.
+    /// Returns the DA head.
     pub head: Recipient<GetDaHead>,
 }
 
-/// What is counted.
+/// Inbox metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// The DA height of the position in the log.
+    /// DA height of the forced inclusion position in the log.
     pub position: Gauge,
     /// The next DA height to be read.
     pub next: Gauge,
     /// The newest DA height known.
     pub head: Gauge,
-    /// Transactions that were read and are in no block.
+    /// Transactions that have been read but are not in a block yet.
     pub waiting: Gauge,
-    /// Their bytes.
+    /// Total size of those transactions, in bytes.
     pub waiting_bytes: Gauge,
     /// Transactions that were skipped because they are too large.
     pub skipped: Counter,
-    /// Attempts to read that failed.
+    /// Failed read attempts.
     pub failures: Counter,
-    /// One while epochs may have ended that are not read: blocks hold forced transactions only.
+    /// 1 while an unread epoch may be due. Blocks then contain only forced transactions.
     pub behind: Gauge,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `forced_inclusion`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("forced_inclusion");
         registry.register(
@@ -122,7 +124,7 @@ impl Metrics {
     }
 }
 
-/// Why reading does not go on.
+/// Reason why a read from DA failed.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply from the DA layer: {0}")]
@@ -131,12 +133,12 @@ enum Error {
     Da(#[from] DaError),
 }
 
-/// What a round came to.
+/// The result of one round.
 #[derive(Debug)]
 enum Round {
-    /// What lies at these DA heights, in order; the first one that is not there ends it.
+    /// The blobs at consecutive DA heights, and the error that ended the read early, if any.
     Read(Vec<(DaHeight, Vec<Bytes>)>, Option<Error>),
-    /// DA is that far.
+    /// The current DA head.
     Head(DaHead),
 }
 
@@ -144,9 +146,9 @@ enum Round {
 #[derive(Clone, Copy, Debug)]
 struct Head {
     height: DaHeight,
-    /// When it was made, by the clocks there; zero where the DA layer does not say.
+    /// The block's timestamp, or zero if the DA layer does not report one.
     time: Timestamp,
-    /// When the DA layer named it last, and when it did first.
+    /// Time of the latest report of this head. `since` is the time of the first report.
     at: Instant,
     since: Instant,
 }
@@ -160,24 +162,24 @@ pub struct Inbox {
     reader: Reader,
     epochs: Epochs,
     stream: Stream,
-    /// The position after what was shown last.
+    /// The position after the last batch given to the executor.
     shown: ForcedPosition,
     head: Option<Head>,
     pace: Pace,
-    /// How old the newest block was at the least when the DA layer named it: that much this machine's clock may be ahead.
-    ahead: Duration,
-    /// Who waits until nothing that is due is unread.
+    /// Upper bound on the local clock's lead over DA: the smallest age at which a head has been observed.
+    clock_lead: Duration,
+    /// Reply channels of requests that wait until all due epochs are read.
     waiting: Vec<oneshot::Sender<()>>,
-    /// What the DA layer says instead of answering.
+    /// The last DA error, while reads are failing.
     trouble: Option<String>,
     failures: u32,
     busy: bool,
-    /// The timer of the next round.
+    /// Timer of the next round.
     pause: Option<Timer>,
 }
 
 impl Inbox {
-    /// An inbox that begins to read when it is started, where the log says.
+    /// Creates an inbox. Once started, it reads from the position in the log.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics, world: World, reader: Reader) -> Self {
         let epochs = Epochs::of(reader.genesis());
@@ -192,7 +194,7 @@ impl Inbox {
             shown: ForcedPosition::default(),
             head: None,
             pace: Pace::default(),
-            ahead: AHEAD,
+            clock_lead: MAX_CLOCK_LEAD,
             waiting: vec![],
             trouble: None,
             failures: 0,
@@ -202,12 +204,12 @@ impl Inbox {
         }
     }
 
-    /// The one position there is: the log's.
+    /// Returns the forced inclusion position from the log, which is the only source of truth.
     fn position(&self) -> ForcedPosition {
         if planted(Mutation::LocalForcedPosition) { self.shown } else { self.reader.forced() }
     }
 
-    /// What the log says was taken leaves.
+    /// Drops buffered transactions that the log records as consumed.
     fn follow_log(&mut self) {
         let position = self.position();
         if !self.stream.taken(position) {
@@ -215,12 +217,13 @@ impl Inbox {
         }
     }
 
-    /// DA heights that are there and find room; `None`: nothing to read.
+    /// Returns the next range of DA heights to read, or `None` if there is no new height or the buffer is
+    /// full.
     fn to_read(&self) -> Option<(DaHeight, DaHeight)> {
         let head = self.head?.height;
         let next = self.stream.next();
         let has_room = self.stream.bytes() < self.config.max_bytes && self.stream.len() < self.config.max_txs;
-        let last = DaHeight(head.0.min(next.0.saturating_add(TOGETHER - 1)));
+        let last = DaHeight(head.0.min(next.0.saturating_add(HEIGHTS_PER_ROUND - 1)));
         (has_room && next <= head).then_some((next, last))
     }
 
@@ -235,11 +238,12 @@ impl Inbox {
         self.busy = true;
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> = match self.to_read() {
             Some((from, to)) => {
-                // Several that end in a failure together would fail together for ever.
+                // After a failure, read one height at a time, because concurrent reads might keep failing
+                // together.
                 let at_once = if self.failures > 0 { 1 } else { IN_FLIGHT };
                 Box::pin(read(self.links.clone(), self.config.clone(), (from, to), at_once))
             }
-            None => Box::pin(ask_head(self.links.clone(), self.config.reply_within)),
+            None => Box::pin(fetch_head(self.links.clone(), self.config.reply_within)),
         };
         ctx.spawn(round.into_actor(self).map(|round, this, ctx| this.end_round(round, ctx)));
     }
@@ -249,9 +253,9 @@ impl Inbox {
         let error = match round {
             Ok(Round::Read(read, error)) => {
                 for (height, blobs) in read {
-                    // The log may have moved to elsewhere meanwhile.
+                    // The stream may have been reset to another position during the read.
                     if height == self.stream.next() {
-                        self.take_in(height, blobs);
+                        self.buffer_blobs(height, blobs);
                     }
                 }
                 error
@@ -264,11 +268,11 @@ impl Inbox {
         };
         match error {
             None => {
-                self.end_of_trouble();
+                self.clear_failures();
                 let pause = if self.to_read().is_some() { Duration::ZERO } else { self.config.da_block_time };
                 self.pause_for(pause, ctx);
             }
-            // The head was another DA node's: this one does not have it.
+            // The head came from another DA node, and the current one has not reached it.
             Some(Error::Da(DaError::FromTheFuture(_))) => {
                 let last = DaHeight(self.stream.next().0.saturating_sub(1));
                 self.head = self.head.map(|head| Head { height: last, ..head });
@@ -276,10 +280,10 @@ impl Inbox {
             }
             Some(error) => self.end_in_failure(&error, ctx),
         }
-        self.show();
+        self.update_metrics();
         if self.behind().is_none() {
             for waiting in self.waiting.drain(..) {
-                // The caller may have given up.
+                // The caller may have timed out.
                 let _ = waiting.send(());
             }
         }
@@ -291,7 +295,7 @@ impl Inbox {
         let since = self.head.filter(|head| head.height == height).map_or(at, |head| head.since);
         self.head = Some(Head { height, time, at, since });
         if time != Timestamp(0) {
-            self.ahead = self.ahead.min(self.age(time));
+            self.clock_lead = self.clock_lead.min(self.age(time));
         }
     }
 
@@ -299,22 +303,25 @@ impl Inbox {
         Duration::from_nanos(self.world.now().0.saturating_sub(time.0))
     }
 
-    /// How far DA is by now. A DA node that has lost its network goes on naming the last block it knows, without an
-    /// error: the age of that block says how many there are behind it, and so do submissions, which may still work.
+    /// Estimates the current DA height.
+    ///
+    /// A DA node that is cut off from its network keeps reporting its last block without an error. The
+    /// estimate therefore uses that block's age, and also the DA height of this chain's submissions, which
+    /// may still succeed.
     fn estimated(&self, head: Head) -> DaHeight {
         let age = match head.time {
             Timestamp(0) => head.at.elapsed(),
-            time => (self.age(time).saturating_sub(self.ahead)).max(head.since.elapsed()),
+            time => (self.age(time).saturating_sub(self.clock_lead)).max(head.since.elapsed()),
         };
         let block_time = self.pace.block_time().unwrap_or(self.config.da_block_time);
         let passed = age.as_nanos() / block_time.as_nanos().max(1);
         let estimated = head.height.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
-        // A block that was just made is newer than any record, also where the DA layer begins anew.
-        let is_fresh = passed <= FRESH;
+        // Prefer a fresh head over the recorded height, which is too high after a reset of the DA layer.
+        let is_fresh = passed <= MAX_HEAD_AGE_BLOCKS;
         DaHeight(if is_fresh { estimated } else { estimated.max(self.reader.da_progress().da_height.0) })
     }
 
-    fn take_in(&mut self, height: DaHeight, blobs: Vec<Bytes>) {
+    fn buffer_blobs(&mut self, height: DaHeight, blobs: Vec<Bytes>) {
         let (count, skipped) = (blobs.len(), self.stream.push(blobs));
         if count > 0 {
             info!(da_height = height.0, blobs = count, "read forced transactions");
@@ -342,7 +349,7 @@ impl Inbox {
         self.pause_for(pause, ctx);
     }
 
-    fn end_of_trouble(&mut self) {
+    fn clear_failures(&mut self) {
         self.failures = 0;
         if self.trouble.take().is_some() {
             info!("forced transactions are readable again");
@@ -357,11 +364,11 @@ impl Inbox {
         self.pause = Some(timer);
     }
 
-    /// Why an epoch may be due that is not read. Where DA does not say how far it is now, its height is estimated.
+    /// Returns a description if an unread epoch may be due, based on the estimated DA height.
     fn behind(&self) -> Option<String> {
-        let said = self.trouble.as_deref().map_or_else(String::new, |trouble| format!(" ({trouble})"));
+        let detail = self.trouble.as_deref().map_or_else(String::new, |trouble| format!(" ({trouble})"));
         let Some(head) = self.head else {
-            return Some(format!("the DA layer has not reported its height yet{said}"));
+            return Some(format!("the DA layer has not reported its height yet{detail}"));
         };
         let estimated = self.estimated(head).0;
         let epoch = self.stream.waits_for(head.height);
@@ -369,13 +376,13 @@ impl Inbox {
         (estimated > due).then(|| {
             format!(
                 "DA heights {} to {} may contain forced transactions, and this node has not read them; the DA layer \
-                 is at about {estimated}, the DA node at {}{said}",
+                 is at about {estimated}, the DA node at {}{detail}",
                 epoch.start, epoch.end, head.height
             )
         })
     }
 
-    fn show(&self) {
+    fn update_metrics(&self) {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         self.metrics.position.set(whole(self.epochs.position(self.position()).da_height.0));
         self.metrics.next.set(whole(self.stream.next().0));
@@ -403,11 +410,11 @@ impl Handler<NextForced> for Inbox {
         let head = self.head.map_or(DaHeight(0), |head| head.height);
         let forced = Forced { behind: self.behind(), ..self.stream.show(head, message.max_bytes) };
         self.shown = forced.end;
-        // What was taken has made room.
+        // Consumed transactions may have freed buffer space.
         if self.trouble.is_none() && self.to_read().is_some() {
             self.begin_round(ctx);
         }
-        self.show();
+        self.update_metrics();
         MessageResult(forced)
     }
 }
@@ -419,39 +426,39 @@ impl Handler<AwaitForced> for Inbox {
         if self.behind().is_none() {
             return Box::pin(std::future::ready(()));
         }
-        // One executor asks, again and again.
+        // The executor repeats this request, so drop the abandoned ones.
         self.waiting.retain(|waiting| !waiting.is_closed());
         let (reply, read) = oneshot::channel();
         self.waiting.push(reply);
         let longest = self.config.reply_within;
         Box::pin(async move {
-            // The caller may have given up; this future would hold its place for ever.
+            // Without a timeout, this future would leak if the caller has gone away.
             let _ = tokio::time::timeout(longest, read).await;
         })
     }
 }
 
-async fn ask_head(links: Links, within: Duration) -> Result<Round, Error> {
+async fn fetch_head(links: Links, within: Duration) -> Result<Round, Error> {
     Ok(Round::Head(links.head.send(GetDaHead).timeout(within).await??))
 }
 
-/// Reads some DA heights, as far as they can be read.
+/// Reads a range of DA heights in order, and stops early at the first error or at the byte limit.
 async fn read(
     links: Links,
     config: Config,
     (from, to): (DaHeight, DaHeight),
     at_once: usize,
 ) -> Result<Round, Error> {
-    let ask = |height| {
+    let fetch = |height| {
         let get = GetBlobs { height: DaHeight(height), namespaces: vec![config.namespace] };
-        let asked = links.get.send(get).timeout(config.reply_within);
+        let request = links.get.send(get).timeout(config.reply_within);
         async move {
-            let blobs = asked.await??;
+            let blobs = request.await??;
             let own = blobs.into_iter().filter(|blob| blob.namespace == config.namespace);
             Ok((DaHeight(height), own.map(|blob| blob.data).collect()))
         }
     };
-    let mut answers = futures::stream::iter(from.0..=to.0).map(ask).buffered(at_once);
+    let mut answers = futures::stream::iter(from.0..=to.0).map(fetch).buffered(at_once);
     let (mut read, mut bytes) = (vec![], 0);
     while let Some(answer) = answers.next().await {
         let (height, blobs): (DaHeight, Vec<Bytes>) = match answer {

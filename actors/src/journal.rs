@@ -1,11 +1,11 @@
-//! The journal records what happened, one JSON object per line: every committed block, every
-//! change of leadership and of the membership, every command of an operator, every connection
-//! that was turned away. On a node that follows: every block that it took, and every fork.
+//! The journal writes audit events to a file, one JSON object per line.
 //!
-//! It is for people and for comparing members after an incident; nothing in the node depends on
-//! it. A line survives the end of the process. Blocks that were applied while nothing was
-//! recorded, in an earlier life or with the mailbox full, are read from the store and follow
-//! without the place in the log.
+//! On a member, it records committed blocks, leadership and membership changes, operator commands, and
+//! refused connections. On a full or light node, it records applied blocks and detected forks.
+//!
+//! The file is meant for operators, for example to compare members after an incident. Node behaviour does not
+//! depend on it. Written lines survive a process crash. Blocks missed because of a restart or a full mailbox
+//! are backfilled from the store, without their log term and index.
 
 mod recent;
 
@@ -32,108 +32,108 @@ use crate::signer::audit::{hex_hash, rfc3339};
 use self::recent::Recent;
 pub use self::recent::{GetRecent, Leadership, Lists, Posted, RecentView, Takeover};
 
-/// Most blocks that are read from the store to fill a gap in the record.
-const FILLED: u64 = 1_000;
+/// Maximum number of blocks backfilled from the store for one gap.
+const MAX_BACKFILL_BLOCKS: u64 = 1_000;
 
-/// Bytes at the end of the record in which the last block is looked for.
-const LOOKED_AT: u64 = 1 << 20;
+/// Number of bytes read from the end of a journal file at startup.
+const TAIL_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
-    /// When it was recorded; RFC 3339 in the file.
+    /// Time at which the event was recorded, stored in RFC 3339 format.
     #[serde(with = "rfc3339")]
     pub time: Timestamp,
-    /// What happened.
+    /// The recorded event.
     #[serde(flatten)]
     pub event: Event,
 }
 
-/// What happened.
+/// An audit event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// A block was committed, and applied here.
+    /// A committed block was applied on this node.
     Block {
         height: Height,
-        /// The hash of its header.
+        /// The header hash.
         #[serde(with = "hex_hash")]
         hash: Hash,
-        /// The term of the entry that carried it, unless it was recorded later.
+        /// Term of the block's log entry. Absent for backfilled blocks.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         term: Option<Term>,
-        /// The index of that entry, unless it was recorded later.
+        /// Index of the block's log entry. Absent for backfilled blocks.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         index: Option<LogIndex>,
     },
-    /// Blocks that were committed and not recorded one by one.
+    /// A range of committed blocks that have no individual lines.
     Unrecorded {
-        /// The first.
+        /// First height of the range.
         from: Height,
-        /// The last.
+        /// Last height of the range, inclusive.
         to: Height,
     },
-    /// Somebody leads a term that was not known here before.
+    /// This node learned of a new leader.
     Leadership {
         term: Term,
-        /// Who leads, by name where it is known, else by id.
+        /// The leader's name, or its ID if the name is unknown.
         leader: String,
-        /// Why it is another one: `start`, `hand-off`, `silent` or `lost`.
+        /// Cause of the change: `start`, `hand-off`, `silent` or `lost`.
         cause: String,
     },
-    /// The membership in force is another.
+    /// The membership changed.
     Members {
-        /// The config version.
+        /// The membership version.
         version: LogIndex,
-        /// A change is on its way.
+        /// Whether a membership change is in progress.
         joint: bool,
         /// Voters by name.
         voters: Vec<String>,
         /// Learners by name.
         learners: Vec<String>,
     },
-    /// An operator asked for something.
+    /// An operator ran a command.
     Command {
         command: String,
-        /// Whose process.
+        /// User ID of the calling process.
         uid: u32,
-        /// Which process.
+        /// ID of the calling process.
         pid: Option<i32>,
-        /// What became of it.
+        /// Result of the command.
         outcome: String,
     },
-    /// A connection of the cluster transport was turned away.
+    /// The cluster transport refused a connection.
     HandshakeRefused {
-        /// From where.
+        /// The remote address.
         address: String,
-        /// The name it gave.
+        /// The name that the peer claimed.
         name: String,
-        /// In one word.
+        /// Short name of the cause.
         cause: String,
-        /// What was wrong.
+        /// Description of the cause.
         reason: String,
     },
-    /// The proposer signed two chains, as a node that follows has seen.
+    /// A full or light node found that the proposer signed two conflicting chains.
     Fork {
-        /// Where they part.
+        /// Height at which the chains diverge.
         height: Height,
-        /// Which two, and where they came from.
+        /// Description of the conflicting blocks and their sources.
         reason: String,
     },
 }
 
-/// What the journal counts.
+/// Journal metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// Lines written.
     pub lines: Counter,
     /// Lines that could not be written.
     pub failed: Counter,
-    /// Blocks that were recorded later, from the store.
+    /// Blocks backfilled from the store.
     pub filled: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `journal`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("journal");
         registry.register("lines", "Lines written to audit-events.jsonl", self.lines.clone());
@@ -146,16 +146,16 @@ impl Metrics {
     }
 }
 
-/// The wall clock, for the times of lines.
+/// Wall clock for the timestamps of lines.
 pub type Now = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
-/// The journal. It writes to a file, so it belongs on a thread of its own.
+/// The journal actor. It does blocking file I/O, so it needs its own thread.
 pub struct Journal {
     file: RecordFile,
     reader: Reader,
     now: Now,
     metrics: Metrics,
-    /// The last block in the record.
+    /// Highest block recorded in the file.
     recorded: Height,
     names: BTreeMap<MemberId, String>,
     members: Option<MembersChanged>,
@@ -170,11 +170,11 @@ impl std::fmt::Debug for Journal {
 }
 
 impl Journal {
-    /// Opens the record and finds the last block in it.
+    /// Opens the journal file and finds the last recorded block.
     ///
     /// # Errors
     ///
-    /// When the file cannot be opened or read.
+    /// Returns an error if the file cannot be opened or read.
     pub fn open(
         path: &Path,
         rotation: Rotation,
@@ -183,7 +183,7 @@ impl Journal {
         metrics: Metrics,
     ) -> std::io::Result<Self> {
         let recorded = last_recorded(path)?.unwrap_or_else(|| {
-            // A record that begins now does not repeat the chain from its first block.
+            // A new journal starts at the current tip instead of backfilling the whole chain.
             reader.tip().height.max(reader.initial_height().previous())
         });
         let recent = Recent::load(path, &reader, now())?;
@@ -192,7 +192,7 @@ impl Journal {
         Ok(Self { file, reader, now, metrics, recorded, names, members, recent, failing: false })
     }
 
-    /// Whether they are written.
+    /// Appends events to the file and returns whether the write succeeded.
     fn record(&mut self, events: Vec<Event>) -> bool {
         let mut bytes = vec![];
         let (time, count) = ((self.now)(), events.len() as u64);
@@ -221,21 +221,21 @@ impl Journal {
         }
     }
 
-    /// Lines for blocks between the last recorded one and this one, exclusively.
+    /// Returns events for the unrecorded blocks below `next`.
     fn gap(&self, next: Height) -> Vec<Event> {
         let first = self.recorded.next();
         if next <= first {
             return vec![];
         }
         let unrecorded = |to| Event::Unrecorded { from: first, to };
-        if next.0 - first.0 > FILLED {
+        if next.0 - first.0 > MAX_BACKFILL_BLOCKS {
             return vec![unrecorded(next.previous())];
         }
         let mut events = vec![];
         for height in (first.0..next.0).map(Height) {
             match self.reader.hash(height) {
                 Ok(Some(hash)) => events.push(Event::Block { height, hash, term: None, index: None }),
-                // After a snapshot headers are missing, too.
+                // Headers can be missing after a snapshot was installed.
                 Ok(None) | Err(_) => return vec![unrecorded(next.previous())],
             }
         }
@@ -253,7 +253,7 @@ impl Journal {
     fn blocks(&mut self, blocks: Vec<(LogIndex, Tip)>) {
         let (mut events, before) = (vec![], self.recorded);
         for (index, tip) in blocks {
-            // A block that was proposed twice is committed once.
+            // A block that was proposed twice has two log entries, but gets only one line.
             if tip.height <= self.recorded {
                 continue;
             }
@@ -264,16 +264,16 @@ impl Journal {
             events.push(Event::Block { height: tip.height, hash: tip.hash, term, index });
         }
         if !events.is_empty() && !self.record(events) {
-            // The next block finds them missing.
+            // Restore the height, so that the next block backfills these blocks.
             self.recorded = before;
         }
     }
 }
 
-/// The highest block in the record, also when the file was put aside just before.
+/// Returns the highest recorded block. Falls back to the previous file in case of a recent rotation.
 fn last_recorded(path: &Path) -> std::io::Result<Option<Height>> {
     for file in [path.to_path_buf(), numbered(path, 1)] {
-        let found = heights(&tail(&file, LOOKED_AT)?).max();
+        let found = heights(&tail(&file, TAIL_BYTES)?).max();
         if found.is_some() {
             return Ok(found);
         }
@@ -293,7 +293,7 @@ fn heights(bytes: &[u8]) -> impl Iterator<Item = Height> {
 impl Actor for Journal {
     type Context = Context<Self>;
 
-    /// What was applied and not recorded when the process ended.
+    /// Backfills blocks that were applied but not recorded before the last stop.
     fn started(&mut self, _: &mut Context<Self>) {
         let tip = self.reader.tip().height;
         self.fill(tip.next());
@@ -311,8 +311,9 @@ impl Handler<BlocksApplied> for Journal {
 impl Handler<Applied> for Journal {
     type Result = ();
 
-    /// Told by the syncer of a node that follows. Whatever was taken meanwhile is recorded with it: one
-    /// that catches up takes blocks faster than lines are written.
+    /// Records all blocks up to the tip when the syncer of a full or light node reports progress.
+    ///
+    /// A node that is catching up applies blocks faster than they could be recorded one at a time.
     fn handle(&mut self, _: Applied, _: &mut Context<Self>) {
         let tip = self.reader.tip().height;
         self.fill(tip.next());
@@ -378,7 +379,7 @@ impl Handler<HandshakeRefused> for Journal {
 impl Handler<DaReported> for Journal {
     type Result = ();
 
-    /// Kept in memory only: the chain itself records what is on DA.
+    /// Keeps the report in memory only, because the chain itself records DA progress.
     fn handle(&mut self, message: DaReported, _: &mut Context<Self>) {
         let DaReported { by, report } = message;
         let name = self.names.get(&by).cloned().unwrap_or_else(|| by.to_string());
@@ -394,11 +395,11 @@ impl Handler<GetRecent> for Journal {
     }
 }
 
-/// Reads the lines of one file; what is not a line, for example one that was cut off, is left out.
+/// Reads one journal file, skipping lines that are truncated or otherwise invalid.
 ///
 /// # Errors
 ///
-/// When the file cannot be read.
+/// Returns an error if the file cannot be read.
 pub fn read(path: &Path) -> std::io::Result<Vec<Line>> {
     let bytes = tail(path, u64::MAX)?;
     Ok(bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect())

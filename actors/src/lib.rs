@@ -1,7 +1,7 @@
-//! The actors of Baton and their engine, DA and signer adapters.
+//! Baton's actors, and their adapters for the engine, the DA layer and the signing key.
 //!
-//! One file per actor; no actor imports another. They talk only by typed messages from
-//! `baton-messages`, through `actix::Recipient`s that the node's wiring hands them.
+//! Each actor has its own module, and no actor imports another. Actors communicate only through the typed
+//! messages in `baton-messages`, using `actix::Recipient`s that the node's wiring provides.
 
 mod blocking;
 pub mod checker;

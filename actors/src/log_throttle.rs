@@ -1,38 +1,40 @@
-//! Saying the same thing over and over, without filling the log.
+//! Rate limiting for repeated log messages.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How often the same reason is worth a line.
-const EVERY: Duration = Duration::from_secs(60);
+/// Minimum interval between log lines with the same reason.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What was said last: a reason is said when it is another one, and then once a minute. Numbers in it do not make it
-/// another one.
+/// Allows a log line when its reason changes, and otherwise once a minute.
+///
+/// Reasons that differ only in their numbers count as the same.
 #[derive(Clone, Debug, Default)]
 pub struct LogThrottle(Option<(String, Instant)>);
 
 impl LogThrottle {
-    /// Whether this reason is to be said now.
+    /// Returns whether to log this reason now, and records it if so.
     pub fn says(&mut self, reason: &str) -> bool {
         let now = Instant::now();
         let due = self
             .0
             .as_ref()
-            .is_none_or(|(said, at)| !is_same(said, reason) || now.duration_since(*at) >= EVERY);
+            .is_none_or(|(logged, at)| !is_same(logged, reason) || now.duration_since(*at) >= REPEAT_INTERVAL);
         if due {
             self.0 = Some((reason.to_owned(), now));
         }
         due
     }
 
-    /// It is over: the same reason is news again.
+    /// Resets the throttle, so that the next reason is logged immediately.
     pub fn is_over(&mut self) {
         self.0 = None;
     }
 }
 
-/// Whether two reasons differ in their numbers only. Names and addresses are no numbers.
+/// Returns whether two reasons are equal apart from numbers. Names and `host:port` addresses do not count as
+/// numbers.
 fn is_same(one: &str, other: &str) -> bool {
     let is_number =
         |word: &str| word.starts_with(|first: char| first.is_ascii_digit()) && !word.contains(':');
@@ -53,12 +55,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_reason_is_said_when_it_changes_and_once_a_minute() {
         let mut quiet = LogThrottle::default();
-        let mut said = 0;
+        let mut logged = 0;
         for _ in 0..480 {
-            said += u32::from(quiet.says("no quorum"));
+            logged += u32::from(quiet.says("no quorum"));
             tokio::time::advance(Duration::from_millis(250)).await;
         }
-        assert_eq!(said, 2, "two minutes");
+        assert_eq!(logged, 2, "two minutes");
         assert!(quiet.says("the engine is away") && quiet.says("no quorum"));
         assert!(!quiet.says("no quorum"));
         quiet.is_over();

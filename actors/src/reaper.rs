@@ -1,8 +1,8 @@
 //! The reaper moves transactions from the engine's own pool to the sequencer.
 //!
-//! It runs while this node leads. What it has not handed over is still in the pool and comes up
-//! again in the next round, and so does what it has; the sequencer knows what it holds. What that one
-//! finds in the chain the pool is told in the next round, before the replay window forgets it.
+//! It runs on the leader only. Transactions stay in the pool, so each round submits them again and the
+//! sequencer ignores duplicates. If the sequencer finds a transaction in the chain, the next round reports it
+//! to the pool. The pool can then drop the transaction before it leaves the replay window.
 
 use std::time::Duration;
 
@@ -14,39 +14,39 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use tracing::{debug, warn};
 
-/// How the reaper behaves.
+/// Reaper settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Pause between two rounds (ev-node's `node.scrape_interval`).
+    /// Interval between rounds (ev-node's `node.scrape_interval`).
     pub interval: Duration,
-    /// The longest pause after failures.
+    /// Maximum backoff after failures.
     pub longest_pause: Duration,
-    /// How long an answer may take.
+    /// Timeout for replies from other actors.
     pub reply_within: Duration,
-    /// Bytes taken in one round.
+    /// Maximum transaction bytes per round.
     pub max_bytes: usize,
 }
 
-/// Everything the reaper says, and to whom.
+/// The reaper's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Lists what waits in the pool.
+    /// Lists the transactions in the engine's pool.
     pub pending_txs: Recipient<PendingTxs>,
-    /// Takes what was listed.
+    /// Adds transactions to the sequencer's queue.
     pub submit_txs: Recipient<SubmitTxs>,
 }
 
-/// What the reaper counts.
+/// Reaper metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Transactions handed over, again and again while they are pending.
+    /// Transactions submitted to the sequencer. A pending transaction is counted again in each round.
     pub moved: Counter,
     /// Rounds that failed.
     pub failures: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `reaper`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("reaper");
         registry.register("moved", "Transactions moved to the sequencer", self.moved.clone());
@@ -54,7 +54,7 @@ impl Metrics {
     }
 }
 
-/// Why a round moved nothing.
+/// Reason why a round failed.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply from the engine: {0}")]
@@ -73,12 +73,12 @@ pub struct Reaper {
     links: Links,
     metrics: Metrics,
     failures: u32,
-    /// What the sequencer found in the chain in the last round.
+    /// Transactions that the sequencer found in the chain during the last round.
     in_chain: Vec<(Hash, Place)>,
 }
 
 impl Reaper {
-    /// A reaper that begins when it is started.
+    /// Creates a reaper. Its first round begins when the actor starts.
     #[must_use]
     pub const fn new(config: Config, links: Links, metrics: Metrics) -> Self {
         Self { config, links, metrics, failures: 0, in_chain: Vec::new() }
@@ -122,7 +122,7 @@ impl Actor for Reaper {
     }
 }
 
-/// Asks for what is pending and hands it on.
+/// Submits the pool's pending transactions to the sequencer and returns the receipts.
 async fn reap(links: Links, config: Config, in_chain: Vec<(Hash, Place)>) -> Result<Vec<Receipt>, Error> {
     let pending = links.pending_txs.send(PendingTxs { max_bytes: config.max_bytes, in_chain });
     let txs = pending.timeout(config.reply_within).await.map_err(Error::NoEngine)??;
@@ -134,7 +134,8 @@ async fn reap(links: Links, config: Config, in_chain: Vec<(Hash, Place)>) -> Res
     Ok(submit.await.map_err(|source| Error::NoSequencer { count, source })??)
 }
 
-/// Doubles with every failure (ev-node: the interval times 2^min(n,5), at most 30 s).
+/// Returns the delay after consecutive failures: `interval * 2^min(failures, 5)`, capped at `longest_pause`.
+/// ev-node uses the same formula with a cap of 30 s.
 fn backoff(config: &Config, failures: u32) -> Duration {
     (config.interval * 2u32.pow(failures.min(5))).min(config.longest_pause)
 }

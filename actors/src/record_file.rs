@@ -1,7 +1,7 @@
-//! Lines at the end of a file that is put aside when it has grown.
+//! An append-only file of lines, with size-based rotation.
 //!
-//! A line is whole or cut off, never mixed with another: one write each. What was written
-//! survives the end of the process, not a power cut.
+//! Each append is a single write, so a line may be truncated but is never interleaved with another. Writes
+//! are not synced: they survive a process crash but not a power loss.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -10,17 +10,18 @@ use std::path::{Path, PathBuf};
 
 use tracing::warn;
 
-/// When a file is put aside, and how many of those are kept.
+/// Rotation settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rotation {
-    /// Bytes after which the file is put aside as `.1`; the one before becomes `.2`.
+    /// File size at which the file is rotated. It is renamed with the suffix `.1`, the previous `.1` becomes
+    /// `.2`, and so on.
     pub max_bytes: u64,
-    /// Files that are kept put aside; the oldest is removed.
+    /// Number of rotated files to keep.
     pub keep: u32,
 }
 
 impl Rotation {
-    /// The file is never put aside.
+    /// Disables rotation.
     pub const NEVER: Self = Self { max_bytes: u64::MAX, keep: 1 };
 }
 
@@ -30,59 +31,60 @@ pub struct RecordFile {
     path: PathBuf,
     rotation: Rotation,
     file: File,
-    /// The file ends inside a line: a crash or a full disk cut it off.
+    /// Whether the file ends in a partial line, after a crash or a full disk.
     torn: bool,
 }
 
 impl RecordFile {
-    /// Opens the file, or makes it (mode 0600).
+    /// Opens the file, creating it with mode 0600 if necessary.
     ///
     /// # Errors
     ///
-    /// When the system refuses.
+    /// Returns an error if the file cannot be opened, created or read.
     pub fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
         let (file, torn) = open(path)?;
         Ok(Self { path: path.to_path_buf(), rotation, file, torn })
     }
 
-    /// The file.
+    /// Returns the file's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Appends lines, each ending in a line feed. They survive the end of the process when this
-    /// returns.
+    /// Appends lines, each of which must end in a line feed. Once this returns, they survive a process crash.
     ///
     /// # Errors
     ///
-    /// When the system refuses; then the last line may be cut off.
+    /// Returns an error if the file's size cannot be read or the write fails. The last line may then be
+    /// truncated.
     pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
-        // Others may append too: the length is the system's to know.
+        // Read the length from the file system, because other processes may append too.
         let length = self.file.metadata()?.len();
         if length > 0 && length.saturating_add(lines.len() as u64) > self.rotation.max_bytes {
-            // Without a new file the old one grows on: what is in it must not be lost, nor what comes.
-            if let Err(error) = self.put_aside() {
+            // If rotation fails, keep appending to the current file so that no line is lost.
+            if let Err(error) = self.rotate() {
                 warn!(path = %self.path.display(), %error, "cannot rotate this file: it keeps growing");
             }
         }
         let mut bytes = if self.torn { b"\n".to_vec() } else { vec![] };
         bytes.extend_from_slice(lines);
-        // Cut off until proven whole; one call, so that lines of two processes never mix.
+        // Assume a partial line until the write succeeds. A single write keeps lines from different processes
+        // apart.
         self.torn = true;
         self.file.write_all(&bytes)?;
         self.torn = false;
         Ok(())
     }
 
-    /// The new file is there before any other is moved.
-    fn put_aside(&mut self) -> io::Result<()> {
+    /// Rotates the files. The new file is created before any existing file is renamed.
+    fn rotate(&mut self) -> io::Result<()> {
         let mut next = self.path.as_os_str().to_owned();
         next.push(".next");
         let (file, torn) = open(Path::new(&next))?;
         if self.path.exists() {
             for number in (1..self.rotation.keep).rev() {
-                move_if_there(&numbered(&self.path, number), &numbered(&self.path, number + 1))?;
+                rename_if_exists(&numbered(&self.path, number), &numbered(&self.path, number + 1))?;
             }
             fs::rename(&self.path, numbered(&self.path, 1))?;
         }
@@ -102,7 +104,7 @@ fn open(path: &Path) -> io::Result<(File, bool)> {
     Ok((file, last != [b'\n']))
 }
 
-/// The name of a file that was put aside.
+/// Returns the path of the rotated file with this number.
 #[must_use]
 pub fn numbered(path: &Path, number: u32) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
@@ -110,19 +112,20 @@ pub fn numbered(path: &Path, number: u32) -> PathBuf {
     PathBuf::from(name)
 }
 
-fn move_if_there(from: &Path, to: &Path) -> io::Result<()> {
+fn rename_if_exists(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         moved => moved,
     }
 }
 
-/// Reads at most `limit` bytes from the end of a file, from the beginning of a line on. Nothing
-/// when there is no file.
+/// Reads at most `limit` bytes from the end of a file, starting at a line boundary.
+///
+/// The result is empty if the file does not exist.
 ///
 /// # Errors
 ///
-/// When the file cannot be read.
+/// Returns an error if the file cannot be read.
 pub fn tail(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut file = match File::open(path) {
         Ok(file) => file,

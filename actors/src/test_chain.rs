@@ -1,4 +1,4 @@
-//! A chain in a store in memory, for unit tests.
+//! A chain in an in-memory store, for unit tests.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl TestChain {
         assert!(!matches!(verdicts[0], Verdict::Refused(..)), "{}", verdicts[0]);
     }
 
-    /// Commits the next block, with the state root before it.
+    /// Commits the next block. `root` is the state root before that block.
     pub(crate) fn commit(&self, root: &StateRoot, txs: Vec<Tx>) -> Arc<Block> {
         let reader = self.store.reader();
         let (genesis, parent) = (reader.genesis(), reader.block(reader.tip().height).expect("readable"));

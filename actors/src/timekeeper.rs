@@ -1,9 +1,8 @@
-//! The timekeeper compares the chain's time with this node's clock (hazard A19).
+//! The timekeeper compares block timestamps with this node's clock (hazard A19).
 //!
-//! It runs on every node, whoever leads. It changes nothing in the chain: apply depends on the
-//! log alone. It tells a person that a clock is wrong, and the world what live blocks say of the
-//! time, so that a node whose clock is ahead from the start does not take the chain along when
-//! it leads.
+//! It runs on every node and warns the operator about clock skew. It also passes the chain's estimated time
+//! to `World`, so that a node which started with a fast clock does not push block times ahead when it becomes
+//! leader. It never affects how blocks are applied, which depends only on the log.
 
 mod alarm;
 mod following;
@@ -22,22 +21,22 @@ use crate::world::World;
 use alarm::{Alarm, Off, Say};
 use following::Following;
 
-/// Time between two looks; also what a jump can hide in at the most.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Interval between clock checks, and thus the longest time that a clock jump goes unnoticed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the timekeeper measures.
+/// Timekeeper metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// The chain's time less this node's, while blocks come as they are made.
+    /// Estimated chain time minus local time, in seconds. Zero unless blocks arrive live.
     pub chain_offset: Gauge<f64, AtomicU64>,
-    /// By how much block times lag behind this node's clock.
+    /// Seconds by which this node's block times are held behind its wall clock.
     pub held_back: Gauge<f64, AtomicU64>,
-    /// Times something was off for long enough to be said.
+    /// Number of clock skew alarms raised.
     pub alarms: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `clock`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("clock");
         let offset = "Latest block time minus this node's time, while blocks arrive live";
@@ -57,14 +56,15 @@ pub struct Timekeeper {
 }
 
 impl Timekeeper {
-    /// A timekeeper that begins when it is started.
+    /// Creates a timekeeper. Checks begin when the actor starts.
     #[must_use]
     pub fn new(metrics: Metrics, world: World) -> Self {
         let alarm = Alarm::new(world.limit());
         Self { metrics, world, following: Following::default(), alarm }
     }
 
-    /// Asked often, so that the world sees a jump soon.
+    /// Compares the clocks and updates the metrics and the alarm. Frequent checks also let `World` notice a
+    /// jump early.
     fn look(&mut self, _: &mut Context<Self>) {
         let chain = self.following.time(self.world.elapsed());
         if let Some(chain) = chain {
@@ -76,7 +76,7 @@ impl Timekeeper {
         self.metrics.held_back.set(held_back.as_secs_f64());
         let offset = ahead.unwrap_or_default().as_secs_f64() - behind.unwrap_or_default().as_secs_f64();
         self.metrics.chain_offset.set(offset);
-        // Held back, a leader's own blocks are behind its clock: that is said already.
+        // A leader that holds back block times also sees the chain as behind. Report only the cause.
         let off = if held_back > Duration::ZERO {
             Some(Off::HeldBack(held_back + self.world.limit()))
         } else if ahead > behind {
@@ -84,10 +84,10 @@ impl Timekeeper {
         } else {
             behind.map(Off::ChainBehind)
         };
-        self.say(off);
+        self.report(off);
     }
 
-    fn say(&mut self, off: Option<Off>) {
+    fn report(&mut self, off: Option<Off>) {
         match self.alarm.look(off) {
             Say::Nothing => {}
             Say::Over => info!("this node's clock matches the block times again"),
@@ -117,7 +117,7 @@ impl Actor for Timekeeper {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        ctx.run_interval(LOOK_EVERY, Self::look);
+        ctx.run_interval(CHECK_INTERVAL, Self::look);
     }
 }
 

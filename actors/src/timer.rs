@@ -1,7 +1,8 @@
-//! Timers that do nothing once they are cancelled.
+//! Timers that never fire after cancellation.
 //!
-//! actix removes a cancelled timer after it has polled an actor's other futures. One that is due in the same moment as
-//! the event that cancels it still fires: an actor that continues with either would continue twice, for ever.
+//! actix removes a cancelled timer only after polling the actor's other futures. A timer that is due at the
+//! moment of its cancellation therefore still fires. An actor that starts its next round on either a timer or
+//! an event would then run two loops permanently.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, SpawnHandle};
 
-/// A call that an actor makes later, unless the timer is cancelled before.
+/// A delayed call on an actor that can be cancelled reliably.
 #[derive(Debug)]
 pub(crate) struct Timer {
     handle: SpawnHandle,
@@ -44,7 +45,7 @@ mod tests {
 
     use super::*;
 
-    /// Cancels its timer in the moment in which that is due.
+    /// An actor that cancels its timer at the moment the timer is due.
     struct Racing(Option<oneshot::Sender<&'static str>>, Option<Timer>);
 
     impl Actor for Racing {

@@ -1,7 +1,7 @@
-//! Everything outside the process that is not an adapter of its own: time and chance.
+//! The node's sources of time and randomness.
 //!
-//! Storage, network, DA, engine and signer come in through their own traits; a simulation
-//! replaces those and this, and a whole node runs in one thread from one seed.
+//! Storage, network, DA, engine and signer are injected through their own traits. A simulation replaces those
+//! and `World`, so that a whole node runs deterministically on one thread from one seed.
 
 mod pace;
 
@@ -16,26 +16,26 @@ use tokio::time::Instant;
 
 use pace::Pace;
 
-/// Tells the wall clock's time. Block times come from it, and nothing else does: everything
-/// that waits uses tokio's time.
+/// A wall clock, the source of block timestamps. Timers and timeouts use tokio's clock instead.
 pub trait Clock: Send + Sync + 'static {
-    /// Nanoseconds since the Unix epoch.
+    /// Returns the nanoseconds since the Unix epoch.
     fn now(&self) -> Timestamp;
 
-    /// Time since some moment by a clock that nobody sets and that counts while the machine
-    /// sleeps. `None`: tokio's is as good.
+    /// Returns the time on a monotonic clock that keeps running while the machine is suspended.
+    ///
+    /// The default, `None`, selects tokio's clock.
     fn elapsed(&self) -> Option<Duration> {
         None
     }
 }
 
-/// Time and chance, as a node sees them.
+/// A node's clock and random seed.
 #[derive(Clone)]
 pub struct World {
     clock: Arc<dyn Clock>,
     seed: u64,
     started: Instant,
-    /// Part of the clock, which is why it is shared: nobody waits while holding it.
+    /// Clock state shared by all clones. The lock is never held across an await.
     pace: Arc<Mutex<Pace>>,
 }
 
@@ -46,51 +46,51 @@ impl fmt::Debug for World {
 }
 
 impl World {
-    /// A world with this clock, whose chance all comes from the seed.
+    /// Creates a world with this clock. All randomness derives from `seed`.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, seed: u64) -> Self {
         Self::bounded(clock, seed, Duration::MAX)
     }
 
-    /// The same, with a bound on how far [`World::now`] jumps ahead (hazard A19). All clones
-    /// share it.
+    /// Like `new`, but limits how far [`World::now`] can jump ahead (hazard A19). All clones share the
+    /// limit's state.
     #[must_use]
     pub fn bounded(clock: Arc<dyn Clock>, seed: u64, limit: Duration) -> Self {
         let pace = Pace::new(limit, clock.now(), clock.elapsed().unwrap_or_default());
         Self { clock, seed, started: Instant::now(), pace: Arc::new(Mutex::new(pace)) }
     }
 
-    /// The time for a block: the wall clock's, or less when that jumped ahead.
+    /// Returns the timestamp for a new block: the wall clock time, held back after a forward jump.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.with_pace(Pace::bounded)
     }
 
-    /// The wall clock's time as it is.
+    /// Returns the unadjusted wall clock time.
     #[must_use]
     pub fn wall(&self) -> Timestamp {
         self.clock.now()
     }
 
-    /// Time since some moment by a clock that nobody sets.
+    /// Returns the time on a monotonic clock.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.clock.elapsed().unwrap_or_else(|| self.started.elapsed())
     }
 
-    /// How far clocks may differ before block times are held back and a person is told.
+    /// Returns the clock skew beyond which block times are held back and a warning is logged.
     #[must_use]
     pub fn limit(&self) -> Duration {
         self.with_pace(|pace, _, _| pace.limit())
     }
 
-    /// By how much [`World::now`] lags behind the wall clock.
+    /// Returns how far [`World::now`] is behind the wall clock.
     #[must_use]
     pub fn held_back(&self) -> Duration {
         self.with_pace(Pace::held_back)
     }
 
-    /// Blocks that come as they are made say that it is so late.
+    /// Adjusts the clock bound using the chain's current time, as estimated from live blocks.
     pub fn follow(&self, chain: Timestamp) {
         self.with_pace(|pace, wall, elapsed| pace.follow(chain, wall, elapsed));
     }
@@ -100,7 +100,8 @@ impl World {
         read(&mut pace, self.clock.now(), self.elapsed())
     }
 
-    /// A generator of its own for whoever is named; the same name and seed give the same numbers.
+    /// Returns a random number generator for the named component. The same name and seed yield the same
+    /// sequence.
     #[must_use]
     pub fn generator(&self, name: &str) -> StdRng {
         let digest = baton_messages::types::Hash::of(name.as_bytes()).0;

@@ -1,8 +1,8 @@
-//! Forced transactions in the order of DA: what was read and is not taken yet.
+//! Buffer of forced transactions that have been read from DA but are not in a block yet.
 //!
-//! An epoch is shown once its last DA height exists, as in ev-node. A position counts all
-//! transactions of an epoch, also those that are skipped: it means the same whatever the limits of
-//! the node that reads it.
+//! An epoch is a fixed range of DA heights. As in ev-node, its transactions become available once its last
+//! height exists. A position counts all transactions of an epoch, including skipped ones, so its meaning does
+//! not depend on a node's size limits.
 
 use std::collections::VecDeque;
 
@@ -13,58 +13,58 @@ use baton_messages::types::{DaHeight, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
 use bytes::Bytes;
 
-/// What was read from DA and is not taken yet.
+/// Buffered forced transactions, in DA order.
 #[derive(Debug)]
 pub struct Stream {
     epochs: Epochs,
-    /// The first transaction that is kept comes after this position.
+    /// Position just before the first buffered transaction.
     base: ForcedPosition,
     /// The next DA height to be read.
     next: DaHeight,
-    /// Transactions of its epoch that were read.
+    /// Number of transactions read so far in the epoch of `next`.
     read: u64,
-    /// Larger ones are skipped.
+    /// Maximum transaction size, in bytes. Larger transactions are skipped.
     max_tx: usize,
     txs: VecDeque<ForcedTx>,
     bytes: usize,
 }
 
 impl Stream {
-    /// A stream that begins at a position. Transactions over so many bytes are skipped.
+    /// Creates a stream that starts at `from` and skips transactions larger than `max_tx` bytes.
     #[must_use]
     pub fn new(epochs: Epochs, from: ForcedPosition, max_tx: usize) -> Self {
         let base = epochs.position(from);
         let start = epochs.at(base.da_height).start;
-        // There is no DA block zero.
+        // DA heights start at 1.
         let next = start.max(DaHeight(1));
         Self { epochs, base, next, read: 0, max_tx, txs: VecDeque::new(), bytes: 0 }
     }
 
-    /// The next DA height to be read.
+    /// Returns the next DA height to read.
     #[must_use]
     pub const fn next(&self) -> DaHeight {
         self.next
     }
 
-    /// Bytes that are kept.
+    /// Returns the total size of buffered transactions, in bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Transactions that are kept.
+    /// Returns the number of buffered transactions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.txs.len()
     }
 
-    /// Whether none is kept.
+    /// Returns whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.txs.is_empty()
     }
 
-    /// Takes in what lies at the next DA height. Returns how many transactions were too large.
+    /// Adds the blobs of the next DA height. Returns the number of transactions skipped as too large.
     pub fn push(&mut self, blobs: impl IntoIterator<Item = Bytes>) -> u64 {
         let epoch = self.epochs.at(self.next);
         let mut skipped = 0;
@@ -88,8 +88,9 @@ impl Stream {
         skipped
     }
 
-    /// The log says that everything up to a position was taken. `false`: the stream begins anew,
-    /// because the position is not one that it has read up to.
+    /// Drops the transactions up to `position`, which the log records as consumed.
+    ///
+    /// If the position is outside the range read so far, resets the stream to it and returns `false`.
     pub fn taken(&mut self, position: ForcedPosition) -> bool {
         let position = self.epochs.position(position);
         if position < self.base || position > self.reached() {
@@ -104,14 +105,16 @@ impl Stream {
         true
     }
 
-    /// The position up to which everything was read.
+    /// Returns the position up to which DA has been read.
     fn reached(&self) -> ForcedPosition {
         let start = self.epochs.at(self.next).start;
         ForcedPosition { da_height: start, tx_index: self.read }.max(self.base)
     }
 
-    /// What comes next, when DA is that far: of epochs that have ended, as much as fits encoded and peers take of
-    /// one block, but one transaction at the least.
+    /// Returns the next transactions from epochs that are complete at DA height `head`.
+    ///
+    /// The result is limited to `max_bytes` of encoded size and to the peers' transaction limit per block. A
+    /// single transaction may exceed `max_bytes`.
     #[must_use]
     pub fn show(&self, head: DaHeight, max_bytes: usize) -> Forced {
         let ended = |at: ForcedPosition| self.epochs.at(at.da_height).end <= head;
@@ -128,8 +131,8 @@ impl Stream {
         let end = match (all, txs.last()) {
             (false, last) => last.map_or(self.base, |last| last.after),
             (true, _) if ended(self.reached()) => self.reached(),
-            // Nothing of the epoch that goes on is taken, also when more was read than this head has: it
-            // is that of a node that is behind.
+            // Never advance into an incomplete epoch. The stream may have read beyond `head` if that came
+            // from a lagging DA node.
             (true, _) => {
                 let open = self.epochs.at(DaHeight(head.0.saturating_add(1))).start;
                 let da_height = open.min(self.reached().da_height);
@@ -139,7 +142,7 @@ impl Stream {
         Forced { from: self.base, txs, end, behind: None }
     }
 
-    /// The first epoch of which something is not read, or not over, when DA is that far.
+    /// Returns the first epoch that is not fully read, or not complete at DA height `head`.
     #[must_use]
     pub fn waits_for(&self, head: DaHeight) -> Epoch {
         let next = if self.next <= head { self.next } else { DaHeight(head.0 + 1) };

@@ -1,7 +1,7 @@
-//! The newest events and DA submissions in memory, for `/status` and the node's page.
+//! In-memory lists of recent events and DA submissions, for `/status` and the node's web page.
 //!
-//! Events of an earlier life are read back from the end of the record. Submissions are not recorded: their list begins
-//! anew with the process.
+//! After a restart, events are reloaded from the end of the journal file. Submissions are not persisted, so
+//! their list starts empty.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -11,83 +11,83 @@ use baton_messages::report::{DaReport, Outcome, Submission};
 use baton_messages::types::{Height, Term, Timestamp};
 use baton_storage::Reader;
 
-use super::{Event, LOOKED_AT, Line};
+use super::{Event, TAIL_BYTES, Line};
 use crate::record_file::{numbered, tail};
 
-/// Most events that are kept.
-const EVENTS: usize = 50;
-/// Most submissions that are kept, as in ev-node.
-const SUBMISSIONS: usize = 100;
+/// Maximum number of events kept.
+const MAX_EVENTS: usize = 50;
+/// Maximum number of submissions kept, as in ev-node.
+const MAX_SUBMISSIONS: usize = 100;
 
-/// Ask what happened lately. `/status` asks the journal.
+/// Returns recent events and submissions. Sent by the `/status` handler to the journal.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "RecentView")]
 pub struct GetRecent {
-    /// The version that the caller has: the lists are left out while it is the newest.
+    /// The version that the caller already has. The reply omits the lists if this version is current.
     pub seen: Option<u64>,
 }
 
-/// What happened lately.
+/// A snapshot of recent activity.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecentView {
-    /// Grows with every change of the lists, also over restarts.
+    /// Version of the lists. It rises with every change, even across restarts.
     pub version: u64,
     /// The last known leader.
     pub leadership: Option<Leadership>,
-    /// Why blocks do not reach DA, as the leader reported last.
+    /// The DA problem in the leader's latest report, if any.
     pub da_trouble: Option<String>,
-    /// `None`: the caller has them.
+    /// The lists, or `None` if the caller already has the current version.
     pub lists: Option<Lists>,
 }
 
-/// Events and submissions, the newest first.
+/// Events and submissions, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lists {
-    /// Everything in the record but blocks.
+    /// All journal events except blocks.
     pub events: Vec<Line>,
-    /// What members posted to DA.
+    /// DA submissions reported by members.
     pub submissions: Vec<Posted>,
 }
 
-/// A submission, or several in a row that failed for the same reason.
+/// A DA submission, or a run of consecutive submissions that failed for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Posted {
-    /// The member.
+    /// Name of the submitting member.
     pub by: String,
-    /// The newest of them.
+    /// The latest submission of the run.
     pub submission: Submission,
-    /// How many.
+    /// Number of submissions in the run.
     pub attempts: u64,
 }
 
-/// A leader and how it came to lead.
+/// The current leader and details of its election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
     pub term: Term,
     /// The leader's name.
     pub leader: String,
-    /// Since when it leads, as far as this member knows.
+    /// Time at which its leadership began, as observed by this node.
     pub since: Timestamp,
-    /// The leader before.
+    /// The previous leader's name.
     pub before: Option<String>,
-    /// Why it changed: `start`, `hand-off`, `silent` or `lost`.
+    /// Cause of the change: `start`, `hand-off`, `silent` or `lost`.
     pub cause: String,
-    /// The first block of the term; `None` before there is one.
+    /// The first block of the term, once there is one.
     pub takeover: Option<Takeover>,
 }
 
-/// The first block of a term, compared with the block before. Every member computes the same.
+/// The first block of a term and the gap before it. All members compute the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Takeover {
     pub term: Term,
-    /// The first block.
+    /// Height of the first block.
     pub height: Height,
     pub time: Timestamp,
-    /// Milliseconds between the two blocks.
+    /// Milliseconds between the previous block's timestamp and this block's.
     pub gap_ms: u64,
 }
 
-/// What is kept.
+/// The journal's in-memory record of recent activity.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     version: u64,
@@ -101,12 +101,12 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    /// Reads the end of the record, also where the file was put aside just before.
+    /// Loads recent events from the ends of the previous and the current journal file.
     pub(super) fn load(path: &Path, reader: &Reader, now: Timestamp) -> std::io::Result<Self> {
         let mut recent = Self { version: now.0 / 1_000, ..Self::default() };
         let mut last: Option<(Term, Height)> = None;
         for file in [numbered(path, 1), path.to_path_buf()] {
-            let bytes = tail(&file, LOOKED_AT)?;
+            let bytes = tail(&file, TAIL_BYTES)?;
             let lines = bytes.split(|byte| *byte == b'\n');
             for line in lines.filter_map(|line| serde_json::from_slice::<Line>(line).ok()) {
                 let Event::Block { height, term: Some(term), .. } = line.event else {
@@ -125,14 +125,14 @@ impl Recent {
         Ok(recent)
     }
 
-    /// A line has the time at which it was written; the block's own is in its header.
+    /// Reads the block's timestamp from its header, because a journal line has only the time of writing.
     fn load_block(&mut self, reader: &Reader, (term, height): (Term, Height)) {
         if let Ok(Some(header)) = reader.header(height) {
             self.block(term, height, header.time);
         }
     }
 
-    /// Keeps an event; blocks are in the chain.
+    /// Adds an event to the list, unless it is a block event.
     pub(super) fn add(&mut self, line: &Line) {
         if let Event::Block { .. } | Event::Unrecorded { .. } = line.event {
             return;
@@ -141,12 +141,12 @@ impl Recent {
             self.led(*term, leader, cause, line.time);
         }
         self.events.push_front(line.clone());
-        self.events.truncate(EVENTS);
+        self.events.truncate(MAX_EVENTS);
         self.version += 1;
     }
 
     fn led(&mut self, term: Term, leader: &str, cause: &str, since: Timestamp) {
-        // After a restart the same leader is found again.
+        // After a restart, the current leader is reported again.
         if self.leads.as_ref().is_some_and(|leads| leads.term == term && leads.leader == leader) {
             return;
         }
@@ -155,7 +155,7 @@ impl Recent {
         self.leads = Some(Leadership { term, leader, since, before, cause, takeover: None });
     }
 
-    /// A block was applied.
+    /// Records an applied block, and measures the gap if it is the first of its term.
     pub(super) fn block(&mut self, term: Term, height: Height, time: Timestamp) {
         if let Some((last, before)) = self.block.replace((term, time))
             && last < term
@@ -165,7 +165,7 @@ impl Recent {
         }
     }
 
-    /// Keeps what a member reports about DA.
+    /// Records a member's DA report.
     pub(super) fn report(&mut self, by: String, report: DaReport) {
         self.da_trouble = report.trouble;
         if let Some(submission) = report.submission {
@@ -179,16 +179,16 @@ impl Recent {
                 }
                 _ => self.submissions.push_front(Posted { by, submission, attempts: 1 }),
             }
-            self.submissions.truncate(SUBMISSIONS);
+            self.submissions.truncate(MAX_SUBMISSIONS);
         }
         self.version += 1;
     }
 
-    /// What is known now.
+    /// Returns a snapshot, without the lists if `seen` is the current version.
     pub(super) fn view(&self, seen: Option<u64>) -> RecentView {
         let leadership = self.leads.clone().map(|leads| {
             let takeover = self.takeover.filter(|takeover| takeover.term == leads.term);
-            // A member that was away learns late who leads.
+            // A member that was offline learns of the leader late, so the first block may be earlier.
             let since = takeover.map_or(leads.since, |takeover| takeover.time.min(leads.since));
             Leadership { takeover, since, ..leads }
         });
@@ -200,7 +200,7 @@ impl Recent {
     }
 }
 
-/// What failed, and why; `None`: nothing did.
+/// Returns the lane and reason of a failed submission, or `None` if it succeeded.
 fn failure(submission: &Submission) -> Option<(baton_messages::command::Lane, String)> {
     match &submission.outcome {
         Outcome::Failed { reason, .. } => Some((submission.lane, reason.clone())),
@@ -284,7 +284,7 @@ mod tests {
         let mut recent = Recent::default();
         (0..200).for_each(|term| recent.add(&leads(term, term, "node1")));
         let view = recent.view(None);
-        assert_eq!(view.lists.unwrap().events.len(), EVENTS);
+        assert_eq!(view.lists.unwrap().events.len(), MAX_EVENTS);
         assert_eq!(recent.view(Some(view.version)).lists, None);
         recent.report("node1".to_owned(), failed("timeout"));
         assert!(recent.view(Some(view.version)).lists.is_some());

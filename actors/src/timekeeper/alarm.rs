@@ -1,20 +1,20 @@
-//! When a clock that is off is worth a person's time.
+//! Decides when clock skew is reported to the operator.
 
 use std::time::Duration;
 
-/// Looks in a row that must agree before anything is said.
-const LOOKS: u32 = 3;
-/// After so many more looks it is said again.
-const REPEAT: u32 = 60;
+/// Number of consecutive checks that must find skew before the alarm is raised.
+const CHECKS_TO_RAISE: u32 = 3;
+/// Number of checks between repeated warnings.
+const CHECKS_TO_REPEAT: u32 = 60;
 
-/// What is off, and by how much.
+/// The kind and size of a clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Off {
-    /// This node's clock jumped ahead; block times lag behind it.
+    /// This node's clock jumped ahead, so its block times are held back.
     HeldBack(Duration),
-    /// The times of blocks are ahead of this node's clock.
+    /// Block timestamps are ahead of this node's clock.
     ChainAhead(Duration),
-    /// The times of blocks are behind this node's clock.
+    /// Block timestamps are behind this node's clock.
     ChainBehind(Duration),
 }
 
@@ -26,50 +26,51 @@ impl Off {
     }
 }
 
-/// What to say after a look.
+/// The message to log after a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Say {
-    /// Nothing new.
+    /// There is nothing to log.
     Nothing,
-    /// It is off. The first time it counts as an alarm.
+    /// The skew exceeds the limit.
     Off {
-        /// What is off.
+        /// The measured skew.
         off: Off,
-        /// It was not said before.
+        /// Whether this is a new alarm rather than a repeated warning.
         first: bool,
     },
-    /// It is as it should be again.
+    /// The skew has ended.
     Over,
 }
 
-/// Turns looks into something said once, and again from time to time.
+/// Debounces clock checks into one alarm with periodic reminders.
 #[derive(Clone, Copy, Debug)]
 pub struct Alarm {
     limit: Duration,
     raised: bool,
-    looks: u32,
+    checks: u32,
 }
 
 impl Alarm {
-    /// An alarm for what is off by more than this.
+    /// Creates an alarm for skew greater than `limit`.
     #[must_use]
     pub const fn new(limit: Duration) -> Self {
-        Self { limit, raised: false, looks: 0 }
+        Self { limit, raised: false, checks: 0 }
     }
 
-    /// Looks again. It ends below half the limit, so that it does not flap.
+    /// Processes one check. To avoid flapping, a raised alarm ends only when the skew falls to half the
+    /// limit.
     pub fn look(&mut self, off: Option<Off>) -> Say {
         let enough = if self.raised { self.limit / 2 } else { self.limit };
         let Some(off) = off.filter(|off| off.by() > enough) else {
-            self.looks = 0;
+            self.checks = 0;
             return if std::mem::take(&mut self.raised) { Say::Over } else { Say::Nothing };
         };
-        self.looks += 1;
-        let due = if self.raised { REPEAT } else { LOOKS };
-        if self.looks < due {
+        self.checks += 1;
+        let due = if self.raised { CHECKS_TO_REPEAT } else { CHECKS_TO_RAISE };
+        if self.checks < due {
             return Say::Nothing;
         }
-        self.looks = 0;
+        self.checks = 0;
         Say::Off { off, first: !std::mem::replace(&mut self.raised, true) }
     }
 }
@@ -97,12 +98,12 @@ mod tests {
     #[test]
     fn what_stays_is_said_once_and_again_after_a_minute_of_looks() {
         let mut alarm = Alarm::new(LIMIT);
-        let said: Vec<_> = (0..2 + 60 * 2 + 1).map(|_| alarm.look(ahead(6))).collect();
+        let messages: Vec<_> = (0..2 + 60 * 2 + 1).map(|_| alarm.look(ahead(6))).collect();
         let off = Off::ChainAhead(Duration::from_secs(6));
-        assert_eq!(said[2], Say::Off { off, first: true });
-        assert_eq!(said[62], Say::Off { off, first: false });
-        assert_eq!(said[122], Say::Off { off, first: false });
-        assert_eq!(said.iter().filter(|said| **said != Say::Nothing).count(), 3);
+        assert_eq!(messages[2], Say::Off { off, first: true });
+        assert_eq!(messages[62], Say::Off { off, first: false });
+        assert_eq!(messages[122], Say::Off { off, first: false });
+        assert_eq!(messages.iter().filter(|messages| **messages != Say::Nothing).count(), 3);
     }
 
     #[test]

@@ -1,45 +1,48 @@
-//! What the times of blocks say about the clock of whoever makes them.
+//! Estimates the leader's clock from the timestamps and arrival times of blocks.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use baton_messages::types::Timestamp;
 
-/// Blocks that are looked at.
-const SEEN: usize = 16;
-/// The least time between two of them.
-const APART: Duration = Duration::from_millis(250);
-/// The least time between the first and the last of them that says anything.
-const SPAN: Duration = Duration::from_secs(3);
-/// Blocks whose times pass faster than this were not made while they came: a replay. A leader
-/// whose clock is held back lets time pass twice as fast.
-const FASTEST: u32 = 3;
+/// Maximum number of samples kept.
+const MAX_SAMPLES: usize = 16;
+/// Minimum interval between samples.
+const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// Minimum time that the samples must span for an estimate.
+const MIN_SAMPLE_SPAN: Duration = Duration::from_secs(3);
+/// Maximum ratio of block time to real time for live blocks. A higher ratio means that old blocks are being
+/// replayed.
+///
+/// A leader that is catching up with a clock jump reaches a ratio of 2.
+const MAX_LIVE_RATIO: u32 = 3;
 
-/// The newest blocks and when they came.
+/// Recent samples, each a block's timestamp and its arrival time.
 #[derive(Clone, Debug, Default)]
 pub struct Following(VecDeque<(Timestamp, Duration)>);
 
 impl Following {
-    /// A block of this time came, so long after some moment.
+    /// Records that a block with timestamp `time` arrived at the monotonic time `elapsed`.
     pub fn saw(&mut self, time: Timestamp, elapsed: Duration) {
         match self.0.back() {
-            Some((last, at)) if time <= *last || elapsed < *at + APART => return,
+            Some((last, at)) if time <= *last || elapsed < *at + MIN_SAMPLE_INTERVAL => return,
             Some(_) | None => self.0.push_back((time, elapsed)),
         }
-        if self.0.len() > SEEN {
+        if self.0.len() > MAX_SAMPLES {
             self.0.pop_front();
         }
     }
 
-    /// What the time is by the blocks, or nothing as long as they do not come as they are made.
+    /// Estimates the current chain time. Returns `None` if there are too few samples or the blocks are not
+    /// live.
     ///
-    /// A block comes some time after it was made, so the one that came soonest is the measure.
+    /// Blocks arrive with a delay, so the estimate uses the sample with the smallest delay.
     #[must_use]
     pub fn time(&self, elapsed: Duration) -> Option<Timestamp> {
         let ((first, began), (last, ended)) = (self.0.front()?, self.0.back()?);
-        let came = *ended - *began;
-        let made = Duration::from_nanos(last.0 - first.0);
-        if self.0.len() < 3 || came < SPAN || made > came * FASTEST {
+        let arrival_span = *ended - *began;
+        let timestamp_span = Duration::from_nanos(last.0 - first.0);
+        if self.0.len() < 3 || arrival_span < MIN_SAMPLE_SPAN || timestamp_span > arrival_span * MAX_LIVE_RATIO {
             return None;
         }
         self.0.iter().map(|(time, at)| time.plus(elapsed.saturating_sub(*at))).max()
@@ -56,7 +59,7 @@ mod tests {
         Duration::from_millis(milliseconds)
     }
 
-    /// Blocks every 100 ms that come 20 to 80 ms after their time.
+    /// Simulates a block every 100 ms, each arriving 20 to 80 ms after its timestamp.
     fn live(following: &mut Following, from: u64, to: u64) {
         for now in (from..to).step_by(100) {
             following.saw(START.plus(ms(now)), ms(now + 20 + now % 60));
@@ -85,7 +88,7 @@ mod tests {
     fn a_replay_tells_nothing_until_it_is_over() {
         let mut following = Following::default();
         for now in (0..20_000).step_by(100) {
-            // A second of the chain every 100 ms.
+            // Replay one second of the chain every 100 ms.
             following.saw(START.plus(ms(now * 10)), ms(now));
         }
         assert_eq!(following.time(ms(20_000)), None);

@@ -1,69 +1,75 @@
-//! How fast the time of blocks may pass (hazard A19).
+//! Limits how fast block timestamps can advance (hazard A19).
 
 use std::time::Duration;
 
 use baton_messages::types::Timestamp;
 
-/// Bounds the wall clock by a clock that nobody sets.
+/// Bounds the wall clock using a monotonic clock.
 ///
-/// A wall clock that jumps ahead would take the chain's time along: every later leader would have
-/// to follow with blocks a nanosecond apart, and engines refuse blocks from the future. The first
-/// `limit` of a jump passes at once, the rest at most twice as fast as time passes, so a person has
-/// the time to correct it, and a clock that is right after all is reached without a decision.
-/// A clock set back is followed at once: apply keeps time rising (I6).
+/// Without a bound, a forward jump of the wall clock would move the chain's time into the future. Later
+/// leaders would then have to space their blocks one nanosecond apart, and engines reject blocks from the
+/// future.
+///
+/// The first `limit` of a jump takes effect immediately. For the rest, block times advance at up to
+/// twice the real rate. This gives an operator time to fix a wrong clock, while a correct clock is eventually
+/// reached without intervention.
+///
+/// A backward jump takes effect immediately, because applying a block already enforces rising timestamps
+/// (I6).
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     limit: Duration,
-    /// The wall clock's time as far as it is believed.
-    believed: Timestamp,
-    /// When it was believed, by the clock that nobody sets.
+    /// The wall clock time, excluding the part of a jump that is not trusted yet.
+    trusted: Timestamp,
+    /// Monotonic time of the last update.
     at: Duration,
 }
 
 impl Pace {
-    /// Believes the wall clock as it is now.
+    /// Creates a bound that trusts the current wall clock time.
     #[must_use]
     pub const fn new(limit: Duration, wall: Timestamp, elapsed: Duration) -> Self {
-        Self { limit, believed: wall, at: elapsed }
+        Self { limit, trusted: wall, at: elapsed }
     }
 
-    /// How far ahead of what it believes it lets times go.
+    /// Returns how far block times may run ahead of the trusted time.
     #[must_use]
     pub const fn limit(&self) -> Duration {
         self.limit
     }
 
-    /// The time for a block, given the wall clock's and the time elapsed since some moment.
+    /// Returns the timestamp for a block, given the wall clock time and the monotonic time.
     pub fn bounded(&mut self, wall: Timestamp, elapsed: Duration) -> Timestamp {
         self.advance(wall, elapsed);
-        wall.min(self.believed.plus(self.limit))
+        wall.min(self.trusted.plus(self.limit))
     }
 
-    /// By how much block times lag behind the wall clock, because it jumped.
+    /// Returns how far block times are held behind the wall clock after a jump.
     pub fn held_back(&mut self, wall: Timestamp, elapsed: Duration) -> Duration {
         let bounded = self.bounded(wall, elapsed);
         Duration::from_nanos(wall.0 - bounded.0)
     }
 
-    /// Blocks that come as they are made say that it is so late. A wall clock that is ahead of them
-    /// from the start must not take the chain along either when this node leads; one that they
-    /// confirm is believed again.
+    /// Adjusts the trusted time using the chain's current time, as estimated from live blocks.
+    ///
+    /// If the wall clock is far ahead of the chain, the trusted time is lowered. This catches a clock that
+    /// was already wrong at startup. If the chain confirms the wall clock, the clock is trusted again.
     pub fn follow(&mut self, chain: Timestamp, wall: Timestamp, elapsed: Duration) {
         self.advance(wall, elapsed);
         if chain.plus(self.limit) < wall {
-            // This node's own blocks are ahead of what is believed: that is never raised here.
-            self.believed = self.believed.min(chain);
+            // Never raise the trusted time here, because this node's own blocks run ahead of it.
+            self.trusted = self.trusted.min(chain);
         } else if chain.plus(self.limit / 2) >= wall {
-            self.believed = wall;
+            self.trusted = wall;
         }
     }
 
     fn advance(&mut self, wall: Timestamp, elapsed: Duration) {
         let passed = elapsed.saturating_sub(self.at);
         self.at = self.at.max(elapsed);
-        // A long time in which nobody asked says nothing about the jump in it.
+        // Cap the catch-up at `limit`, so that a long gap between calls cannot hide a jump.
         let faster = passed.saturating_add(passed.min(self.limit));
-        self.believed = wall.min(self.believed.plus(faster));
+        self.trusted = wall.min(self.trusted.plus(faster));
     }
 }
 
@@ -79,7 +85,7 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// Asks every second from one second on, with a clock that is ahead by so much.
+    /// Reads the time once per second over `from..=to`, with a wall clock that is fast by `ahead`.
     fn run(pace: &mut Pace, from: u64, to: u64, ahead: Duration) -> Timestamp {
         let mut last = START;
         for now in from..=to {
