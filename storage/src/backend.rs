@@ -1,4 +1,5 @@
-//! The key-value store underneath: column families, batches, one write-ahead log.
+//! The interface to the underlying key-value store: column families, atomic batches and one write-ahead log
+//! (WAL).
 
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
@@ -8,19 +9,19 @@ use bytes::Bytes;
 /// The column families.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
-    /// Identity, format, vote, applied state, positions.
+    /// Identity, format version, vote, applied state and other single records.
     Meta,
     /// Raft log entries, without block bodies; key: big-endian index.
     Log,
-    /// Block bodies; key: big-endian height, then header hash. Written once, by the append.
+    /// Block bodies; key: big-endian height, then header hash. Written once, when the log entry is appended.
     Bodies,
     /// Committed headers; key: big-endian height.
     Headers,
-    /// Header hash to the block's place: height, time, term.
+    /// Block positions (height, hash, time, term); key: header hash.
     Index,
-    /// Signatures; key: big-endian height.
+    /// Header signatures; key: big-endian height.
     Signatures,
-    /// Ranges of heights on DA; key: lane, then the big-endian last height of the range.
+    /// DA heights of block ranges; key: lane (header or data), then the big-endian last height of the range.
     DaHeights,
     /// Accepted transactions; key: big-endian sequence number.
     Queue,
@@ -28,14 +29,14 @@ pub enum Family {
     KvState,
     /// The key-value engine's hash tree.
     KvTree,
-    /// What the key-value engine needs to go back.
+    /// The key-value engine's undo log.
     KvUndo,
     /// The key-value engine's position.
     KvMeta,
 }
 
 impl Family {
-    /// All of them.
+    /// All column families.
     pub const ALL: [Self; 12] = [
         Self::Meta,
         Self::Log,
@@ -51,10 +52,10 @@ impl Family {
         Self::KvMeta,
     ];
 
-    /// Those that belong to the engine.
+    /// The column families that hold the engine's state.
     pub const ENGINE: [Self; 4] = [Self::KvState, Self::KvTree, Self::KvUndo, Self::KvMeta];
 
-    /// The name on disk.
+    /// Returns the name of the column family on disk.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -74,29 +75,29 @@ impl Family {
     }
 }
 
-/// Changes that become visible and durable together.
+/// A set of changes that is written atomically.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    /// In order; later ones win.
+    /// The changes, in order. A later change to a key overrides an earlier one.
     pub operations: Vec<Operation>,
-    /// Written only while this is the backend's generation: what the batch was computed from
-    /// may be gone in a later one.
+    /// If set, the write fails unless the backend is still in this generation (see `Backend::generation`).
+    /// The batch may depend on data that a later generation has lost.
     pub only_in: Option<u64>,
 }
 
-/// One change.
+/// A single change in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Set a key.
+    /// Sets a key.
     Put(Family, Bytes, Bytes),
-    /// Remove a key.
+    /// Removes a key.
     Delete(Family, Bytes),
-    /// Remove all keys from the first (inclusive) to the second (exclusive).
+    /// Removes all keys from the first (inclusive) to the second (exclusive).
     DeleteRange(Family, Bytes, Bytes),
 }
 
 impl Batch {
-    /// Whether there is nothing to change.
+    /// Returns `true` if the batch has no operations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
@@ -112,37 +113,38 @@ impl Batch {
         self.operations.push(Operation::Delete(family, key.into()));
     }
 
-    /// Removes a range, end exclusive.
+    /// Removes the keys in `from..to`.
     pub fn delete_range(&mut self, family: Family, from: impl Into<Bytes>, to: impl Into<Bytes>) {
         self.operations.push(Operation::DeleteRange(family, from.into(), to.into()));
     }
 }
 
-/// Why the store underneath failed.
+/// A failure of the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// The device or file system failed. Close the store and reopen with back-off (P8).
+    /// The device or file system failed. The caller should reopen the store with backoff (P8).
     #[error("storage i/o: {0}")]
     Io(String),
-    /// No space. Stop producing until there is room (P9).
+    /// The disk is full. Block production must stop until space is available (P9).
     #[error("no space left for the store: {0}")]
     Full(String),
-    /// What is stored contradicts itself. Stop; do not restart (exit code 70).
+    /// The stored data is inconsistent. The node must exit with code 70 and must not be restarted.
     #[error("the store is damaged: {0}")]
     Corrupt(String),
-    /// The log has entries that this version of baton cannot apply. Stop; start a newer version (exit code 70).
+    /// The log has entries that this version of baton cannot apply. The node must exit with code 70 and be
+    /// upgraded.
     #[error("a newer version of baton is required: {0}")]
     Newer(String),
 }
 
-/// The errors between closing a device after a failure and having it open again.
+/// Error message while the backend is closed for reopening.
 const REOPENING: &str = "the store is being reopened after a failure";
 const REOPENED: &str = "the store was reopened before this write: retry";
-/// After a clean stop.
+/// Error message after a clean shutdown.
 const CLOSED: &str = "the store is closed";
 
 impl StoreError {
-    /// A voter activated log entries of a version that this baton does not know.
+    /// Creates the error for an activated log entry version that this binary does not support.
     #[must_use]
     pub fn newer(version: u8, known: u8) -> Self {
         Self::Newer(format!(
@@ -151,49 +153,50 @@ impl StoreError {
         ))
     }
 
-    /// The directory is gone while its store is open.
+    /// Creates the error for a directory that disappeared while its store was open.
     #[must_use]
     pub fn missing(path: &Path) -> Self {
         Self::Io(format!("the files of the store are gone from {}: is its volume mounted?", path.display()))
     }
 
-    /// The directory has another storage id or an earlier boot counter than the open store.
+    /// Creates the error for a directory that has a different storage ID or a lower boot counter than the
+    /// open store.
     #[must_use]
     pub fn replaced() -> Self {
         Self::Io("the directory has another store, or an older copy of this one: restore the original".into())
     }
 
-    /// The error while the device is being reopened.
+    /// Creates the error for calls made while the backend is being reopened.
     pub(crate) fn reopening() -> Self {
         Self::Io(REOPENING.into())
     }
 
-    /// The error of every request after a clean stop.
+    /// Creates the error for calls made after a clean shutdown.
     pub(crate) fn closed() -> Self {
         Self::Io(CLOSED.into())
     }
 
-    /// Whether the store was closed on purpose. That is no failure of the device.
+    /// Returns `true` if the store was closed on purpose, which is not a device failure.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         matches!(self, Self::Io(text) if text == CLOSED)
     }
 
-    /// The error of a batch of an earlier generation.
+    /// Creates the error for a batch from an earlier generation.
     pub(crate) fn reopened() -> Self {
         Self::Io(REOPENED.into())
     }
 
-    /// Whether the store was only being reopened. The device may be healthy.
+    /// Returns `true` if a reopen caused the error. The device may be healthy.
     pub(crate) fn is_reopening(&self) -> bool {
         matches!(self, Self::Io(text) if text == REOPENING || text == REOPENED)
     }
 }
 
-/// Reads a key of [`Family::Meta`].
+/// A function that reads a key of [`Family::Meta`].
 pub type ReadMeta<'a> = dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError> + 'a;
 
-/// Goes on with a sync.
+/// A continuation that performs a pending sync.
 pub type Go = Box<dyn FnOnce() + Send>;
 
 /// Direction of a scan.
@@ -205,16 +208,17 @@ pub enum Direction {
     Reverse,
 }
 
-/// Takes a key and its value; `Break` ends the reading.
+/// A callback for each key and value of a range. Returning `Break` ends the iteration.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
-/// The store as it was at one moment, whatever is written meanwhile.
+/// A point-in-time view of the store, unaffected by later writes.
 pub trait View {
     /// Visits the keys of a range in ascending order.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails, the data is damaged, or the store is closed or opened again meanwhile.
+    /// Returns an error if the device fails, the data is corrupt, or the store is closed or reopened during
+    /// the iteration.
     fn each(
         &self,
         family: Family,
@@ -223,35 +227,35 @@ pub trait View {
     ) -> Result<(), StoreError>;
 }
 
-/// Reads a [`View`].
+/// A callback that reads from a [`View`].
 pub type ReadView<'a> = dyn FnMut(&dyn View) -> Result<(), StoreError> + 'a;
 
-/// One store with one write-ahead log.
+/// A key-value store with a single write-ahead log.
 ///
-/// Writes become visible at once and durable in WAL order: after a crash the surviving writes
-/// are a prefix of all writes, at least up to the last `sync` (P4).
+/// Writes are visible immediately and become durable in WAL order. The writes that survive a crash are a
+/// prefix of all writes. That prefix includes every write before the last `sync` (P4).
 pub trait Backend: Send + Sync + 'static {
-    /// The value of a key.
+    /// Returns the value of a key.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// The values of several keys, in their order. Cheaper than a `get` for each.
+    /// Returns the values of several keys, in the order of `keys`. Cheaper than one `get` per key.
     ///
     /// # Errors
     ///
-    /// As `get`.
+    /// Returns an error if the device fails or the data is corrupt.
     fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {
         keys.iter().map(|key| self.get(family, key)).collect()
     }
 
-    /// Keys and values in a range, at most `limit`.
+    /// Returns up to `limit` key-value pairs from a range.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     fn scan(
         &self,
         family: Family,
@@ -260,53 +264,61 @@ pub trait Backend: Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
 
-    /// Writes a batch atomically; visible when it returns, durable after the next `sync`.
+    /// Writes a batch atomically. The batch is visible on return and durable after the next `sync`.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails; then nothing of the batch is visible.
+    /// Returns an error if the device fails. No part of the batch is visible in that case.
     fn write(&self, batch: Batch) -> Result<(), StoreError>;
 
-    /// Makes everything written before durable (one fsync of the WAL).
+    /// Makes all earlier writes durable with one fsync of the WAL.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails; then nothing is promised about unsynced writes.
+    /// Returns an error if the device fails. Unsynced writes may or may not survive in that case.
     fn sync(&self) -> Result<(), StoreError>;
 
-    /// Calls this with the store as it is now. Writes go on meanwhile; what they replace stays on the disk until
-    /// `read` returns.
+    /// Calls `read` with a point-in-time view of the store.
+    ///
+    /// Other threads can keep writing. Overwritten values stay on disk until `read` returns.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails, and what `read` returns. By default there are no views.
+    /// Returns an error if the device or `read` fails. The default implementation does not support views and
+    /// always fails.
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
         let _ = read;
         Err(StoreError::Io("this store has no views".into()))
     }
 
-    /// Asked before a sync when jobs run inline, in simulations: the way back when it may begin at
-    /// once, `None` when it is called later.
+    /// Lets a simulation delay a sync. Called before each sync when jobs run inline.
+    ///
+    /// Returns `Some(go)` if the sync may start now. Returns `None` if the backend keeps `go` and calls it
+    /// later.
     fn wait_to_sync(&self, go: Go) -> Option<Go> {
         Some(go)
     }
 
-    /// Gives up the device: every later call fails. Returns when its lock is released.
+    /// Closes the backend and waits until its lock is released. All later calls fail.
     fn close(&self) {}
 
-    /// Lets go of the device and takes it again after a failure; what was written and is still
-    /// there is read anew. Blocks while a write-ahead log is replayed; other calls do not wait for
-    /// that, they fail. Nothing is made anew, and nobody sees what is there before `is_ours` has looked at it.
+    /// Closes and reopens the existing database after a failure. Never creates a new database.
+    ///
+    /// Blocks while the WAL is replayed. Concurrent calls fail instead of waiting. The data stays
+    /// inaccessible until `is_ours` has verified the store's identity.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it still fails, or is not ours; then every call fails until this succeeds.
+    /// Returns an error if the device still fails or `is_ours` rejects the database. All calls then fail
+    /// until a reopen succeeds.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
         is_ours(&|key| self.get(Family::Meta, key))
     }
 
-    /// How often it was opened again in place. Whoever keeps in memory what it has read looks at
-    /// this first: writes that were not synced may be gone since.
+    /// Returns the generation: the number of times the backend has been reopened.
+    ///
+    /// A reopen may lose unsynced writes, so callers that cache data must check the generation before using
+    /// their cache.
     fn generation(&self) -> u64 {
         0
     }

@@ -1,8 +1,10 @@
-//! Where a node that follows a chain continues without the blocks below: its engine has the state of a snapshot.
+//! Lets a full node resume from a state snapshot without the blocks below it.
 //!
-//! The store expects the block after which that state was taken. The block enters as the new tip; the bodies below it
-//! count as removed. What is expected is written before the engine's state is replaced, so that a crash in between
-//! leaves either the old state and the old tip, or the new state and the block to continue from.
+//! The *base* is the block after which the snapshot was taken. The store first records the base as expected.
+//! When that block arrives, it becomes the tip, and all bodies below it count as pruned.
+//!
+//! The expected base is written before the engine's state is replaced. A crash therefore leaves either the
+//! old state with the old tip, or the new state with its base.
 
 use std::sync::{Arc, PoisonError};
 
@@ -20,34 +22,37 @@ use crate::records::{HeaderRecord, body_key, meta, number_key};
 use crate::verdict;
 use crate::writer::{AppliedEvent, Writer, put_signature};
 
-/// The block after which a snapshot was taken.
+/// The block after which a state snapshot was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Base {
     pub height: Height,
-    /// The hash of its header.
+    /// The block's header hash.
     pub hash: Hash,
 }
 
-/// Whether the next block that enters is the one after which a snapshot was taken.
+/// Returns the newest base if it is above the tip. That base must be the next block applied.
 pub(crate) fn expected(bases: &[Base], tip: Height) -> Option<Base> {
     bases.last().copied().filter(|base| base.height > tip)
 }
 
 impl Reader {
-    /// The block that the store continues from, while it is not here: the next one that enters.
+    /// Returns the base that must be the next block applied, or `None` if no base is pending.
     #[must_use]
     pub fn expected_base(&self) -> Option<Base> {
         self.with_bases(expected)
     }
 
-    /// Whether the store has continued from a snapshot's block, and no block above it was compared with the data that
-    /// the proposer signed. The data before that block is unknown here, so nothing proves which data it names.
+    /// Returns `true` if the store resumed from a base and has not yet verified any later block against data
+    /// that the proposer signed.
+    ///
+    /// Each block's data includes the hash of the previous block's data. The data below the base is unknown,
+    /// so these links are unverified until then.
     #[must_use]
     pub fn has_unproven_links(&self) -> bool {
         self.with_bases(|bases, tip| bases.last().is_some_and(|base| base.height <= tip))
     }
 
-    /// The height of the next block that enters a store that follows a chain.
+    /// Returns the height of the next block that a full or light node can apply.
     #[must_use]
     pub fn next_height(&self) -> Height {
         match (self.expected_base(), self.tip().height) {
@@ -59,12 +64,12 @@ impl Reader {
 }
 
 impl Writer {
-    /// Notes that the engine is about to have the state after this block. Durable when it returns. Without effect where
-    /// the block is in the store.
+    /// Durably records that the engine is about to load the state after `base`. Does nothing if `base` is not
+    /// above the tip.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn expect_base(&self, base: Base) -> Result<(), StoreError> {
         self.change_bases(|bases, tip| {
             if base.height > tip && bases.last() != Some(&base) {
@@ -74,20 +79,21 @@ impl Writer {
         .await
     }
 
-    /// Forgets every expected block but the one whose state the engine has. Durable when it returns.
+    /// Durably discards all expected bases except the one at `engine`, the height of the engine's state.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn settle_base(&self, engine: Height) -> Result<(), StoreError> {
         self.change_bases(|bases, tip| bases.retain(|base| base.height == engine || base.height <= tip)).await
     }
 
-    /// The data of a block above the base are those that the proposer signed: links are checked from now on.
+    /// Records that a block above the base matches the data that the proposer signed. The data hash links
+    /// between blocks are checked from now on.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn prove_links(&self) -> Result<(), StoreError> {
         self.change_bases(|bases, tip| bases.retain(|base| base.height > tip)).await
     }
@@ -111,14 +117,18 @@ impl Writer {
         Ok(())
     }
 
-    /// Continues the chain from the expected block. Bodies below it count as removed, and its transactions are in the
-    /// engine's state already. DA has everything below it: a snapshot is complete only then.
+    /// Applies the expected base as the new tip.
     ///
-    /// One batch with the follow record, visible when this returns and not synced, as [`Writer::follow`].
+    /// The engine's state already includes the block's transactions. All lower blocks count as pruned. They
+    /// also count as included in DA, because a snapshot is complete only after their inclusion.
+    ///
+    /// As in [`Writer::follow`], the block and the sync progress in `record` are written in one batch, which
+    /// is visible on return but not synced.
     ///
     /// # Errors
     ///
-    /// `Corrupt` when it is not the expected block; otherwise when the device failed. Then nothing is applied.
+    /// Returns `Corrupt` if the block is not the expected base. Also returns an error if the device fails.
+    /// The block is not applied after an error.
     pub fn follow_base(
         &self,
         block: &Arc<Block>,
@@ -218,7 +228,7 @@ mod tests {
         (store, writer)
     }
 
-    /// A change here is a change of the store's format: it needs a migration step.
+    /// A changed encoding is a new store format and needs a migration step.
     #[test]
     fn an_expected_block_has_fixed_bytes() {
         let bases = vec![Base { height: Height(300), hash: Hash([7; 32]) }];

@@ -1,4 +1,4 @@
-//! The applied chain as it is held in memory, and how it is read from the store.
+//! The in-memory state of the applied chain, and functions that read committed blocks from the backend.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
@@ -20,39 +20,39 @@ use crate::records::{
 };
 use crate::verdict::{WINDOW, in_window};
 
-/// Most blocks that are kept in memory for readers.
+/// Maximum number of blocks in the cache of recent blocks.
 const RECENT_BLOCKS: usize = 64;
-/// Most bytes of transactions in them.
+/// Maximum transaction bytes in the cache of recent blocks.
 const RECENT_BYTES: usize = 16 << 20;
 
-/// The state that apply works on.
+/// The in-memory chain state, updated by each apply.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chain {
     pub(crate) applied: Applied,
     pub(crate) membership: StoredMembership,
     pub(crate) others_sign: OthersSign,
-    /// Ranges of committed heights (both ends inclusive) whose bodies are not here.
+    /// Inclusive ranges of committed heights whose bodies are missing.
     pub(crate) missing: Vec<(Height, Height)>,
-    /// Bodies up to this height are removed for good.
+    /// The height up to which bodies are permanently removed.
     pub(crate) pruned: Height,
-    /// Blocks after which snapshots were taken that this store continues from, the newest last.
+    /// The blocks of the state snapshots that this node resumes from, newest last.
     pub(crate) bases: Vec<Base>,
     pub(crate) recent: Recent,
-    /// The version of log entries in force.
+    /// The active log entry version.
     pub(crate) command_version: u8,
-    /// Why an operator has stopped production.
+    /// The operator's reason for pausing production; `None` if not paused.
     pub(crate) pause: Option<Arc<str>>,
-    /// Where following stands; `None` where this node produces.
+    /// The sync progress of a full or light node; `None` on a cluster member.
     pub(crate) follow: Option<FollowRecord>,
-    /// Two headers for one height.
+    /// Pairs of conflicting signed headers.
     pub(crate) evidence: Vec<Evidence>,
-    /// What the proposer of the chain that is followed has left out.
+    /// Forced transactions that the proposer omitted, as detected by a full node.
     pub(crate) left_out: Option<LeftOut>,
-    /// What the log says of DA beside the progress.
+    /// Pending DA submissions and ranges to repost, as recorded in the log.
     pub(crate) da_notes: DaNotes,
 }
 
-/// The last blocks, shared with whoever reads them.
+/// A cache of the most recent blocks, shared with readers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Recent {
     blocks: BTreeMap<Height, Arc<Block>>,
@@ -78,8 +78,10 @@ impl Recent {
 }
 
 impl Chain {
-    /// The state of a chain without blocks. DA progress stands just below the first height, so
-    /// that "the next" is right on chains that do not begin at one.
+    /// Returns the applied state of a chain without blocks.
+    ///
+    /// The DA progress starts just below the initial height, so that its successor is the first block even if
+    /// the chain does not start at height one.
     pub(crate) fn empty(genesis: &Genesis) -> Applied {
         let mut applied = Applied::default();
         let before = genesis.initial_height.previous();
@@ -155,7 +157,7 @@ impl Chain {
         Ok(chain)
     }
 
-    /// The newest header must be the tip: both are written together.
+    /// Checks that the highest stored header is at the tip's height. Both are written in the same batch.
     fn check(&self, backend: &dyn Backend) -> Result<(), StoreError> {
         let all = (Bound::Unbounded, Bound::Unbounded);
         let newest = backend.scan(Family::Headers, all, Direction::Reverse, 1)?;
@@ -171,7 +173,7 @@ impl Chain {
         }
     }
 
-    /// Entries that may follow must be known.
+    /// Checks that this node supports the active log entry version.
     pub(crate) fn expect_known(&self, known: u8) -> Result<(), StoreError> {
         if self.command_version > known {
             Err(StoreError::newer(self.command_version, known))
@@ -185,18 +187,18 @@ impl Chain {
     }
 }
 
-/// What is missing where no body is kept.
+/// Returns the missing ranges of a light node, which stores no bodies.
 pub(crate) fn all_missing(genesis: &Genesis, tip: Height) -> Vec<(Height, Height)> {
     if tip == Height(0) { vec![] } else { vec![(genesis.initial_height, tip)] }
 }
 
-/// The committed header at a height.
+/// Reads the committed header at a height.
 pub(crate) fn header(backend: &dyn Backend, height: Height) -> Result<Option<HeaderRecord>, StoreError> {
     let found = backend.get(Family::Headers, &number_key(height.0))?;
     found.map(|bytes| decode("header", &bytes)).transpose()
 }
 
-/// The highest of these committed headers whose block has transactions.
+/// Returns the highest height in `heights` whose committed block has transactions. Reads only headers.
 pub(crate) fn last_with_txs(
     backend: &dyn Backend,
     heights: RangeInclusive<Height>,
@@ -218,19 +220,19 @@ pub(crate) fn last_with_txs(
     }
 }
 
-/// The place of the committed block with this hash.
+/// Reads the position (height, hash, time, term) of the committed block with this hash.
 pub(crate) fn place(backend: &dyn Backend, hash: Hash) -> Result<Option<Tip>, StoreError> {
     let found = backend.get(Family::Index, &hash.0)?;
     found.map(|bytes| decode("place", &bytes)).transpose()
 }
 
-/// The body of a block, committed or not.
+/// Reads the body of a block, whether committed or not.
 pub(crate) fn body(backend: &dyn Backend, height: Height, hash: Hash) -> Result<Option<Data>, StoreError> {
     let found = backend.get(Family::Bodies, &body_key(height, hash))?;
     found.map(|bytes| decode("block body", &bytes)).transpose()
 }
 
-/// The committed block at a height, from the disk.
+/// Reads the committed block at a height, bypassing the cache.
 pub(crate) fn block(backend: &dyn Backend, height: Height) -> Result<Option<Arc<Block>>, StoreError> {
     let Some(record) = header(backend, height)? else { return Ok(None) };
     let Some(data) = body(backend, height, record.hash)? else { return Ok(None) };
@@ -246,8 +248,8 @@ pub(crate) fn block(backend: &dyn Backend, height: Height) -> Result<Option<Arc<
     }
 }
 
-/// The hash of the block at a height whose body is missing: its own header says it, or the
-/// header above.
+/// Returns the hash of a block whose body is missing. Uses the block's own header if stored, and otherwise
+/// the parent hash in the next header.
 pub(crate) fn wanted_hash(backend: &dyn Backend, height: Height) -> Result<Hash, StoreError> {
     if let Some(record) = header(backend, height)? {
         return Ok(record.hash);
@@ -259,8 +261,8 @@ pub(crate) fn wanted_hash(backend: &dyn Backend, height: Height) -> Result<Hash,
     Ok(Hash(hash))
 }
 
-/// The places of the blocks in the window below the tip, ascending. Heights whose headers are
-/// not here are taken from the last snapshot.
+/// Returns the positions of the blocks in the verdict window (the last `WINDOW` blocks), in ascending order.
+/// Positions whose headers are not stored come from `snapshot`.
 pub(crate) fn window(
     backend: &dyn Backend,
     tip: Tip,
@@ -273,7 +275,7 @@ pub(crate) fn window(
     for (key, value) in backend.scan(Family::Headers, all, Direction::Reverse, newest)? {
         let height = Height(key_number("header", &key)?);
         let record: HeaderRecord = decode("header", &value)?;
-        // A header that was filled in has the snapshot's place: it knows the term.
+        // For a backfilled header, the index still holds the snapshot's position, which has the correct term.
         if let Some(place) = place(backend, record.hash)? {
             places.insert(height, place);
         }

@@ -1,37 +1,39 @@
-//! What the log says of DA beside the progress: whether a submission is under way, and which heights are to be
-//! posted again.
+//! DA notes record whether a submission to DA is pending and which heights must be reposted (ADR 22).
 //!
-//! It comes with ranges whose heights are recorded already. It is no part of the applied state and of no snapshot:
-//! a member that goes on from one knows nothing until the next submission, and waits rather than posts twice.
+//! Headers and data are posted in separate *lanes*, each with its own notes. A note travels in the Raft log
+//! as a `Submitted` entry for a range that is already recorded.
+//!
+//! Notes are not included in snapshots. A member that installs a snapshot has no notes until the next
+//! submission, so it waits instead of risking a duplicate post.
 
 use baton_messages::command::{DaNote, Lane, Submitted};
 use baton_messages::types::{DaHeight, Height};
 use serde::{Deserialize, Serialize};
 
-/// Whether a submission of a lane may be on its way to DA.
+/// The state of a lane's most recent DA submission.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Submitting {
-    /// Nobody has said.
+    /// No note has been applied yet.
     #[default]
     Unknown,
-    /// What was submitted is recorded.
+    /// No submission is pending.
     No,
-    /// One began with DA at this height, and its end is not recorded.
+    /// A submission started at this DA height, and its result is not recorded yet.
     Since(DaHeight),
-    /// The same of blocks that DA has lost.
+    /// Like `Since`, but for a repost of blocks that DA has lost.
     AgainSince(DaHeight),
 }
 
-/// What is noted of one lane.
+/// The notes of one lane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaneNotes {
-    /// Whether a submission is under way.
+    /// Whether a submission is pending.
     pub submitting: Submitting,
-    /// Ranges that DA does not hold any more, ascending, both ends inclusive.
+    /// Inclusive ranges of heights that DA has lost, in ascending order.
     pub lost: Vec<(Height, Height)>,
 }
 
-/// What is noted of both lanes.
+/// The notes of both lanes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DaNotes {
     header: LaneNotes,
@@ -53,7 +55,7 @@ impl DaNotes {
         }
     }
 
-    /// A lane has come further: what was under way is recorded.
+    /// Marks a lane's pending submission as complete. Called when the lane's progress advances.
     pub(crate) fn submitted(&mut self, lane: Lane) {
         let submitting = &mut self.lane_mut(lane).submitting;
         if let Submitting::Since(_) = submitting {
@@ -61,7 +63,7 @@ impl DaNotes {
         }
     }
 
-    /// A range whose heights are recorded.
+    /// Applies the note carried by a range that is already recorded.
     pub(crate) fn note(&mut self, range: &Submitted) {
         let notes = self.lane_mut(range.lane);
         match range.note() {
@@ -83,7 +85,7 @@ impl DaNotes {
 }
 
 impl LaneNotes {
-    /// Heights that are on DA: what is left of the lost ranges.
+    /// Removes the heights `from..=to` from the lost ranges.
     fn found(&mut self, from: Height, to: Height) {
         let cut = |(first, last): (Height, Height)| {
             let below = (first, last.min(from.previous()));

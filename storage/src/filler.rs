@@ -1,4 +1,4 @@
-//! The writer's entrance for missing bodies, and nothing else of it.
+//! A restricted `Writer` for maintaining blocks that are already committed.
 
 use baton_messages::command::HeaderSignature;
 use baton_messages::types::Height;
@@ -6,9 +6,10 @@ use baton_messages::types::Height;
 use crate::backend::StoreError;
 use crate::writer::{Backfill, BackfillError, Writer};
 
-/// Fills in the bodies of blocks that are committed already. For the syncer of a cluster member,
-/// where the Raft state machine holds the `Writer`: both are the same one with the same locks, and
-/// this handle can neither commit nor install a head.
+/// A handle that backfills and prunes the bodies of committed blocks and stores their signatures.
+///
+/// On a cluster member, the Raft state machine holds the `Writer` and the syncer holds a `Filler`. Both use
+/// the same locks, but a `Filler` cannot commit entries or install a snapshot.
 #[derive(Clone, Debug)]
 pub struct Filler {
     writer: Writer,
@@ -19,30 +20,30 @@ impl Filler {
         Self { writer }
     }
 
-    /// As `Writer::backfill`: downwards from the head, each block by its hash, all of them or
-    /// none, durable when it returns.
+    /// Stores missing blocks, highest first, after checking their hashes. The write is atomic and durable on
+    /// return. See `Writer::backfill`.
     ///
     /// # Errors
     ///
-    /// `BackfillError` when a block is not the wanted one or the store fails.
+    /// Returns an error if a block is not the next missing block or the store fails.
     pub async fn backfill(&self, blocks: &[Backfill]) -> Result<(), BackfillError> {
         self.writer.backfill(blocks).await.map(|_| ())
     }
 
-    /// As `Writer::prune`: bodies up to a height are removed for good.
+    /// Permanently removes the block bodies up to a height. See `Writer::prune`.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn prune(&self, up_to: Height) -> Result<Height, StoreError> {
         self.writer.prune(up_to).await
     }
 
-    /// As `Writer::note_signature`: for a committed header, durable when it returns.
+    /// Durably stores the signature of a committed header. See `Writer::note_signature`.
     ///
     /// # Errors
     ///
-    /// `BackfillError` when it is for another header or the store fails.
+    /// Returns an error if the signature is for a different header or the store fails.
     pub async fn sign(&self, signature: &HeaderSignature) -> Result<(), BackfillError> {
         self.writer.note_signature(signature).await
     }

@@ -1,8 +1,8 @@
-//! What a node that follows a chain keeps beside the blocks: how far it has read DA, who signs the
-//! chain's headers, and the evidence of two headers for one height.
+//! Storage for full and light nodes, which *follow* a chain without taking part in Raft.
 //!
-//! A store with a follow record has no log of its own: blocks come from outside, checked by the
-//! syncer, which holds the `Writer`.
+//! Besides the chain, such a node stores its DA read position, the chain's signer, and evidence of
+//! misbehaviour by the proposer. It has no Raft log. The syncer verifies the blocks from DA and from peers,
+//! and applies them through the `Writer`.
 
 use std::sync::PoisonError;
 
@@ -19,77 +19,78 @@ use crate::jobs::Kind;
 use crate::records::{Applied, decode, key_number, meta, number_key};
 use crate::writer::Writer;
 
-/// Where following stands. Written with the blocks, so that it is never ahead of them.
+/// The sync progress of a full or light node. It is written in the same batch as the blocks, so it is never
+/// ahead of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowRecord {
-    /// Reading DA from here on again finds everything that is not recorded yet.
+    /// The DA height at which to resume reading. All blobs that are not yet recorded are at or above it.
     pub cursor: DaHeight,
-    /// The signer of the chain's headers; the key is empty before the first block.
+    /// The signer of the chain's headers. The key is empty until the first block arrives.
     pub signer: Signer,
-    /// Above this DA height headers need an envelope. A record of its own, which older versions leave
-    /// alone; absent before an envelope was seen.
+    /// The DA height above which headers must come in a signed envelope; `None` until the first envelope is
+    /// seen. Stored under a separate key, which older versions ignore.
     #[serde(skip)]
     pub strict_from: Option<DaHeight>,
-    /// Headers are kept and no bodies. A record of its own, too; chosen once.
+    /// Whether the node stores only headers. Stored under a separate key and never changed.
     #[serde(skip)]
     pub headers_only: bool,
 }
 
-/// Two signed headers that cannot both be in one chain.
+/// Two conflicting signed headers, which prove a fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// The height at which the chain forks.
     pub height: Height,
-    /// The header that was here first.
+    /// The header that this node received first.
     pub first: SignedHeader,
-    /// Where the first came from.
+    /// The source of the first header.
     pub first_from: String,
-    /// The other one.
+    /// The conflicting header.
     pub second: SignedHeader,
-    /// Where the other one came from.
+    /// The source of the conflicting header.
     pub second_from: String,
-    /// When it was found, by this node's clock.
+    /// The local time of detection.
     pub found: Timestamp,
 }
 
-/// What the proposer has left out though it was forced through DA.
+/// A record of forced transactions that were posted to DA but that the proposer omitted from the chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftOut {
-    /// The first DA height of the epoch in which it was posted.
+    /// The first DA height of the epoch in which the transactions were posted.
     pub from: DaHeight,
     /// The last DA height of that epoch.
     pub to: DaHeight,
-    /// The block that came too late for it.
+    /// The height of the block that passed the inclusion deadline.
     pub height: Height,
-    /// Where on DA that block is.
+    /// The DA height of that block.
     pub da_height: DaHeight,
-    /// How many transactions are missing.
+    /// The number of omitted transactions.
     pub count: u64,
-    /// The hashes of the first of them, at most [`MOST_EVIDENCE`].
+    /// The hashes of the first omitted transactions, at most [`MOST_EVIDENCE`].
     pub txs: Vec<Hash>,
-    /// When it was found, by this node's clock.
+    /// The local time of detection.
     pub found: Timestamp,
 }
 
-/// Most pieces of evidence that are kept: one says it all, a thousand say no more.
+/// Maximum number of stored evidence records. One record is enough to prove a fork.
 pub const MOST_EVIDENCE: usize = 16;
 
-/// Why a store cannot be used to follow a chain.
+/// The reason why a store cannot be used by a full or light node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FollowError {
-    /// It has a Raft log.
+    /// The store has a Raft log.
     #[error(
         "this store belongs to a node that produces blocks: set node.aggregator to true, or make another home for a \
          node that follows"
     )]
     HasLog,
-    /// It has headers, and bodies are wanted.
+    /// A full node tried to use a light node's store.
     #[error(
         "this store belongs to a light node and holds headers only: set node.light to true, or make another home for a node \
          that follows whole blocks"
     )]
     HeadersOnly,
-    /// It has bodies, and headers are wanted.
+    /// A light node tried to use a full node's store.
     #[error(
         "this store belongs to a node that follows whole blocks: set node.light to false, or make another home for a light \
          node"
@@ -104,7 +105,7 @@ fn evidence_key(number: u8) -> Bytes {
     [meta::EVIDENCE, &[number]].concat().into()
 }
 
-/// All evidence in the store.
+/// Loads all evidence records.
 pub(crate) fn load_evidence(backend: &dyn Backend) -> Result<Vec<Evidence>, StoreError> {
     use std::ops::Bound;
     let (from, to) = (evidence_key(0), evidence_key(u8::MAX));
@@ -113,13 +114,13 @@ pub(crate) fn load_evidence(backend: &dyn Backend) -> Result<Vec<Evidence>, Stor
     found.iter().map(|(_, bytes)| decode("evidence", bytes)).collect()
 }
 
-/// What was left out, if anything was.
+/// Loads the record of omitted forced transactions, if any.
 pub(crate) fn load_left_out(backend: &dyn Backend) -> Result<Option<LeftOut>, StoreError> {
     let found = backend.get(Family::Meta, meta::LEFT_OUT)?;
     found.map(|bytes| decode("what was left out", &bytes)).transpose()
 }
 
-/// The follow record; `None` in the store of a node that produces.
+/// Loads the follow record. Returns `None` on a cluster member.
 pub(crate) fn load(backend: &dyn Backend) -> Result<Option<FollowRecord>, StoreError> {
     let Some(bytes) = backend.get(Family::Meta, meta::FOLLOW)? else { return Ok(None) };
     let mut record: FollowRecord = decode("follow record", &bytes)?;
@@ -130,7 +131,7 @@ pub(crate) fn load(backend: &dyn Backend) -> Result<Option<FollowRecord>, StoreE
     Ok(Some(record))
 }
 
-/// Writes what a node that follows has taken, with the head of its store and the follow record.
+/// Writes `batch` atomically with the applied state and the follow record.
 pub(crate) fn write(
     backend: &dyn Backend,
     mut batch: Batch,
@@ -156,23 +157,23 @@ pub(crate) fn put(batch: &mut Batch, record: &FollowRecord) {
 }
 
 impl Writer {
-    /// Makes this the store of a node that follows, or checks that it is one. Durable when it
-    /// returns.
+    /// Durably marks the store as a full node's, with `from` as its DA read position. If the store is already
+    /// marked, returns the existing record.
     ///
     /// # Errors
     ///
-    /// `HasLog` when the store has a log or a membership, `HeadersOnly` when it is one of a light
-    /// node; `Store` when the device fails.
+    /// Returns `HasLog` if the store has a Raft log or a membership, `HeadersOnly` if it belongs to a light
+    /// node, or `Store` if the device fails.
     pub async fn begin_follow(&self, from: DaHeight) -> Result<FollowRecord, FollowError> {
         self.begin(from, false).await
     }
 
-    /// As [`Writer::begin_follow`], for a node that follows headers only.
+    /// Like [`Writer::begin_follow`], but for a light node.
     ///
     /// # Errors
     ///
-    /// `HasLog` when the store has a log or a membership, `WholeBlocks` when it is one of a node that
-    /// follows blocks; `Store` when the device fails.
+    /// Returns `HasLog` if the store has a Raft log or a membership, `WholeBlocks` if it belongs to a full
+    /// node, or `Store` if the device fails.
     pub async fn begin_follow_headers(&self, from: DaHeight) -> Result<FollowRecord, FollowError> {
         self.begin(from, true).await
     }
@@ -205,28 +206,28 @@ impl Writer {
         self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).follow.clone()
     }
 
-    /// Applies what was found outside: a block with its signature, and what DA holds of the chain.
+    /// Applies the blocks, signatures and DA progress that a full node has received.
     ///
-    /// One batch with the follow record, visible when this returns and not synced: what a crash
-    /// takes back is read again from where the record that survives says. A block may have the
-    /// time of the one before: ev-node allows that.
+    /// The changes and the follow record are written in one batch, which is visible on return but not synced.
+    /// After a crash, the node resumes reading from the record that survived. A block may have the same
+    /// timestamp as its parent, because ev-node allows that.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device failed; then nothing is applied.
+    /// Returns an error if the device fails. No command is applied in that case.
     pub fn follow(&self, commands: &[Command], record: &FollowRecord) -> Result<Vec<Verdict>, StoreError> {
         self.apply_followed(commands, record)
     }
 
-    /// Keeps two headers for one height. Durable when it returns. What is kept already, or over the
-    /// bound, changes nothing.
+    /// Durably stores a pair of conflicting headers. Does nothing if the pair is already stored or
+    /// `MOST_EVIDENCE` is reached.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn keep_evidence(&self, evidence: Evidence) -> Result<(), StoreError> {
         let inner = &*self.inner;
-        // One after the other: each has a number of its own, also when several are kept at once.
+        // Serialize concurrent calls, so that each record gets its own index.
         let _repair = inner.repair.lock().await;
         let number = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
@@ -246,12 +247,12 @@ impl Writer {
 }
 
 impl Writer {
-    /// Keeps what the proposer has left out. Durable when it returns; the first finding stays, but for one at a later
-    /// block.
+    /// Durably stores a record of omitted forced transactions. An existing record is replaced only by one for
+    /// a higher block.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn keep_left_out(&self, left_out: LeftOut) -> Result<(), StoreError> {
         let inner = &*self.inner;
         let known = inner
@@ -282,7 +283,7 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// A change here is a change of the store's format: it needs a migration step.
+    /// A changed encoding is a new store format and needs a migration step.
     #[test]
     fn what_a_following_node_keeps_has_fixed_bytes() {
         let signer = Signer { address: Bytes::from_static(&[1, 2]), pub_key: Bytes::from_static(&[3]) };

@@ -1,4 +1,4 @@
-//! The snapshot: where a member goes on without the log before it.
+//! The Raft snapshot, called the *head*. It lets a member resume without the log entries that it covers.
 
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
@@ -12,10 +12,12 @@ use crate::backend::StoreError;
 use crate::raft_types::{LogId, SnapshotMeta, StoredMembership};
 use crate::records::{Applied, LogIdRecord, MembershipRecord};
 
-/// A small snapshot of everything apply depends on. Block bodies are not in it: they are
-/// fetched afterwards, downwards from the head, linked by hash.
+/// A small snapshot of all state needed to apply further log entries.
 ///
-/// It is stored and sent with `encode`.
+/// It contains no block bodies. A member backfills them after the installation, from the tip downwards, and
+/// verifies them by their parent hashes.
+///
+/// Use `encode` to store or send a head.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub(crate) genesis_hash: Hash,
@@ -24,15 +26,15 @@ pub struct Head {
     /// The header of the tip; `None` before the first block.
     pub(crate) header: Option<Header>,
     pub(crate) tip: Tip,
-    /// Places of the blocks in the window below the tip, so that verdicts agree.
+    /// The positions of the last `verdict::WINDOW` blocks. All members need them to reach the same verdicts.
     pub(crate) window: Vec<Tip>,
     pub(crate) da: DaProgress,
     pub(crate) forced: ForcedPosition,
     pub(crate) replay_horizon: Height,
-    /// The version of log entries in force.
+    /// The active log entry version.
     #[serde(skip, default = "first_command_version")]
     pub(crate) command_version: u8,
-    /// Why an operator has stopped production.
+    /// The operator's reason for pausing production; `None` if not paused.
     #[serde(skip)]
     pub(crate) pause: Option<String>,
 }
@@ -41,26 +43,27 @@ const fn first_command_version() -> u8 {
     FIRST_COMMAND_VERSION
 }
 
-/// The first byte of a head that says which version of log entries is in force. Heads of the
-/// first version have no such byte: an older baton reads them until another one is activated.
+/// Tag byte of an encoded head that includes the active log entry version.
+///
+/// The tag is omitted while the first version is active, so that older binaries can still read the head.
 const WITH_COMMAND_VERSION: u8 = 2;
 
-/// The first byte of a head that also says that production is stopped. Only chains with entries of
-/// version 2 have such heads.
+/// Tag byte of an encoded head that includes both the version and a pause reason. Pauses require log entry
+/// version 2.
 const WITH_PAUSE: u8 = 3;
 
-/// Why a head was not installed. Nothing was changed.
+/// An error from installing a head. The store is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeadError {
-    /// It belongs to another chain.
+    /// The head belongs to another chain.
     #[error("the snapshot belongs to a chain with genesis {found}, this one has {wanted}")]
     OtherChain {
-        /// Whose it is.
+        /// The genesis hash in the head.
         found: Hash,
-        /// Whose it should be.
+        /// The genesis hash of this store.
         wanted: Hash,
     },
-    /// It contradicts itself, or what is committed here.
+    /// The head is inconsistent or conflicts with the committed chain.
     #[error("invalid snapshot: {0}")]
     Contradiction(String),
     /// The store failed.
@@ -69,7 +72,7 @@ pub enum HeadError {
 }
 
 impl Head {
-    /// As it is stored and sent.
+    /// Encodes the head for storage or transmission.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         if let Some(pause) = &self.pause {
@@ -85,11 +88,11 @@ impl Head {
         bytes
     }
 
-    /// Reads what `encode` wrote.
+    /// Decodes a head written by `encode`.
     ///
     /// # Errors
     ///
-    /// `CodecError` when the bytes are not a head.
+    /// Returns an error if the bytes are not a valid head.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         match bytes {
             [WITH_COMMAND_VERSION, version, head @ ..] => {
@@ -103,37 +106,37 @@ impl Head {
         }
     }
 
-    /// The last block it covers.
+    /// Returns the last block that the head covers.
     #[must_use]
     pub const fn tip(&self) -> Tip {
         self.tip
     }
 
-    /// The last log entry it covers.
+    /// Returns the last log entry that the head covers.
     #[must_use]
     pub fn log_id(&self) -> Option<LogId> {
         self.log.map(Into::into)
     }
 
-    /// The lowest height whose body the member that made it could serve then. Blocks below
-    /// need not be fetched to rebuild the replay window.
+    /// Returns the lowest height whose body the creating member could serve when it built the head. Lower
+    /// blocks need not be fetched to rebuild the replay window.
     #[must_use]
     pub const fn replay_horizon(&self) -> Height {
         self.replay_horizon
     }
 
-    /// What openraft knows of it.
+    /// Returns the snapshot metadata for openraft.
     ///
     /// # Errors
     ///
-    /// `Corrupt` when the membership contradicts itself.
+    /// Returns `Corrupt` if the membership is invalid.
     pub fn meta(&self) -> Result<SnapshotMeta, StoreError> {
         let last_membership = StoredMembership::try_from(self.membership.clone())?;
         Ok(SnapshotMeta { last_log_id: self.log_id(), last_membership })
     }
 
-    /// Whether another member's snapshot of the same entries holds the same state. Members may have bodies from different
-    /// heights on.
+    /// Returns `true` if both heads hold the same state. Ignores the replay horizon, because members may
+    /// store different ranges of bodies.
     #[must_use]
     pub fn agrees_with(&self, other: &Self) -> bool {
         Self { replay_horizon: other.replay_horizon, ..self.clone() } == *other
@@ -145,7 +148,7 @@ impl Head {
         Applied { log: self.log, tip: self.tip, da: self.da, forced }
     }
 
-    /// Checks everything that can be checked without the chain before it.
+    /// Checks the head's internal consistency, and checks it against the genesis and the local tip `here`.
     pub(crate) fn check(&self, genesis: &Genesis, here: &Tip) -> Result<(), HeadError> {
         let wanted = genesis.hash();
         if self.genesis_hash != wanted {

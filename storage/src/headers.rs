@@ -1,7 +1,7 @@
-//! The writer's entrance of a light node: headers with their signatures, and no bodies.
+//! The write path of a light node, which stores signed headers but no block bodies.
 //!
-//! It is the same compare-and-set on the tip, on the same records, without what only a body can
-//! show. Every body up to the tip is missing then, and readers see it so.
+//! Headers pass the same compare-and-set on the tip as full blocks, except for the checks that need a body.
+//! Readers see all bodies up to the tip as missing.
 
 use std::sync::{Arc, PoisonError};
 
@@ -17,16 +17,16 @@ use crate::verdict::{self, Decision};
 use crate::writer::{AppliedEvent, Writer, put_signature};
 
 impl Writer {
-    /// Continues a chain of headers with these, each with its hash; all of them or none. Their
-    /// signatures must have been verified.
+    /// Atomically appends signed headers, each paired with its hash. The caller must have verified the
+    /// signatures.
     ///
-    /// One batch with the follow record, visible when this returns and not synced, as
-    /// [`Writer::follow`]: what a crash takes back is asked for again.
+    /// As in [`Writer::follow`], the headers and the sync progress in `record` are written in one batch,
+    /// which is visible on return but not synced. Headers lost in a crash are fetched again.
     ///
     /// # Errors
     ///
-    /// `Corrupt` when one does not continue the chain here, or whole blocks are kept here; otherwise
-    /// when the device failed. Then nothing is applied.
+    /// Returns `Corrupt` if a header does not extend the chain or the store is not a light node's. Also
+    /// returns an error if the device fails. No header is applied after an error.
     pub fn follow_headers(
         &self,
         headers: &[(Arc<SignedHeader>, Hash)],

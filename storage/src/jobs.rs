@@ -1,4 +1,9 @@
-//! Storage jobs and how they complete: a thread with group commit, or inline.
+//! The write queue of a store, with group commit.
+//!
+//! Callers submit jobs, each a batch with a completion callback. All queued jobs form a group, which is
+//! written as one batch and synced at most once. Groups run on the storage thread, or inline in simulations.
+//!
+//! After the first error, every job fails with that error until the store is reopened.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -14,59 +19,62 @@ use tracing::{debug, error};
 use crate::backend::{Backend, Batch, Operation, StoreError};
 use crate::stats::Counters;
 
-/// The most jobs that wait. A job more waits for room before it enters the queue.
+/// Maximum number of pending jobs. Further jobs wait for a free slot.
 const MAX_JOBS: usize = 1024;
 
-/// How storage jobs complete.
+/// The execution mode of storage jobs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Completion {
-    /// On one dedicated thread per store, with group commit.
+    /// Jobs run on one dedicated thread per store, with group commit.
     #[default]
     Thread,
-    /// At once, on the caller. For simulations: no thread, no clock. Where the backend lets a
-    /// sync wait, what is queued meanwhile goes with the next group.
+    /// Jobs run immediately on the calling thread. Used in simulations, which must not depend on threads or
+    /// real time.
+    ///
+    /// If the backend delays a sync, the jobs queued during the delay form the next group.
     Inline,
 }
 
-/// What a job is for; decides its order and its fail points.
+/// The purpose of a job, which determines its backpressure and its fail points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A vote: it waits for no room, but not ahead of what was queued before it.
+    /// A vote. It does not wait for a free slot, but it stays behind the jobs already queued.
     Vote,
-    /// Log entries.
+    /// An append of log entries.
     Append,
-    /// Accepted transactions.
+    /// An append of accepted transactions.
     Queue,
-    /// Log entries removed from the front.
+    /// A purge of the oldest log entries.
     Purge,
-    /// Anything else.
+    /// Any other write.
     Other,
 }
 
-/// Told when a job is done, or has failed.
+/// The callback that receives a job's result.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
 
-/// One change to write, and whether it must be durable before it counts as done.
+/// A batch to write. If `sync` is set, `done` is called only after the batch is durable.
 pub(crate) struct Job {
     pub(crate) kind: Kind,
     pub(crate) batch: Batch,
     pub(crate) sync: bool,
     pub(crate) done: Done,
-    /// Room in the queue, given back when the job is done.
+    /// The job's queue slot, released when the job completes.
     pub(crate) room: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
-    /// Changes nobody waits for; they follow the jobs that were queued before them.
+    /// Changes without a completion callback. They are written after the jobs queued before them.
     background: Batch,
-    /// A change that may be lost and is not worth a write of its own; the newest counts.
+    /// An optional change that is written with the next group instead of causing a write. A newer hint
+    /// replaces it.
     hint: Option<Operation>,
-    /// Number of the last queued job that is not a vote.
+    /// The sequence number of the last queued job. Votes are not numbered.
     pushed: u64,
     closing: bool,
-    /// A group that ran inline waits for its sync.
+    /// Whether an inline group is waiting for its sync.
     waiting: bool,
 }
 
@@ -90,13 +98,13 @@ struct Shared {
     room: Arc<Semaphore>,
     counters: Counters,
     trouble: Mutex<Option<StoreError>>,
-    /// Number of the last job that is written, though perhaps not synced.
+    /// The sequence number of the last written job, which may not be synced yet.
     written: watch::Sender<u64>,
-    /// One group at a time, also when jobs run inline.
+    /// Ensures that only one group runs at a time, even when jobs run inline.
     one_at_a_time: Mutex<()>,
 }
 
-/// The queue of a store.
+/// The job queue of a store, and its storage thread.
 pub(crate) struct Jobs {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -130,12 +138,12 @@ impl Jobs {
         Ok(Self { shared, thread: Mutex::new(thread), closed: Mutex::new(false) })
     }
 
-    /// Waits for room in the queue.
+    /// Waits for a free slot in the queue.
     pub(crate) async fn room(&self) -> Option<OwnedSemaphorePermit> {
         self.shared.room.clone().acquire_owned().await.ok()
     }
 
-    /// Queues a job and returns its number, or runs it when jobs run inline.
+    /// Queues a job and returns its sequence number. In inline mode, also runs the queue.
     pub(crate) fn push(&self, job: Job) -> u64 {
         let mut queue = lock(&self.shared.queue);
         if queue.closing {
@@ -164,22 +172,22 @@ impl Jobs {
         number
     }
 
-    /// Queues a job and waits for it.
+    /// Queues a job and waits for its result.
     pub(crate) async fn run(&self, kind: Kind, batch: Batch, sync: bool) -> Result<(), StoreError> {
-        // A vote does not wait for room: an election must not wait for appends.
+        // Votes bypass backpressure, so that pending appends cannot keep an election waiting for a slot.
         let room = if kind == Kind::Vote { None } else { self.room().await };
         let (sender, receiver) = oneshot::channel();
         let done: Done = Box::new(move |result| {
-            // Whoever asked may have gone away.
+            // The caller may have dropped the receiver.
             let _ = sender.send(result);
         });
         self.push(Job { kind, batch, sync, done, room });
         receiver.await.unwrap_or_else(|_| Err(StoreError::Io("the storage thread has ended".into())))
     }
 
-    /// Writes changes that nobody waits for, after all jobs queued so far.
+    /// Queues changes to be written after all jobs queued so far, without reporting the result.
     ///
-    /// What is in the batch must be bounded by its nature: no room is waited for.
+    /// There is no backpressure, so the caller must bound the amount of data.
     pub(crate) fn background(&self, batch: Batch) {
         let mut queue = lock(&self.shared.queue);
         queue.background.operations.extend(batch.operations);
@@ -190,17 +198,17 @@ impl Jobs {
         }
     }
 
-    /// Writes a change with the next job, or when the store closes. Only the newest counts.
+    /// Sets a change to be written with the next job, or when the store closes. Replaces any earlier hint.
     pub(crate) fn hint(&self, change: Operation) {
         lock(&self.shared.queue).hint = Some(change);
     }
 
-    /// The number of the last job that is written.
+    /// Returns the sequence number of the last written job.
     pub(crate) fn written(&self) -> u64 {
         *self.shared.written.borrow()
     }
 
-    /// Waits until a job is written (visible, in the WAL, perhaps not durable).
+    /// Waits until a job is visible and in the write-ahead log. The job may not be synced yet.
     pub(crate) async fn until_written(&self, number: u64) -> Result<(), StoreError> {
         let mut written = self.shared.written.subscribe();
         let reached = written.wait_for(|written| *written >= number).await.is_ok();
@@ -219,7 +227,7 @@ impl Jobs {
         lock(&self.shared.trouble).clone()
     }
 
-    /// Remembers an error: every later job fails with the first one.
+    /// Marks the store as failed. All later jobs fail with the first reported error.
     pub(crate) fn report(&self, trouble: &StoreError) {
         self.shared.report(trouble);
     }
@@ -228,16 +236,16 @@ impl Jobs {
         self.shared.completion
     }
 
-    /// The backend was opened again: what fails from here on is a new failure.
+    /// Clears the failed state after the backend has been reopened.
     pub(crate) fn forgive(&self) {
         let mut queue = lock(&self.shared.queue);
-        // It followed entries that may be lost.
+        // The hint may refer to log entries that the reopen lost.
         queue.hint = None;
         *lock(&self.shared.trouble) = None;
         self.shared.written.send_replace(queue.pushed);
     }
 
-    /// Finishes what is queued, syncs, ends the thread and closes the backend.
+    /// Finishes the queued jobs, stops the thread, syncs and closes the backend.
     pub(crate) fn close(&self) {
         let mut over = lock(&self.closed);
         if std::mem::replace(&mut *over, true) {
@@ -246,14 +254,14 @@ impl Jobs {
         lock(&self.shared.queue).closing = true;
         self.shared.wake.notify_one();
         if let Some(thread) = lock(&self.thread).take() {
-            // A panic of the thread is reported as trouble by the thread itself.
+            // If the thread panicked, it has already reported the failure.
             let _ = thread.join();
         }
         let (left, background) = {
             let mut queue = lock(&self.shared.queue);
             (std::mem::take(&mut queue.jobs), queue.take_background())
         };
-        // Only where a sync waits inline: nobody comes back to them.
+        // Jobs remain only behind a delayed inline sync. They will never run, so fail them.
         for job in left {
             (job.done)(Err(StoreError::closed()));
         }
@@ -273,7 +281,7 @@ impl Drop for Jobs {
     }
 }
 
-/// Says that the thread is gone, also when it panics: nobody may wait for ever.
+/// Fails all pending jobs and wakes all waiters when the storage thread exits, even after a panic.
 struct Farewell<'a>(&'a Shared);
 
 impl Drop for Farewell<'_> {
@@ -314,9 +322,9 @@ impl Shared {
             if queue.is_empty() {
                 return;
             }
-            // Everything that waits goes in one group, in order. openraft wants votes and appends
-            // serialised: a vote on disk without the membership entry queued just before it would
-            // leave a member of nothing.
+            // Write all queued jobs as one group, in order. openraft requires votes and appends to be
+            // serialized. If a vote reached the disk before the membership entry queued ahead of it, a crash
+            // would leave a node with a vote but no membership.
             let group = Vec::from(std::mem::take(&mut queue.jobs));
             let background = queue.take_background();
             let number = queue.pushed;
@@ -326,7 +334,7 @@ impl Shared {
         }
     }
 
-    /// Runs what is queued on the caller, unless a sync is waited for.
+    /// Runs the queued jobs on the calling thread, unless a delayed sync is pending.
     fn run_inline(self: &Arc<Self>) {
         loop {
             let mut queue = lock(&self.queue);
@@ -353,7 +361,7 @@ impl Shared {
             *lock(&self.counters.busy_since) = Some(began);
             let go = Box::new(move || {
                 let result = written.and_then(|()| {
-                    // Somebody opened the store again meanwhile: what was written may be gone.
+                    // If the store was reopened during the delay, the group's writes may be lost.
                     match shared.backend.generation() == generation {
                         true => shared.sync_group(&group),
                         false => Err(StoreError::reopened()),
@@ -371,7 +379,7 @@ impl Shared {
         }
     }
 
-    /// Writes a group, syncs once, and says so in order.
+    /// Writes a group, syncs at most once, and completes its jobs in order.
     fn run(&self, mut group: Vec<Job>, background: Batch, number: u64) {
         if group.is_empty() && background.is_empty() {
             return;
@@ -386,13 +394,14 @@ impl Shared {
         self.finish(group, &result);
     }
 
-    /// Tells everybody how their group went.
+    /// Passes the group's result to each job's callback.
     fn finish(&self, group: Vec<Job>, result: &Result<(), StoreError>) {
         if let Err(trouble) = result {
-            // Under the lock that `forgive` takes: no trouble and everything written would be a lie.
+            // Hold the lock that `clear_failure` takes. Otherwise a concurrent reopen could leave the store
+            // healthy with every job marked as written.
             let _queue = lock(&self.queue);
             self.report(trouble);
-            // Those who wait for a write look for trouble when they wake.
+            // Wake all `until_written` callers, which then see the failure.
             self.written.send_replace(u64::MAX);
         }
         debug!(jobs = group.len(), ok = result.is_ok(), "storage group done");
@@ -479,7 +488,7 @@ impl Shared {
         Ok(())
     }
 
-    /// The time, on the storage thread only: a simulation has none of its own.
+    /// Returns the current time, or `None` in inline mode, where simulations do not time jobs.
     fn now(&self) -> Option<Instant> {
         match self.completion {
             Completion::Inline => None,

@@ -1,8 +1,10 @@
-//! Log, vote, blocks, chain state, queue and DA progress in one RocksDB and one WAL, and an
-//! in-memory twin with a crash model.
+//! Persistent storage of a node.
 //!
-//! A block enters through the [`Writer`] and nowhere else. What is durable when a function
-//! returns is said at the function.
+//! The Raft log and vote, the blocks, the chain state, the queue and the DA progress share one RocksDB and
+//! one write-ahead log (WAL). An in-memory backend simulates crashes for tests.
+//!
+//! `Store` opens the database and hands out all other handles. Only the [`Writer`] adds blocks to the
+//! chain. Each function that writes documents whether its changes are durable on return.
 
 pub mod backend;
 mod base;

@@ -1,4 +1,6 @@
-//! The Raft log as it is held in memory: its ends, its vote, and a tail of recent entries.
+//! The in-memory state of the Raft log: its bounds, the vote, and a cache of recent entries called the tail.
+//!
+//! Reads combine the tail with older entries from the disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -17,50 +19,52 @@ use crate::records::{
     BlockRecord, Content, LogIdRecord, LogRecord, VoteRecord, decode, key_number, meta, number_key,
 };
 
-/// Most entries that are kept in memory once they are written.
+/// Maximum number of entries in the tail. Entries that are not yet written stay regardless of this limit.
 const TAIL_ENTRIES: usize = 1024;
-/// Most bytes of transactions in them, without the oldest entry: a larger block is still replicated from memory.
+/// Maximum size of the tail in bytes. The oldest entry is not counted, so that a block above this size is
+/// still replicated from memory.
 const TAIL_BYTES: usize = 16 << 20;
-/// How many records are read from the disk at a time.
+/// Number of records read from the disk per scan.
 const CHUNK: usize = 64;
 
-/// An entry in memory.
+/// An entry in the tail.
 struct Tailed {
     entry: Entry,
     bytes: usize,
-    /// The job that writes it.
+    /// The sequence number of the storage job that writes the entry.
     job: u64,
 }
 
-/// What is known of the log without reading the disk.
+/// The log state that is available without reading the disk.
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) vote: Option<Vote>,
     pub(crate) committed: Option<LogId>,
     pub(crate) purged: Option<LogId>,
-    /// The last entry, or the last purged one.
+    /// The last entry, or the last purged entry if the log is empty.
     pub(crate) last: Option<LogId>,
     tail: VecDeque<Tailed>,
     tail_bytes: usize,
-    /// How many retained entries refer to each body.
+    /// The number of retained entries that reference each block body.
     bodies: BTreeMap<(Height, Hash), usize>,
-    /// Bytes of each retained record on the disk, without bodies; the last is that of `last`.
+    /// The on-disk size in bytes of each retained record, excluding block bodies, in log order.
     sizes: VecDeque<u32>,
-    /// How often entries were cut off at either end.
+    /// Number of truncations and purges. Lets a read detect a concurrent removal.
     cuts: u64,
 }
 
-/// The log of one store.
+/// The Raft log of a store.
 pub(crate) struct Log {
     state: Mutex<State>,
-    /// The end of what has reached the disk.
+    /// The last synced entry.
     durable: Arc<Mutex<Option<LogId>>>,
-    /// The last index.
+    /// Publishes the last index after each append.
     pub(crate) grown: watch::Sender<u64>,
 }
 
 impl Log {
-    /// Reads the ends of the log and which bodies it refers to; no bodies.
+    /// Loads the vote and the log's bounds, and counts the references to block bodies. Does not read the
+    /// bodies.
     pub(crate) fn load(backend: &dyn Backend) -> Result<Self, StoreError> {
         let position = |key: &[u8], what: &str| -> Result<Option<LogId>, StoreError> {
             let found = backend.get(Family::Meta, key)?;
@@ -93,14 +97,14 @@ impl Log {
                 state.sizes.push_back(*bytes);
             }
         }
-        // Nothing may be re-applied that the log does not hold (a lost, unsynced tail).
+        // A crash may have lost unsynced entries, and only entries in the log can be reapplied.
         state.committed = state.committed.min(state.last);
         let durable = Arc::new(Mutex::new(state.last));
         let grown = watch::Sender::new(state.last.map_or(0, |last| last.index));
         Ok(Self { state: Mutex::new(state), durable, grown })
     }
 
-    /// Reads everything anew, after the backend was opened again.
+    /// Reloads the state after the backend has been reopened.
     pub(crate) fn reload(&self, backend: &dyn Backend) -> Result<(), StoreError> {
         let Self { state: loaded, durable, .. } = Self::load(backend)?;
         let loaded = loaded.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -111,14 +115,15 @@ impl Log {
         Ok(())
     }
 
-    /// The last entry that is on the disk for good, or the last purged one.
+    /// Returns the last synced entry or the last purged entry, whichever is later.
     pub(crate) fn durable(&self) -> Option<LogId> {
-        // One lock after the other: `reload` takes them in the other order.
+        // Do not hold both locks at once: `reload` takes them in the opposite order.
         let last = *end(&self.durable);
         last.max(self.lock().purged)
     }
 
-    /// To be called with what an append ended with, once it is synced. Appends are synced in order.
+    /// Returns a callback that records an append's last entry as durable. Call it after the append is synced.
+    /// Appends are synced in order.
     pub(crate) fn note_durable(&self) -> impl Fn(Option<LogId>) + Send + use<> {
         let durable = self.durable.clone();
         move |last| *end(&durable) = last
@@ -128,8 +133,8 @@ impl Log {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Entries of a range (end exclusive) that the log holds: all of them, or as many as fit the
-    /// budget of bytes, but at least one.
+    /// Reads the stored entries in `from..to`, up to `budget` bytes. The first entry is returned even if it
+    /// exceeds the budget.
     pub(crate) fn read(
         &self,
         backend: &dyn Backend,
@@ -143,8 +148,8 @@ impl Log {
                 (state.cuts, state.plan(from, to))
             };
             match self.read_planned(backend, planned, budget) {
-                // What was to be read was cut off or purged meanwhile: that is no damage. Who has
-                // just lost leadership reads for its followers while its log is truncated.
+                // A concurrent truncation or purge is not corruption, so retry. For example, a deposed leader
+                // may still be reading entries for its followers while its log is truncated.
                 Err(StoreError::Corrupt(_)) if self.lock().cuts != cuts => {}
                 read => return read,
             }
@@ -193,8 +198,10 @@ impl Log {
         Ok(found)
     }
 
-    /// Entries may be absent at the beginning only: before the first that the log holds, also when a
-    /// purge has taken them since.
+    /// Handles a missing entry at index `at`.
+    ///
+    /// A gap is valid only before the start of the log, which a concurrent purge may have moved. The entries
+    /// read so far are then discarded. Any other gap is corruption.
     fn tolerate_gap(&self, at: u64, found: &mut Vec<Entry>) -> Result<(), StoreError> {
         if at < self.lock().begins() {
             found.clear();
@@ -204,7 +211,8 @@ impl Log {
         }
     }
 
-    /// Puts record and body together; `None` when the entry was purged meanwhile.
+    /// Builds an entry from its record and its block body. Returns `None` if the entry was purged
+    /// concurrently.
     fn complete(
         &self,
         backend: &dyn Backend,
@@ -245,7 +253,7 @@ impl Log {
 }
 
 impl State {
-    /// The first index that is not on the disk alone.
+    /// Returns the first index in the tail, or the next index if the tail is empty.
     fn disk_end(&self) -> u64 {
         match self.tail.front() {
             Some(first) => first.entry.log_id.index,
@@ -253,12 +261,12 @@ impl State {
         }
     }
 
-    /// The index after the last entry.
+    /// Returns the index after the last entry.
     pub(crate) fn next(&self) -> u64 {
         self.last.map_or(0, |last| last.index + 1)
     }
 
-    /// The first index that the log holds, or the next one.
+    /// Returns the index of the first retained entry, or the next index if the log is empty.
     fn begins(&self) -> u64 {
         self.next().saturating_sub(self.sizes.len() as u64)
     }
@@ -267,7 +275,8 @@ impl State {
         self.purged.map_or(0, |purged| purged.index + 1)
     }
 
-    /// Where a range lies: its first index, the end of the part on disk, the part in memory.
+    /// Splits a read between the disk and the tail. Returns the start and end of the range to read from the
+    /// disk, and the entries from the tail.
     fn plan(&self, from: u64, to: u64) -> (u64, u64, Vec<Entry>) {
         let (from, to) = (from.max(self.first()), to.min(self.next()));
         let on_disk = to.min(self.disk_end());
@@ -279,7 +288,8 @@ impl State {
         )
     }
 
-    /// The job that writes an entry; `None` when it is on the disk already.
+    /// Returns the sequence number of the job that writes an entry. Returns `None` for an entry that has left
+    /// the tail, which implies that it is written.
     pub(crate) fn job_of(&self, index: u64) -> Option<u64> {
         let first = self.tail.front()?.entry.log_id.index;
         let position = usize::try_from(index.checked_sub(first)?).ok()?;
@@ -296,7 +306,7 @@ impl State {
         }
     }
 
-    /// Forgets a reference; the body when it was the last one.
+    /// Drops one reference to a body. Returns the body's key if that was the last reference.
     pub(crate) fn release(&mut self, height: Height, hash: Hash) -> Option<(Height, Hash)> {
         let count = self.bodies.get_mut(&(height, hash))?;
         *count -= 1;
@@ -307,7 +317,7 @@ impl State {
         Some((height, hash))
     }
 
-    /// The bodies that entries of a range refer to, once per entry.
+    /// Returns the height and hash of each block entry in `from..to`, including duplicates.
     pub(crate) fn bodies_of(
         &self,
         backend: &dyn Backend,
@@ -330,7 +340,7 @@ impl State {
         Ok(found)
     }
 
-    /// How many entries at the end have records of at most so many bytes together.
+    /// Returns how many of the newest records fit into `bytes`, excluding block bodies.
     pub(crate) fn newest_within(&self, bytes: u64) -> u64 {
         let mut left = bytes;
         let fits = |size: &&u32| {
@@ -341,12 +351,12 @@ impl State {
         self.sizes.iter().rev().take_while(fits).count() as u64
     }
 
-    /// The lowest height whose block a retained entry carries.
+    /// Returns the lowest block height among the retained entries.
     pub(crate) fn lowest_block(&self) -> Option<Height> {
         self.bodies.first_key_value().map(|((height, _), _)| *height)
     }
 
-    /// Notes the size of a record that is about to be pushed.
+    /// Records the encoded size of an entry that is about to be pushed.
     pub(crate) fn measure(&mut self, bytes: usize) {
         self.sizes.push_back(u32::try_from(bytes).unwrap_or(u32::MAX));
     }
@@ -356,7 +366,7 @@ impl State {
         self.last = Some(entry.log_id);
         self.tail_bytes += bytes;
         self.tail.push_back(Tailed { entry, bytes, job });
-        // An entry that is not written can be read from here only.
+        // Evict only written entries, because the tail holds the only readable copy of the others.
         while let Some(first) = self.tail.front().filter(|first| first.job <= written)
             && (self.tail.len() > TAIL_ENTRIES || self.tail_bytes - first.bytes > TAIL_BYTES)
         {
@@ -370,7 +380,7 @@ impl State {
         }
     }
 
-    /// Drops entries from an index on; the log ends with `last` then.
+    /// Drops all entries after `last`.
     pub(crate) fn cut_after(&mut self, last: Option<LogId>) {
         self.cuts += 1;
         let next = last.map_or(0, |last| last.index + 1);
@@ -385,7 +395,7 @@ impl State {
         self.last = last;
     }
 
-    /// Drops entries up to an index.
+    /// Drops all entries up to and including `purged`.
     pub(crate) fn cut_before(&mut self, purged: LogId) {
         self.cuts += 1;
         let kept = self.last.map_or(0, |last| last.index.saturating_sub(purged.index));
@@ -413,7 +423,7 @@ fn entry(id: LogId, payload: Payload) -> Entry {
     Entry { log_id: id, payload }
 }
 
-/// The block an entry carries.
+/// Returns the block in an entry, if any.
 pub(crate) fn block_of(entry: &Entry) -> Option<&Arc<Block>> {
     match &entry.payload {
         EntryPayload::Normal(Command::Block(entry)) => Some(&entry.block),
@@ -421,12 +431,12 @@ pub(crate) fn block_of(entry: &Entry) -> Option<&Arc<Block>> {
     }
 }
 
-/// What an entry counts for in memory; small entries count for something too.
+/// Estimates an entry's memory use in bytes: its transactions plus a fixed overhead.
 fn size(entry: &Entry) -> usize {
     256 + block_of(entry).map_or(0, |block| block.tx_bytes())
 }
 
-/// The record of an entry.
+/// Converts an entry to its stored form, which excludes the block body.
 pub(crate) fn record_of(entry: &Entry) -> LogRecord {
     let content = match &entry.payload {
         EntryPayload::Blank => Content::Blank,
@@ -447,7 +457,7 @@ pub(crate) fn record_of(entry: &Entry) -> LogRecord {
     LogRecord { term: entry.log_id.leader_id.term, content }
 }
 
-/// Records of a range (end exclusive), in order: index, record, bytes on the disk.
+/// Reads up to `limit` records in `from..to`, each with its index and its on-disk size in bytes.
 fn records(
     backend: &dyn Backend,
     from: u64,

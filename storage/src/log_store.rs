@@ -1,4 +1,4 @@
-//! openraft's log on the store.
+//! openraft's log storage, implemented on the store's job queue.
 
 use std::fmt::Debug;
 use std::io;
@@ -21,13 +21,13 @@ use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
 use crate::records::{LogIdRecord, LogRecord, VoteRecord, body_key, decode, meta, number_key};
 use crate::store::Inner;
 
-/// Most bytes of entries that are read at a time, for replication and to be applied.
+/// Maximum bytes of entries per read, for both replication and apply.
 const READ_BYTES: usize = 4 << 20;
 
-/// The Raft log. Clones are the same log.
+/// A handle to the Raft log. Clones share the same log.
 ///
-/// Block bodies lie beside the log under height and hash; entries with the same block share
-/// one (P4).
+/// Block bodies are stored separately from the log, keyed by height and hash. Entries that contain the same
+/// block share one body (P4).
 #[derive(Clone)]
 pub struct LogStore {
     inner: Arc<Inner>,
@@ -48,37 +48,37 @@ impl LogStore {
         Self { inner }
     }
 
-    /// The last purged index, and how many entries at the end have records (without bodies) of at
-    /// most so many bytes together.
+    /// Returns the last purged index, and how many of the newest records fit into `bytes`. Block bodies are
+    /// not counted.
     #[must_use]
     pub fn newest_within(&self, bytes: u64) -> (u64, u64) {
         let state = self.inner.log.lock();
         (state.purged.map_or(0, |purged| purged.index), state.newest_within(bytes))
     }
 
-    /// The last index. It changes with each append, as soon as its entries can be read.
+    /// Subscribes to the last log index. The value changes as soon as the entries of an append are readable.
     #[must_use]
     pub fn grown(&self) -> watch::Receiver<u64> {
         self.inner.log.grown.subscribe()
     }
 
-    /// The lowest height whose block an entry of the log carries; `None` without any.
+    /// Returns the lowest block height in the log, or `None` if the log has no block entries.
     #[must_use]
     pub fn lowest_block(&self) -> Option<Height> {
         self.inner.log.lock().lowest_block()
     }
 
-    /// The vote this member gave last.
+    /// Returns this member's last saved vote.
     #[must_use]
     pub fn vote(&self) -> Option<Vote> {
         self.inner.log.lock().vote
     }
 
-    /// Whether this entry is in the log for good, and with it everything before it.
+    /// Returns `true` if the log durably holds this entry, and therefore all entries before it.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn holds(&self, id: LogId) -> Result<bool, StoreError> {
         if self.inner.log.durable().is_none_or(|last| last.index < id.index) {
             return Ok(false);
@@ -89,7 +89,7 @@ impl LogStore {
         Ok(record.term == id.leader_id.term)
     }
 
-    /// Whether something other than the log needs a body: a committed header.
+    /// Returns `true` if the committed header at `height` has this hash.
     fn is_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         if height > self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip().height {
             return Ok(false);
@@ -97,15 +97,16 @@ impl LogStore {
         Ok(chain::header(&*self.inner.backend, height)?.is_some_and(|record| record.hash == hash))
     }
 
-    /// Whether a body may be that of a committed block: below the tip also when the header there is
-    /// not here yet. It may be filled in at this moment, and find the body stored.
+    /// Like `is_committed`, but also returns `true` for a height up to the tip whose header is not stored
+    /// yet. A concurrent backfill may be storing that block, so its body must not be deleted.
     fn may_be_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         let header = chain::header(&*self.inner.backend, height)?;
         let tip = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip();
         Ok(header.map_or(height <= tip.height, |record| record.hash == hash))
     }
 
-    /// Removes bodies from a batch's point of view: those nobody refers to any more.
+    /// Drops one log reference per item in `bodies`. Adds a deletion to `batch` for each body that is now
+    /// unreferenced and cannot belong to a committed block.
     fn release(
         &self,
         state: &mut State,
@@ -120,7 +121,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// Adds an entry to a batch, and its body unless it is stored already.
+    /// Adds an entry to a batch. Also adds its block body, unless the body is already stored.
     fn write_entry(&self, state: &mut State, entry: &Entry, batch: &mut Batch) -> Result<(), StoreError> {
         let record = record_of(entry);
         if let Some(block) = block_of(entry) {
@@ -141,7 +142,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// Queues a change that nobody waits for: what follows in the queue follows it on disk.
+    /// Queues a change without waiting for the write. Later jobs reach the disk after it.
     async fn queue(
         &self,
         kind: Kind,
@@ -164,7 +165,7 @@ impl LogStore {
     }
 }
 
-/// The first index of a range, and the one after its last.
+/// Converts a range to an inclusive start and an exclusive end.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(from) => *from,
@@ -188,8 +189,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(from, to, usize::MAX)
     }
 
-    /// Who was behind may have hundreds of large blocks to apply at once: they are read in parts. Between two of them
-    /// the stream is not ready, so that no more is applied in one go either.
+    /// Reads the entries in parts, because a lagging member may have hundreds of large blocks to apply.
+    ///
+    /// The stream yields to the runtime between parts, which limits each apply batch to one part.
     async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -233,9 +235,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.clone()
     }
 
-    /// The vote is durable when this returns. It waits for no room in the queue, and for what was
-    /// queued before it: a vote on disk without those entries would be a promise about a log that a
-    /// crash takes away (ADR 3).
+    /// The vote is durable on return.
+    ///
+    /// The job does not wait for a free queue slot, but it is written after the jobs already queued.
+    /// Otherwise a crash could keep the vote and lose the log entries that the vote was based on (ADR 3).
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::VOTE, encode(&VoteRecord::from(*vote)));
@@ -245,8 +248,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Not durable when this returns: written with the next job. It never gets ahead of the
-    /// entries, because it is written after all that are queued.
+    /// The position is written with the next job and is not durable on return. It is written after all queued
+    /// entries, so it never points beyond the stored log.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.inner.log.lock().committed = committed;
         if let Some(committed) = committed {
@@ -261,8 +264,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(self.inner.log.lock().committed)
     }
 
-    /// The entries are readable when this returns, and durable when the callback is called. A store
-    /// in trouble takes none: openraft must not go on as if it could read them.
+    /// The entries are readable on return and durable when the callback is called.
+    ///
+    /// A failed store rejects the append immediately, because openraft would otherwise assume that it can
+    /// read the entries.
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
@@ -300,8 +305,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// In effect when this returns, not durable: a later append is durable only together with
-    /// it. Bodies that no entry and no committed header refers to go too.
+    /// The truncation takes effect on return but is not synced. The sync of any later append also makes it
+    /// durable.
+    ///
+    /// Also deletes the bodies that neither a remaining entry nor a committed header references.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let change = |state: &mut State, batch: &mut Batch| {
             let last = last_log_id.max(state.purged);
@@ -319,8 +326,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.queue(Kind::Other, change).await.map_err(io_error)
     }
 
-    /// In effect when this returns, not durable: a purge that is lost is done again. Bodies of
-    /// committed blocks stay.
+    /// The purge takes effect on return but is not synced. If a crash loses it, it is repeated later. The
+    /// bodies of committed blocks are kept.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let change = |state: &mut State, batch: &mut Batch| {
             if state.purged.is_some_and(|purged| purged.index >= log_id.index) {

@@ -1,4 +1,7 @@
-//! The in-memory twin: a disk that survives crashes and loses what was not synced.
+//! An in-memory backend that simulates a disk, for tests and simulations.
+//!
+//! A `Disk` outlives simulated processes. A crash keeps its synced writes and a chosen prefix of its
+//! unsynced writes. Hooks can inject power loss and I/O errors, and single records can be corrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,48 +19,49 @@ use crate::jobs::Completion;
 use crate::records::{Applied, LogRecord, decode, meta, number_key};
 use crate::store::OpenOptions;
 
-/// How much of the unsynced write-ahead log a crash leaves.
+/// The unsynced batches that survive a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
-    /// Everything: the process died, the machine did not.
+    /// All batches survive, as when only the process crashes.
     All,
-    /// Nothing: only what was synced.
+    /// No unsynced batch survives.
     None,
-    /// The first so many unsynced batches.
+    /// The first `n` unsynced batches survive.
     Prefix(usize),
-    /// The first so many, and a part of the next: its checksum does not fit, so recovery leaves
-    /// it out and ends there.
+    /// Like `Prefix`, but the next batch is partially written. Its checksum fails, so recovery discards it
+    /// and stops there.
     Torn(usize),
 }
 
-/// The moments at which a simulation may interfere.
+/// A point at which a simulation can inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Effect {
     /// A batch is about to be written.
     BeforeWrite,
-    /// A batch is visible, not durable.
+    /// The batch is visible but not yet durable.
     AfterWrite,
-    /// Everything written is about to become durable.
+    /// A sync is about to start.
     BeforeSync,
-    /// Everything written is durable; the caller does not know it yet.
+    /// The sync has completed but has not yet returned to the caller.
     AfterSync,
 }
 
-/// What a simulation decides at such a moment.
+/// A hook's decision at an `Effect`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EffectOutcome {
-    /// Go on.
+    /// The operation proceeds normally.
     Continue,
-    /// The power is gone: nothing more happens until `Disk::crash`.
+    /// The disk loses power. All operations fail until `Disk::crash` is called.
     PowerOff,
-    /// The device fails in this way. Nothing happened.
+    /// The operation stops at this point and returns the error.
     Fail(StoreError),
 }
 
-/// Lets a sync wait: takes the way on and uses it later, or gives it back.
+/// A callback that can delay a sync. It either keeps the continuation and calls it later, or returns it to
+/// let the sync start now.
 pub type SyncWait = Arc<dyn Fn(Go) -> Option<Go> + Send + Sync>;
 
-/// Decides at every effect.
+/// A callback that decides the outcome of each `Effect`.
 pub type Hook = Arc<dyn Fn(Effect) -> EffectOutcome + Send + Sync>;
 
 type Table = BTreeMap<Bytes, Bytes>;
@@ -76,16 +80,16 @@ struct Platter {
     syncs: u64,
     hook: Option<Hook>,
     sync_wait: Option<SyncWait>,
-    /// Records whose checksum does not fit what lies there.
+    /// The records that fail their checksum when read.
     damaged: BTreeSet<(Family, Bytes)>,
-    /// How often a damaged record was read.
+    /// Number of reads that hit a damaged record.
     damage_seen: u64,
     torn: u64,
     lost: u64,
 }
 
 impl Platter {
-    /// What was not synced is lost but for `keep`; the rest is durable.
+    /// Makes the unsynced batches selected by `keep` durable and discards the others.
     fn lose(&mut self, keep: Keep) {
         let all = self.unsynced.len();
         let kept = match keep {
@@ -103,8 +107,7 @@ impl Platter {
     }
 }
 
-/// What a store in memory is opened with where it matters little which chain it is of: one that begins
-/// with height one, and DA height one.
+/// Returns default options for an in-memory store. The chain starts at height one and DA height one.
 #[must_use]
 pub fn options(chain_id: &str) -> OpenOptions {
     let genesis = Genesis {
@@ -123,7 +126,7 @@ pub fn options(chain_id: &str) -> OpenOptions {
     }
 }
 
-/// The platter. Clones are the same platter; it outlives the process that uses it.
+/// A simulated disk that outlives the processes that use it. Clones share the same disk.
 #[derive(Clone, Default)]
 pub struct Disk {
     platter: Arc<Mutex<Platter>>,
@@ -141,20 +144,21 @@ impl fmt::Debug for Disk {
 }
 
 impl Disk {
-    /// An empty disk.
+    /// Creates an empty disk.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
     fn lock(&self) -> MutexGuard<'_, Platter> {
-        // A panic in a hook leaves the platter as it was: every change happens after its hook.
+        // Poisoning is harmless: hooks never run in the middle of a change, so their panics leave the state
+        // consistent.
         self.platter.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends every process that uses this disk and loses what was not synced but for `keep`.
+    /// Simulates a crash that loses the unsynced batches, except those selected by `keep`.
     ///
-    /// The power is on again afterwards; backends attached before stay dead.
+    /// The disk has power again afterwards. Backends attached before the crash fail permanently.
     pub fn crash(&self, keep: Keep) {
         let mut platter = self.lock();
         platter.lose(keep);
@@ -162,24 +166,24 @@ impl Disk {
         platter.epoch += 1;
     }
 
-    /// Calls this at every effect from now on; `None` stops it.
+    /// Sets the hook that is called at every `Effect`. `None` removes it.
     pub fn set_hook(&self, hook: Option<Hook>) {
         self.lock().hook = hook;
     }
 
-    /// Says what is left of unsynced writes when a process opens the disk again in place: after
-    /// a failed sync nobody knows. Everything, if not said.
+    /// Selects the unsynced batches that survive an in-place reopen. The default is `Keep::All`. A real disk
+    /// gives no such guarantee after a failed sync.
     pub fn keep_at_reopen(&self, keep: Keep) {
         self.lock().kept_at_reopen = Some(keep);
     }
 
-    /// Lets syncs wait as this says, where store jobs run inline; `None` stops it.
+    /// Sets the callback that can delay the syncs of inline jobs. `None` removes it.
     pub fn set_sync_wait(&self, wait: Option<SyncWait>) {
         self.lock().sync_wait = wait;
     }
 
-    /// Damages one durable record, chosen by a number: its checksum does not fit any more, and
-    /// whoever reads it is told so. Says which; `None` when there is nothing.
+    /// Corrupts the durable record that `pick` selects, so that reading it fails with a checksum error.
+    /// Returns the record's family and key, or `None` if the disk is empty.
     pub fn damage(&self, pick: u64) -> Option<(Family, Bytes)> {
         let mut platter = self.lock();
         let count: usize = platter.durable.values().map(BTreeMap::len).sum();
@@ -191,25 +195,25 @@ impl Disk {
         Some(found)
     }
 
-    /// Damages this record: see `damage`.
+    /// Corrupts a specific record. See `damage`.
     pub fn damage_record(&self, family: Family, key: impl Into<Bytes>) {
         self.lock().damaged.insert((family, key.into()));
     }
 
-    /// How often a damaged record was read, and its reader told.
+    /// Returns the number of reads that failed on a damaged record.
     #[must_use]
     pub fn damage_seen(&self) -> u64 {
         self.lock().damage_seen
     }
 
-    /// How many crashes tore a write in two, and how many writes were lost in all.
+    /// Returns the number of torn writes and the total number of lost writes.
     #[must_use]
     pub fn losses(&self) -> (u64, u64) {
         let platter = self.lock();
         (platter.torn, platter.lost)
     }
 
-    /// Another disk with what is durable on this one now: a copy made while it runs.
+    /// Returns an independent disk with this disk's durable data, like a copy taken from a running node.
     #[must_use]
     pub fn copy(&self) -> Self {
         let platter = self.lock();
@@ -218,8 +222,8 @@ impl Disk {
         Self { platter: Arc::new(Mutex::new(copy)) }
     }
 
-    /// The term of a log entry and its record, as it is visible or as it is durable; `None` when the disk
-    /// does not hold it. For comparing the logs of members.
+    /// Returns the term and the encoded record of a log entry, or `None` if the disk does not hold it. If
+    /// `durable` is set, only synced data is considered. Used to compare the logs of members.
     #[must_use]
     pub fn entry(&self, index: u64, durable: bool) -> Option<(u64, Bytes)> {
         let bytes = {
@@ -230,19 +234,20 @@ impl Disk {
         Some((LogRecord::term_in(&bytes).ok()?, bytes))
     }
 
-    /// The current snapshot as it is stored, if there is one. For comparing the snapshots of members.
+    /// Returns the encoded Raft snapshot, if any. Used to compare the snapshots of members.
     #[must_use]
     pub fn snapshot(&self) -> Option<Bytes> {
         self.lock().visible.get(&Family::Meta)?.get(meta::SNAPSHOT).cloned()
     }
 
-    /// Whether anything is durable on it.
+    /// Returns `true` if the disk has any durable data.
     #[must_use]
     pub fn holds_anything(&self) -> bool {
         self.lock().durable.values().any(|table| !table.is_empty())
     }
 
-    /// Whether a log entry, or a state that came after it, is durable here.
+    /// Returns `true` if this log entry is durable. If the log has no record at `index`, checks whether the
+    /// durable applied state covers that index.
     #[must_use]
     pub fn holds(&self, index: u64, entry: &(u64, Bytes)) -> bool {
         if let Some(found) = self.entry(index, true) {
@@ -257,13 +262,13 @@ impl Disk {
         applied.and_then(|applied| applied.log).is_some_and(|log| log.index >= index)
     }
 
-    /// The index of the last entry that what is durable has applied; zero before any.
+    /// Returns the last applied log index in the durable state, or zero if there is none.
     #[must_use]
     pub fn durably_applied(&self) -> u64 {
         self.durable_state().and_then(|applied| applied.log).map_or(0, |log| log.index)
     }
 
-    /// The last block that what is durable has applied; zero before any.
+    /// Returns the tip's height in the durable state, or zero if there is none.
     #[must_use]
     pub fn durable_tip(&self) -> Height {
         self.durable_state().map_or(Height(0), |applied| applied.tip.height)
@@ -274,37 +279,37 @@ impl Disk {
         decode("applied state", &bytes).ok()
     }
 
-    /// How often it was opened again in place.
+    /// Returns the number of in-place reopens.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.lock().generation
     }
 
-    /// How many batches were written since the disk was made.
+    /// Returns the total number of batches written.
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.lock().writes
     }
 
-    /// How many syncs succeeded since the disk was made.
+    /// Returns the total number of successful syncs.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.lock().syncs
     }
 
-    /// How many batches a crash could lose now.
+    /// Returns the number of batches that a crash could lose now.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         self.lock().unsynced.len()
     }
 
-    /// Whether a hook took the power away and no crash has been declared since.
+    /// Returns `true` if a hook has cut the power and `crash` has not been called since.
     #[must_use]
     pub fn powered_off(&self) -> bool {
         self.lock().powered_off
     }
 
-    /// Attaches a process to the disk.
+    /// Returns a backend on this disk for a new simulated process.
     #[must_use]
     pub fn attach(&self) -> Memory {
         let epoch = self.lock().epoch;
@@ -312,7 +317,7 @@ impl Disk {
     }
 
     fn ask(&self, effect: Effect) -> Result<(), StoreError> {
-        // Outside the lock: a hook may look at the disk.
+        // Call the hook without holding the lock, because it may access the disk.
         let hook = self.lock().hook.clone();
         match hook.map_or(EffectOutcome::Continue, |hook| hook(effect)) {
             EffectOutcome::Continue => Ok(()),
@@ -326,7 +331,7 @@ impl Disk {
 }
 
 impl Platter {
-    /// A record that was written again has a checksum that fits.
+    /// Clears the damage of all records that `batch` overwrites or deletes.
     fn mend(&mut self, batch: &Batch) {
         if self.damaged.is_empty() {
             return;
@@ -352,7 +357,7 @@ impl Platter {
     }
 }
 
-/// The error of a disk without power, also of one that a later process uses.
+/// The error message of a disk without power. Backends attached before a crash also fail with it.
 pub const POWER_OFF: &str = "power off";
 
 fn power_off() -> StoreError {
@@ -375,7 +380,7 @@ fn apply(tables: &mut Tables, batch: Batch) {
     }
 }
 
-/// A process' view of a `Disk`.
+/// The backend through which one simulated process accesses a `Disk`.
 #[derive(Debug)]
 pub struct Memory {
     disk: Disk,
@@ -466,7 +471,7 @@ impl Backend for Memory {
     }
 
     fn wait_to_sync(&self, go: Go) -> Option<Go> {
-        // Outside the lock: the way on leads back here.
+        // Call `wait` without holding the lock, because the continuation accesses the disk.
         let wait = self.disk.lock().sync_wait.clone();
         match wait {
             Some(wait) => wait(go),
@@ -474,7 +479,7 @@ impl Backend for Memory {
         }
     }
 
-    /// A device that does not take writes cannot be opened again either.
+    /// Runs the write and sync hooks, so that a device that rejects writes also fails to reopen.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
         drop(self.live()?);
         self.disk.ask(Effect::BeforeWrite)?;
@@ -496,7 +501,7 @@ impl Backend for Memory {
     }
 }
 
-/// A copy of what was visible at one moment.
+/// A point-in-time copy of the visible data.
 struct Frozen {
     tables: Tables,
     damaged: BTreeSet<(Family, Bytes)>,
@@ -522,7 +527,7 @@ impl View for Frozen {
     }
 }
 
-/// `BTreeMap::range` panics where this is true.
+/// Returns `true` if the bounds enclose no keys. `BTreeMap::range` can panic on such bounds.
 pub(crate) fn is_empty(range: &(Bound<&[u8]>, Bound<&[u8]>)) -> bool {
     match range {
         (Bound::Included(from), Bound::Included(to)) => from > to,

@@ -1,8 +1,8 @@
-//! Stores of an older format are brought to the current one at start.
+//! Migrates a store from an older format to the current format at startup.
 //!
-//! A step works in small pieces. Each piece and the note of how far it came are one batch, so a
-//! migration that is interrupted goes on where it stopped, and a piece that is done twice
-//! changes nothing.
+//! Each step raises the format by one and works in small pieces. A piece is written atomically with the
+//! step's progress, so an interrupted migration resumes where it stopped. Repeating a piece has no further
+//! effect.
 
 use baton_messages::codec::encode;
 use bytes::Bytes;
@@ -12,34 +12,35 @@ use tracing::info;
 use crate::backend::{Backend, Batch, Family, StoreError};
 use crate::records::{decode, meta};
 
-/// The format this version writes.
+/// The format that this version of baton writes.
 pub const FORMAT: u32 = 1;
 
-/// What one piece of a step came to.
+/// The result of one piece of a step.
 #[cfg_attr(not(test), expect(dead_code, reason = "format 1 is the first; the tests have a step"))]
 pub(crate) enum Piece {
-    /// More is to be done: the changes, and where to go on.
+    /// The piece's changes, and the cursor for the next piece.
     More(Batch, Bytes),
-    /// The last changes of the step.
+    /// The final changes of the step.
     Last(Batch),
 }
 
-/// Does one piece of a step, from a place that an earlier piece named (empty: the beginning).
+/// A function that computes one piece of a step. It receives the previous piece's cursor, which is empty at
+/// the start.
 pub(crate) type Run = fn(&dyn Backend, &[u8]) -> Result<Piece, StoreError>;
 
-/// One step from a format to the next.
+/// A migration from one format to the next.
 #[derive(Clone, Copy)]
 pub(crate) struct Step {
-    /// The format it reads; it writes the one after.
+    /// The source format. The step produces format `from + 1`.
     pub(crate) from: u32,
-    /// Does one piece.
+    /// Computes one piece.
     pub(crate) run: Run,
 }
 
-/// Every step there is, from the oldest format that can be read.
+/// All migration steps, starting at the oldest supported format.
 pub(crate) const STEPS: &[Step] = &[];
 
-/// How far a step has come.
+/// The stored cursor of an unfinished step.
 #[derive(Serialize, Deserialize)]
 struct Progress {
     from: u32,
@@ -47,7 +48,7 @@ struct Progress {
     at: Vec<u8>,
 }
 
-/// The format of a store; `None` when there is no store.
+/// Reads the store's format. Returns `None` if the backend holds no store.
 pub(crate) fn format(backend: &dyn Backend) -> Result<Option<u32>, StoreError> {
     let Some(bytes) = backend.get(Family::Meta, meta::FORMAT)? else { return Ok(None) };
     let number = <[u8; 4]>::try_from(&bytes[..])
@@ -55,12 +56,12 @@ pub(crate) fn format(backend: &dyn Backend) -> Result<Option<u32>, StoreError> {
     Ok(Some(u32::from_be_bytes(number)))
 }
 
-/// Notes the format in a batch.
+/// Adds the format record to a batch.
 pub(crate) fn set_format(batch: &mut Batch, format: u32) {
     batch.put(Family::Meta, meta::FORMAT, Bytes::copy_from_slice(&format.to_be_bytes()));
 }
 
-/// Brings a store from one format to another. Durable when it returns.
+/// Migrates a store from format `from` to format `to`. The result is durable on return.
 pub(crate) fn migrate(backend: &dyn Backend, from: u32, to: u32, steps: &[Step]) -> Result<(), StoreError> {
     let mut format = from;
     while format < to {
@@ -121,7 +122,7 @@ mod tests {
 
     const TXS: u64 = 10;
 
-    /// From a fake old format, in which the queue held transactions as they are.
+    /// Migrates from a fictitious format 0, in which the queue held raw transaction bytes.
     fn wrap_queue(backend: &dyn Backend, at: &[u8]) -> Result<Piece, StoreError> {
         let from = if at.is_empty() { Bound::Unbounded } else { Bound::Excluded(at) };
         let found = backend.scan(Family::Queue, (from, Bound::Unbounded), Direction::Forward, 3)?;

@@ -1,4 +1,4 @@
-//! Where on DA the chain in a store is, so that a node does not go on elsewhere without a word.
+//! Records which DA namespaces a store's chain uses, so that a node can detect a change in its configuration.
 
 use std::path::Path;
 use std::sync::PoisonError;
@@ -15,24 +15,26 @@ use crate::records::{Applied, decode, meta};
 use crate::rocks::Rocks;
 use crate::store::Store;
 
-/// The names of the namespaces of a chain, as configured.
+/// The configured names of a chain's DA namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Namespaces {
-    /// Of header blobs.
+    /// The namespace of header blobs.
     pub header: String,
-    /// Of data blobs.
+    /// The namespace of data blobs.
     pub data: String,
-    /// Of forced transactions, where there can be some.
+    /// The namespace of forced transactions, if forced inclusion is enabled.
     pub forced: Option<String>,
 }
 
 impl Namespaces {
-    /// The namespaces that a store was used with last, and the last height that is on DA there. The store may be in
-    /// use, and is not changed. `None` as for [`Store::namespaces`].
+    /// Reads the recorded namespaces of the store at `path`, and the highest block height posted to them.
+    ///
+    /// The store is opened read-only and may be in use by another process. Returns `None` in the same case as
+    /// [`Store::namespaces`].
     ///
     /// # Errors
     ///
-    /// `StoreError` when the directory holds no readable store.
+    /// Returns an error if the directory does not hold a readable store.
     pub fn of_store(path: &Path) -> Result<Option<(Self, Height)>, StoreError> {
         let Some(bytes) = Rocks::peek(path, Family::Meta, meta::NAMESPACES)? else { return Ok(None) };
         let applied = match Rocks::peek(path, Family::Meta, meta::APPLIED)? {
@@ -44,22 +46,26 @@ impl Namespaces {
 }
 
 impl Store {
-    /// The namespaces that this store was used with last; `None` where no version that keeps them has used it.
+    /// Returns the namespaces that this store was last used with.
+    ///
+    /// Returns `None` if none are recorded. Older versions of baton did not record them.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn namespaces(&self) -> Result<Option<Namespaces>, StoreError> {
         let found = self.inner.seen(self.inner.backend.get(Family::Meta, meta::NAMESPACES))?;
         found.map(|bytes| self.inner.seen(decode("namespaces", &bytes))).transpose()
     }
 
-    /// From now on the chain is in these namespaces. A lane that moves is posted there from its first block on, and a
-    /// node that follows reads it from there. Durable when it returns; the store must not be in use otherwise.
+    /// Durably records the chain's namespaces. The store must not be in use concurrently.
+    ///
+    /// If the header or data namespace changes, a cluster reposts those blobs starting at the first block. A
+    /// full or light node instead rereads DA from the genesis DA height.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn use_namespaces(&self, namespaces: &Namespaces) -> Result<(), StoreError> {
         let inner = &*self.inner;
         let before = self.namespaces()?.unwrap_or_else(|| namespaces.clone());

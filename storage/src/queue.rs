@@ -1,9 +1,11 @@
 //! The durable queue of accepted transactions (P3).
 //!
-//! With it goes one height: no block up to there holds anything that is in the queue. Whoever
-//! opens the queue looks at the blocks above before it shows or sends what is in it, however long
-//! ago it was accepted. It is a record of its own, not a part of every entry: versions that do not
-//! know it leave it low, and low is always right.
+//! The queue is stored with a *checked height*: no block up to that height contains a queued transaction.
+//! After loading the queue, the sequencer must scan the blocks above that height before it proposes or
+//! forwards any queued transaction, however old.
+//!
+//! The checked height is a separate record instead of a field of each entry. Older versions ignore the record
+//! and leave it too low, which is always safe.
 
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,9 +23,10 @@ use crate::jobs::{Done, Job, Kind};
 use crate::records::{decode, key_number, meta, number_key};
 use crate::store::Inner;
 
-/// How many transactions are read at a time.
+/// Number of transactions read per scan.
 const CHUNK: usize = 1024;
-/// Consecutive transactions that are removed as one range. Many short ranges would slow down reads.
+/// Minimum number of consecutive transactions that are removed with one range deletion. Many short range
+/// deletions would slow down reads.
 const RANGE_FROM: usize = 16;
 
 /// The transactions this node has accepted and not yet seen committed.
@@ -38,7 +41,7 @@ impl std::fmt::Debug for QueueStore {
     }
 }
 
-/// The first height of a full replay window, and the last block in it.
+/// The first height of a full replay window, and the height and hash of the window's last block.
 #[derive(Serialize, Deserialize)]
 struct WindowBegin {
     first: Height,
@@ -46,7 +49,7 @@ struct WindowBegin {
     hash: Hash,
 }
 
-/// Where the queue goes on.
+/// The next sequence number to assign.
 #[derive(Debug)]
 pub(crate) struct Sequence(Mutex<u64>);
 
@@ -65,12 +68,14 @@ impl QueueStore {
         Self { inner }
     }
 
-    /// Appends transactions, all or none, and resolves to their sequence numbers. No block up to
-    /// `checked` holds one of them, nor anything else in the queue.
+    /// Appends transactions atomically and resolves to their sequence numbers.
     ///
-    /// The numbers are given out when this is called, and rise for ever. Durable when the
-    /// future resolves to `Ok`; after an error, or when the future is dropped, the
-    /// transactions may or may not be in the queue after a restart.
+    /// `checked` is the new checked height: no block up to it may contain these or any other queued
+    /// transactions. Sequence numbers are assigned during the call, before the future is polled, and always
+    /// increase.
+    ///
+    /// The transactions are durable once the future resolves to `Ok`. If it fails or is dropped, they may or
+    /// may not be in the queue after a restart.
     pub fn append(
         &self,
         txs: Vec<Tx>,
@@ -93,16 +98,16 @@ impl QueueStore {
             if numbers.is_empty() {
                 return Ok(numbers);
             }
-            // In one batch: a queue never survives without the height it was checked to.
+            // Use the same batch, so that the transactions never survive a crash without the checked height.
             batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(checked.0));
             let room = inner.jobs.room().await;
             let (sender, receiver) = oneshot::channel();
             let done: Done = Box::new(move |result| {
-                // Whoever asked may have gone away.
+                // The caller may have dropped the receiver.
                 let _ = sender.send(result);
             });
             {
-                // Under the lock, so that no later job writes an earlier position.
+                // Push under the lock, so that a later job cannot write a lower sequence number.
                 let next = inner.sequence.0.lock().unwrap_or_else(PoisonError::into_inner);
                 batch.put(Family::Meta, meta::QUEUE_NEXT, number_key(*next));
                 let sync = !planted(Mutation::AcceptBeforeSync);
@@ -113,19 +118,19 @@ impl QueueStore {
         }
     }
 
-    /// How often the store was opened again in place: removals that were not synced may be
-    /// undone since, load it again.
+    /// Returns the number of times the store has been reopened. A reopen may undo unsynced removals, so
+    /// reload the queue when this value changes.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.inner.backend.generation()
     }
 
-    /// Everything in the queue, in order. Meant for the start, and after each reopening.
+    /// Returns all queued transactions in order. Call this at startup and after each reopen.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged, and while the store is being opened again: what
-    /// is removed then stays on the disk.
+    /// Returns an error if the device fails or the data is corrupt. Also fails during a reopen, because
+    /// removals made then would not reach the disk.
     pub fn load(&self) -> Result<Vec<(u64, Tx)>, StoreError> {
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(trouble);
@@ -145,23 +150,23 @@ impl QueueStore {
         }
     }
 
-    /// No block up to this height holds anything that is in the queue; `None` when that was never
-    /// noted. May be lower than what was noted last, never higher.
+    /// Returns the checked height, or `None` if none is stored. The value may be lower than the last one
+    /// recorded, but never higher.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn checked(&self) -> Result<Option<Height>, StoreError> {
         let found = self.inner.seen(self.inner.backend.get(Family::Meta, meta::QUEUE_CHECKED))?;
         self.inner.seen(found.map(|bytes| key_number("checked height", &bytes).map(Height)).transpose())
     }
 
-    /// The sequencer still has to read the blocks after this height, because something is queued that they may hold.
-    /// `None`: nothing is queued.
+    /// Returns the height above which the sequencer still has to scan blocks for queued transactions, or
+    /// `None` if the queue is empty.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn needed(&self) -> Result<Option<Height>, StoreError> {
         let all = (Bound::Unbounded, Bound::Unbounded);
         let queued = self.inner.seen(self.inner.backend.scan(Family::Queue, all, Direction::Forward, 1))?;
@@ -171,17 +176,19 @@ impl QueueStore {
         }
     }
 
-    /// Notes that no block up to this height holds anything that is in the queue: what they hold
-    /// was removed before. No append may be under way. Returns at once; nothing is durable then.
+    /// Records a new checked height in the background, without syncing.
+    ///
+    /// The caller must already have removed the transactions of all blocks up to `height`. No append may be
+    /// in progress.
     pub fn note_checked(&self, height: Height) {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(height.0));
-        // After the removals in the log: it never survives without them.
+        // This write follows the removals in the write-ahead log, so it never survives a crash without them.
         self.inner.jobs.background(batch);
     }
 
-    /// Notes that after this block the replay window had no room for the transactions below `first`. Returns at once;
-    /// nothing is durable then.
+    /// Records that the replay window was full after the block `after` and started at the height `first`. The
+    /// write happens in the background and is not synced.
     pub fn note_window(&self, first: Height, after: &Block) {
         let mut batch = Batch::default();
         let begin = WindowBegin { first, after: after.height(), hash: after.hash() };
@@ -189,11 +196,12 @@ impl QueueStore {
         self.inner.jobs.background(batch);
     }
 
-    /// The replay window holds no block below this height; `None` when nothing is noted for the chain in this store.
+    /// Returns the recorded lower bound of the replay window. Returns `None` if there is no record or it
+    /// refers to a block that is not in this chain.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn window_begin(&self) -> Result<Option<Height>, StoreError> {
         let read = || {
             let Some(bytes) = self.inner.backend.get(Family::Meta, meta::WINDOW_BEGIN)? else {
@@ -207,8 +215,9 @@ impl QueueStore {
         self.inner.seen(read())
     }
 
-    /// Removes transactions. Returns at once; nothing is durable then, and removed
-    /// transactions may be back after a crash: the replay window drops them again.
+    /// Removes transactions in the background, without syncing.
+    ///
+    /// Removed transactions may reappear after a crash. The replay window then drops them as duplicates.
     pub fn remove(&self, numbers: &[u64]) {
         let mut batch = Batch::default();
         for run in numbers.chunk_by(|one, next| one + 1 == *next) {

@@ -1,13 +1,13 @@
-//! openraft's types, with Baton's commands and members filled in.
+//! openraft's types, instantiated with Baton's commands and members.
 
 use baton_messages::command::{Command, Verdict};
 use baton_messages::types::{Member, MemberId};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};
 
 openraft::declare_raft_types!(
-    /// What openraft replicates here, and between whom.
+    /// The openraft type configuration.
     ///
-    /// `leader_id_std`: at most one leader per term, so the term is the fencing token (P1).
+    /// `leader_id_std` allows at most one leader per term, so the term can serve as a fencing token (P1).
     pub TypeConfig:
         D = Command,
         R = Verdict,
@@ -19,20 +19,20 @@ openraft::declare_raft_types!(
 );
 
 pub type Vote = VoteOf<TypeConfig>;
-/// The identity of a log entry: term and index.
+/// The ID of a log entry: term and index.
 pub type LogId = LogIdOf<TypeConfig>;
 /// A log entry.
 pub type Entry = EntryOf<TypeConfig>;
-/// A log entry's content.
+/// The payload of a log entry.
 pub type Payload = openraft::EntryPayload<Command, MemberId, Member>;
-/// Voters and learners.
+/// The voters and learners of a cluster.
 pub type Membership = openraft::Membership<MemberId, Member>;
-/// A membership and the entry that carried it.
+/// A membership and the ID of the log entry that introduced it.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// The last log ID and the membership of a Raft snapshot.
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 
-/// Puts a log identity together.
+/// Creates a log ID from a term and an index.
 #[must_use]
 pub fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(term.into(), index)

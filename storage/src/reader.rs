@@ -1,4 +1,4 @@
-//! Reading the chain. Readers never wait for the storage thread.
+//! Read access to the chain. Readers never wait for the storage thread.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, PoisonError, RwLockReadGuard};
@@ -21,10 +21,10 @@ use crate::records::{OthersSign, SignatureRecord, decode, meta, number_key};
 use crate::replicated::Replicated;
 use crate::store::Inner;
 
-/// What was applied, as this node holds it. Cheap to clone.
+/// A read-only handle to this node's applied chain. Cheap to clone.
 ///
-/// Everything read here is applied and visible, not necessarily durable on this node: after a
-/// crash it is applied again from the log (P4).
+/// Applied data is not necessarily durable on this node. After a crash, it is applied again from the log
+/// (P4).
 #[derive(Clone)]
 pub struct Reader {
     inner: Arc<Inner>,
@@ -45,42 +45,45 @@ impl Reader {
         self.inner.chain.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Looks at the blocks that this store continues from, and at the tip.
+    /// Calls `look` with the state snapshot bases (see `Base`) and the tip's height, both read under one
+    /// lock.
     pub(crate) fn with_bases<T>(&self, look: impl FnOnce(&[Base], Height) -> T) -> T {
         let chain = self.chain();
         look(&chain.bases, chain.tip().height)
     }
 
-    /// The last applied block.
+    /// Returns the last applied block.
     #[must_use]
     pub fn tip(&self) -> Tip {
         self.chain().tip()
     }
 
-    /// The last applied log entry; `None` before the first.
+    /// Returns the last applied log entry, or `None` if no entry has been applied.
     #[must_use]
     pub fn applied(&self) -> Option<(LogIndex, Term)> {
         self.chain().applied.log.map(|log| (LogIndex(log.index), Term(log.term)))
     }
 
-    /// What follows from the log alone up to the last applied entry.
+    /// Returns the part of the applied state that must be identical on all members.
     #[must_use]
     pub fn replicated(&self) -> Replicated {
         Replicated::of(&self.chain())
     }
 
-    /// The applied membership.
+    /// Returns the applied membership.
     #[must_use]
     pub fn membership(&self) -> StoredMembership {
         self.chain().membership.clone()
     }
 
-    /// Whether this store is or was a member of its cluster, by what is applied. One that was removed
-    /// has belonged; one that a leader was at before anybody committed that has not.
+    /// Returns `true` if this node is or was a member in an applied membership.
+    ///
+    /// This includes a removed member. It excludes a node that a leader contacted but whose addition was
+    /// never committed.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn has_belonged(&self) -> Result<bool, StoreError> {
         if self.inner.is_named_by(&self.membership()) {
             return Ok(true);
@@ -89,27 +92,26 @@ impl Reader {
         Ok(self.inner.seen(noted)?.is_some())
     }
 
-    /// A member, as applied.
+    /// Looks up a member in the applied membership.
     #[must_use]
     pub fn member(&self, id: MemberId) -> Option<Member> {
         self.chain().membership.membership().get_node(&id).cloned()
     }
 
-    /// The last entry of the log, applied or not, durable or not; what votes compare. `None`
-    /// before the first.
+    /// Returns the last log entry, which may not be applied or durable yet, or `None` for a new log.
+    /// Elections compare this position.
     #[must_use]
     pub fn last_log(&self) -> Option<(Term, LogIndex)> {
         self.inner.log.lock().last.map(|log| (Term(log.leader_id.term), LogIndex(log.index)))
     }
 
-    /// The last entry that is on the disk for good: what this member may be trusted to have after
-    /// the power went. `None` before the first.
+    /// Returns the last log entry that would survive a power loss, or `None` if there is none.
     #[must_use]
     pub fn durable_log(&self) -> Option<(Term, LogIndex)> {
         self.inner.log.durable().map(|log| (Term(log.leader_id.term), LogIndex(log.index)))
     }
 
-    /// Whether this member is the only voter, as applied.
+    /// Returns `true` if this member is the only voter in the applied membership.
     #[must_use]
     pub fn is_sole_voter(&self) -> bool {
         let chain = self.chain();
@@ -117,20 +119,22 @@ impl Reader {
             && !self.inner.others_vote_in(&chain.membership)
     }
 
-    /// Every signature above this height is this member's own: it is the only voter, and has led since.
-    /// `None` while others may sign.
+    /// Returns the height above which only this member can have signed blocks, as the sole voter and leader.
+    /// Returns `None` while other members may still sign.
     #[must_use]
     pub fn signs_alone_above(&self) -> Option<Height> {
         let OthersSign { up_to, on } = self.chain().others_sign;
         (!on && self.is_sole_voter()).then_some(up_to)
     }
 
-    /// Whether a snapshot can be installed here, as far as can be told without what is before it.
-    /// One that covers no more than what is applied is not looked at: nobody installs it.
+    /// Checks whether a Raft snapshot is consistent with the genesis and the local tip.
+    ///
+    /// A snapshot that does not reach beyond the applied entries passes unchecked, because it will not be
+    /// installed.
     ///
     /// # Errors
     ///
-    /// `HeadError`: it contradicts itself, or what is committed here.
+    /// Returns an error if the snapshot is inconsistent or conflicts with the committed chain.
     pub fn check_head(&self, head: &Head) -> Result<(), HeadError> {
         let (tip, applied) = {
             let chain = self.chain();
@@ -142,125 +146,127 @@ impl Reader {
         head.check(&self.inner.genesis, &tip)
     }
 
-    /// The version of log entries in force.
+    /// Returns the active log entry version.
     #[must_use]
     pub fn command_version(&self) -> u8 {
         self.chain().command_version
     }
 
-    /// Why an operator has stopped production on whoever leads; `None` while nobody has.
+    /// Returns the operator's reason for pausing production in the cluster, or `None` if it is not paused.
     #[must_use]
     pub fn pause(&self) -> Option<Arc<str>> {
         self.chain().pause.clone()
     }
 
-    /// How far the chain is on DA.
+    /// Returns the progress of DA submission and inclusion.
     #[must_use]
     pub fn da_progress(&self) -> DaProgress {
         self.chain().applied.da
     }
 
-    /// The forced-inclusion position after the tip.
+    /// Returns the forced-inclusion position after the tip.
     #[must_use]
     pub fn forced(&self) -> ForcedPosition {
         self.chain().applied.forced
     }
 
-    /// Where following stands; `None` in the store of a node that produces.
+    /// Returns the sync progress of a full or light node, or `None` on a cluster member.
     #[must_use]
     pub fn follow(&self) -> Option<FollowRecord> {
         self.chain().follow.clone()
     }
 
-    /// Whether only headers are kept here: the store of a light node.
+    /// Returns `true` if this is a light node's store, which holds no block bodies.
     #[must_use]
     pub fn is_headers_only(&self) -> bool {
         self.chain().follow.as_ref().is_some_and(|follow| follow.headers_only)
     }
 
-    /// The pairs of headers that cannot both be in one chain.
+    /// Returns the recorded pairs of conflicting signed headers.
     #[must_use]
     pub fn evidence(&self) -> Vec<Evidence> {
         self.chain().evidence.clone()
     }
 
-    /// What the proposer of the chain that is followed has left out, if anything was found.
+    /// Returns the record of forced transactions that the proposer omitted, if any were detected.
     #[must_use]
     pub fn left_out(&self) -> Option<LeftOut> {
         self.chain().left_out.clone()
     }
 
-    /// That, while it keeps blocks from becoming final. An operator may let the node go on past it, without the check
-    /// for a while.
+    /// Returns the record from `left_out` only while it blocks finality, that is, while its block is above
+    /// the included height.
+    ///
+    /// An operator can move the node past that block by temporarily disabling the forced-inclusion check.
     #[must_use]
     pub fn held_by(&self) -> Option<LeftOut> {
         self.left_out().filter(|left_out| left_out.height > self.da_progress().included)
     }
 
-    /// The height of the chain's first block.
+    /// Returns the height of the chain's first block.
     #[must_use]
     pub fn initial_height(&self) -> Height {
         self.inner.genesis.initial_height
     }
 
-    /// What the chain begins with.
+    /// Returns the chain's genesis.
     #[must_use]
     pub fn genesis(&self) -> &Genesis {
         &self.inner.genesis
     }
 
-    /// The chain's name.
+    /// Returns the chain ID.
     #[must_use]
     pub fn chain_id(&self) -> &str {
         &self.inner.genesis.chain_id
     }
 
-    /// The lowest height from which on every body up to the tip is here. Above the tip when
-    /// even the tip's body is missing.
+    /// Returns the lowest height from which all bodies up to the tip are stored. The result is above the tip
+    /// if the tip's own body is missing.
     #[must_use]
     pub fn first_height_with_body(&self) -> Height {
         self.complete_from().max(self.pruned().next())
     }
 
-    /// As `first_height_with_body`, where pruned bodies count as here: nobody fetches them.
+    /// Like `first_height_with_body`, but treats pruned bodies as stored, because they are never backfilled.
     #[must_use]
     pub fn complete_from(&self) -> Height {
         self.chain().missing.last().map_or(self.initial_height(), |(_, last)| last.next())
     }
 
-    /// Bodies up to this height are removed for good; zero: none.
+    /// Returns the height up to which bodies are permanently removed, or zero if none are.
     #[must_use]
     pub fn pruned(&self) -> Height {
         self.chain().pruned
     }
 
-    /// The next block to fetch for `Writer::backfill`, downwards: its height and hash.
+    /// Returns the height and hash of the highest missing block, which `Writer::backfill` expects next.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn missing(&self) -> Result<Option<(Height, Hash)>, StoreError> {
         let Some((_, height)) = self.chain().missing.last().copied() else { return Ok(None) };
         self.inner.seen(chain::wanted_hash(&*self.inner.backend, height)).map(|hash| Some((height, hash)))
     }
 
-    /// The ranges of committed heights, both ends inclusive and ascending, whose bodies are missing.
+    /// Returns the inclusive ranges of committed heights whose bodies are missing, in ascending order.
     #[must_use]
     pub fn gaps(&self) -> Vec<(Height, Height)> {
         self.chain().missing.clone()
     }
 
-    /// How many bodies are missing.
+    /// Returns the number of missing bodies.
     #[must_use]
     pub fn bodies_missing(&self) -> u64 {
         self.chain().missing.iter().map(|(first, last)| last.0.saturating_sub(first.0) + 1).sum()
     }
 
-    /// The committed header at a height.
+    /// Returns the committed header at a height.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn header(&self, height: Height) -> Result<Option<Header>, StoreError> {
         if let Some(block) = self.chain().recent.get(height) {
             return Ok(Some(block.header().clone()));
@@ -269,11 +275,11 @@ impl Reader {
         Ok(found.map(|record| record.header))
     }
 
-    /// The hash of the committed header at a height.
+    /// Returns the hash of the committed header at a height.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn hash(&self, height: Height) -> Result<Option<Hash>, StoreError> {
         if let Some(block) = self.chain().recent.get(height) {
             return Ok(Some(block.hash()));
@@ -282,11 +288,12 @@ impl Reader {
         Ok(found.map(|record| record.hash))
     }
 
-    /// The committed block at a height; `None` above the tip and where the body is missing.
+    /// Returns the committed block at a height, or `None` if the height is above the tip or the body is not
+    /// stored.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn block(&self, height: Height) -> Result<Option<Arc<Block>>, StoreError> {
         if let Some(block) = self.chain().recent.get(height) {
             return Ok(Some(block.clone()));
@@ -294,89 +301,91 @@ impl Reader {
         self.inner.seen(chain::block(&*self.inner.backend, height))
     }
 
-    /// The highest block of a range that has transactions, by its header. Reads every header above it: call it where
-    /// [`completion`](Self::completion) allows slow work.
+    /// Returns the highest height in `heights` whose block has transactions.
+    ///
+    /// This scans headers downwards and can be slow. Use [`completion`](Self::completion) to decide whether
+    /// to call it on a separate thread.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn last_with_txs(&self, heights: RangeInclusive<Height>) -> Result<Option<Height>, StoreError> {
         self.inner.seen(chain::last_with_txs(&*self.inner.backend, heights))
     }
 
-    /// Whether work that waits for this store belongs on a thread of its own.
+    /// Returns whether blocking work on this store should run on a dedicated thread or inline.
     #[must_use]
     pub fn completion(&self) -> Completion {
         self.inner.jobs.completion()
     }
 
-    /// The signature of the committed header at a height, once it is known here.
+    /// Returns the signature of the committed header at a height, if this node has it.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn signature(&self, height: Height) -> Result<Option<Bytes>, StoreError> {
         let found = self.inner.seen(self.inner.backend.get(Family::Signatures, &number_key(height.0)))?;
         let Some(bytes) = found else { return Ok(None) };
         let record: SignatureRecord = self.inner.seen(decode("signature", &bytes))?;
-        // A signature that came before its header may be for another one.
+        // A signature that was stored before its header may belong to a different header.
         let fits = self.hash(height)?.is_some_and(|hash| hash == record.hash);
         Ok(fits.then_some(record.signature))
     }
 
-    /// The signed header at a height, once its signature is known here. `signer` is the
-    /// chain's proposer.
+    /// Returns the signed header at a height, if this node has its signature. `signer` is the chain's
+    /// proposer.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn signed_header(&self, height: Height, signer: &Signer) -> Result<Option<SignedHeader>, StoreError> {
         let Some(signature) = self.signature(height)? else { return Ok(None) };
         let header = self.header(height)?;
         Ok(header.map(|header| SignedHeader { header, signature, signer: signer.clone() }))
     }
 
-    /// The height of the committed block with a header hash.
+    /// Returns the height of the committed block with this header hash.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn height_of(&self, hash: &Hash) -> Result<Option<Height>, StoreError> {
         let found = self.inner.seen(chain::place(&*self.inner.backend, *hash))?;
         Ok(found.map(|place| place.height))
     }
 
-    /// Where on DA a height's blob of one lane is, as recorded in the log.
+    /// Returns the recorded DA height of a block's header or data blob. `lane` selects which of the two.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn da_height(&self, lane: Lane, height: Height) -> Result<Option<DaHeight>, StoreError> {
         let record = self.inner.seen(self.inner.range_with(lane, height))?;
         Ok(record.map(|record| record.da_height))
     }
 
-    /// Where the recorded range begins that holds a height of a lane.
+    /// Returns the first height of the recorded DA range that contains `height` in `lane`.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn range_begins(&self, lane: Lane, height: Height) -> Result<Option<Height>, StoreError> {
         let record = self.inner.seen(self.inner.range_with(lane, height))?;
         Ok(record.map(|record| record.from))
     }
 
-    /// What the log says of one lane beside its progress.
+    /// Returns a lane's pending DA submission and its ranges to repost, as recorded in the log.
     #[must_use]
     pub fn da_notes(&self, lane: Lane) -> LaneNotes {
         self.chain().da_notes.lane(lane).clone()
     }
 
-    /// Where on DA a height's header and data are, once both are recorded.
+    /// Returns the DA heights of a block's header and data, if both are recorded.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn da_heights(&self, height: Height) -> Result<Option<(DaHeight, DaHeight)>, StoreError> {
         let header = self.da_height(Lane::Header, height)?;
         let data = self.da_height(Lane::Data, height)?;

@@ -1,8 +1,8 @@
-//! What lies in the store: keys, and values in own structs behind the versioned codec.
+//! The on-disk format: keys, and the structs that the versioned codec encodes as values.
 //!
-//! openraft's serde layouts are not stable between its versions, so nothing of openraft's is
-//! written. A change of any struct here changes golden bytes in the tests and needs a new
-//! store format with a migration step.
+//! openraft's serde layouts change between its versions, so its types are converted to the structs here
+//! before they are stored. Changing a struct breaks the golden-byte tests and requires a new store format
+//! with a migration step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,85 +21,86 @@ use crate::raft_types::{LogId, Membership, StoredMembership, Vote, log_id};
 
 /// Keys in `Family::Meta`.
 pub(crate) mod meta {
-    /// The store's format, four bytes, big-endian: readable whatever the format is.
+    /// The store's format version, as a big-endian `u32`. This encoding is the same in every format.
     pub(crate) const FORMAT: &[u8] = b"format";
-    /// How far a migration has come.
+    /// The progress of an unfinished migration.
     pub(crate) const MIGRATION: &[u8] = b"migration";
-    /// `Identified`.
+    /// An `IdentityRecord`.
     pub(crate) const IDENTITY: &[u8] = b"identity";
-    /// How often the store was opened.
+    /// The number of times the store has been opened.
     pub(crate) const BOOT: &[u8] = b"boot";
-    /// `VoteRecord`.
+    /// A `VoteRecord`.
     pub(crate) const VOTE: &[u8] = b"vote";
-    /// `LogIdRecord`: the last entry known to be committed.
+    /// A `LogIdRecord`: the last entry known to be committed.
     pub(crate) const COMMITTED: &[u8] = b"committed";
-    /// `LogIdRecord`: the last purged entry.
+    /// A `LogIdRecord`: the last purged entry.
     pub(crate) const PURGED: &[u8] = b"purged";
-    /// `Applied`.
+    /// The `Applied` state.
     pub(crate) const APPLIED: &[u8] = b"applied";
-    /// `MembershipRecord`.
+    /// A `MembershipRecord`.
     pub(crate) const MEMBERSHIP: &[u8] = b"membership";
     /// Ranges of heights whose bodies are missing.
     pub(crate) const MISSING: &[u8] = b"missing";
-    /// The current snapshot.
+    /// The current Raft snapshot.
     pub(crate) const SNAPSHOT: &[u8] = b"snapshot";
     /// The next sequence number of the queue.
     pub(crate) const QUEUE_NEXT: &[u8] = b"queue_next";
-    /// The UUID of the cluster it belongs to; absent before it belongs to one.
+    /// The UUID of the store's cluster. Absent until the store joins or forms one.
     pub(crate) const CLUSTER: &[u8] = b"cluster";
-    /// Present, and empty, in the store of who made that cluster.
+    /// An empty marker, present if this node formed the cluster.
     pub(crate) const MADE_CLUSTER: &[u8] = b"made_cluster";
-    /// The version of log entries in force, one byte; absent while it is the first.
+    /// The active log entry version, as one byte. Absent while the first version is active.
     pub(crate) const COMMAND_VERSION: &[u8] = b"command_version";
     pub(crate) const PAUSE: &[u8] = b"pause";
-    /// A height, eight bytes, big-endian: no block up to it holds a queued transaction.
+    /// A height, as a big-endian `u64`. No block up to this height contains a queued transaction.
     pub(crate) const QUEUE_CHECKED: &[u8] = b"queue_checked";
-    /// `WindowBegin`: where the replay window began when it was last full. Earlier versions ignore it.
+    /// A `WindowBegin`: the start of the replay window when it was last full. Older versions ignore this key.
     pub(crate) const WINDOW_BEGIN: &[u8] = b"window_begin";
-    /// `FollowRecord`: present on a node that follows a chain and has no log.
+    /// A `FollowRecord`. Present only on full and light nodes, which have no Raft log.
     pub(crate) const FOLLOW: &[u8] = b"follow";
-    /// A DA height, eight bytes, big-endian: above it headers have envelopes. Absent before one was seen.
+    /// A DA height, as a big-endian `u64`. Headers above it must come in a signed envelope. Absent until the
+    /// first envelope is seen.
     pub(crate) const STRICT_FROM: &[u8] = b"strict_from";
-    /// Present in the store of a node that follows headers only; empty.
+    /// An empty marker, present on light nodes.
     pub(crate) const HEADERS_ONLY: &[u8] = b"headers_only";
-    /// `Evidence`, with a number of one byte behind it.
+    /// The key prefix of `Evidence` records. A one-byte index follows it.
     pub(crate) const EVIDENCE: &[u8] = b"evidence";
-    /// Present, and empty, once a membership that was applied here named this store.
+    /// An empty marker, present once this node has been a member in an applied membership.
     pub(crate) const BELONGED: &[u8] = b"belonged";
-    /// `OthersSign`; absent where no other member ever voted.
+    /// An `OthersSign`. Absent if the cluster never had another voter.
     pub(crate) const OTHERS_SIGN: &[u8] = b"others_sign";
-    /// `LeftOut`.
+    /// A `LeftOut`: forced transactions that the proposer omitted.
     pub(crate) const LEFT_OUT: &[u8] = b"left_out";
-    /// `DaNotes`; absent before the first.
+    /// The `DaNotes`. Absent until the first note is applied.
     pub(crate) const DA_NOTES: &[u8] = b"da_notes";
-    /// A height, eight bytes, big-endian: bodies up to it are removed for good; absent before any are.
+    /// A height, as a big-endian `u64`. Bodies up to this height are pruned. Absent if none are.
     pub(crate) const PRUNED_BODIES: &[u8] = b"pruned_bodies";
-    /// Blocks that the store continues from (`Base`), the newest last; absent where none was taken from a snapshot.
+    /// A list of `Base` records, newest last. Absent unless the node resumes from a state snapshot.
     pub(crate) const BASES: &[u8] = b"bases";
-    /// Present, and empty, while a checked snapshot takes the place of the engine's state.
+    /// An empty marker, present while a verified snapshot is replacing the engine's state.
     pub(crate) const REPLACING_STATE: &[u8] = b"replacing_state";
-    /// `Namespaces`; absent in stores of versions that did not keep them.
+    /// The `Namespaces`. Absent in stores written by older versions.
     pub(crate) const NAMESPACES: &[u8] = b"namespaces";
 }
 
-/// Decodes a stored value; failure means damage.
+/// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.
 pub(crate) fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, StoreError> {
     codec::decode(bytes).map_err(|error: CodecError| StoreError::Corrupt(format!("{what}: {error}")))
 }
 
-/// The key of a height, an index or a sequence number.
+/// Encodes a height, log index or sequence number as a big-endian key.
 pub(crate) fn number_key(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-/// The number in such a key.
+/// Decodes a key written by `number_key`.
 pub(crate) fn key_number(what: &str, key: &[u8]) -> Result<u64, StoreError> {
     let bytes =
         key.try_into().map_err(|_| StoreError::Corrupt(format!("{what}: a key of {} bytes", key.len())))?;
     Ok(u64::from_be_bytes(bytes))
 }
 
-/// The key of a block body.
+/// Returns the key of a block body.
 pub(crate) fn body_key(height: Height, hash: Hash) -> Bytes {
     let mut key = Vec::with_capacity(40);
     key.extend_from_slice(&height.0.to_be_bytes());
@@ -107,7 +108,7 @@ pub(crate) fn body_key(height: Height, hash: Hash) -> Bytes {
     key.into()
 }
 
-/// The key of a range on DA.
+/// Returns the key of a block range in `Family::DaHeights`.
 pub(crate) fn range_key(lane: Lane, last: Height) -> Bytes {
     let mut key = vec![match lane {
         Lane::Header => 0,
@@ -117,19 +118,19 @@ pub(crate) fn range_key(lane: Lane, last: Height) -> Bytes {
     key.into()
 }
 
-/// Whose store it is.
+/// The store's ID and the genesis of its chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identified {
     pub(crate) storage: Uuid,
     pub(crate) genesis: Genesis,
 }
 
-/// A log entry's identity, as it is stored and sent.
+/// The storage and wire format of a log ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogIdRecord {
-    /// The term of the leader that made the entry.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// Its place in the log.
+    /// The entry's log index.
     pub index: u64,
 }
 
@@ -145,13 +146,13 @@ impl From<LogIdRecord> for LogId {
     }
 }
 
-/// A vote, as it is stored and sent.
+/// The storage and wire format of a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteRecord {
     pub term: u64,
-    /// For whom.
+    /// The candidate that received the vote.
     pub voted_for: MemberId,
-    /// A quorum gave it: that member leads the term.
+    /// Whether a quorum granted the vote, which makes `voted_for` the leader of the term.
     pub committed: bool,
 }
 
@@ -171,12 +172,12 @@ impl From<VoteRecord> for Vote {
     }
 }
 
-/// Voters (two sets while a change is under way) and everybody's address, as stored and sent.
+/// The storage and wire format of a membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersRecord {
-    /// The voters of each configuration.
+    /// The voter sets: one normally, two during a membership change.
     pub configs: Vec<BTreeSet<MemberId>>,
-    /// Voters and learners.
+    /// All voters and learners, with their addresses.
     pub nodes: BTreeMap<MemberId, Member>,
 }
 
@@ -201,7 +202,7 @@ impl TryFrom<MembersRecord> for Membership {
     }
 }
 
-/// A membership and the entry that carried it.
+/// A membership and the ID of the log entry that introduced it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
     pub(crate) log: Option<LogIdRecord>,
@@ -230,13 +231,13 @@ pub(crate) struct LogRecord {
 }
 
 impl LogRecord {
-    /// The term of an encoded record, which it begins with.
+    /// Decodes only the term, which is the first field of an encoded record.
     pub(crate) fn term_in(bytes: &[u8]) -> Result<u64, CodecError> {
         codec::decode_first(bytes)
     }
 }
 
-/// What a log entry holds.
+/// The payload of a stored log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Content {
     Blank,
@@ -249,7 +250,7 @@ pub(crate) enum Content {
     Pause(Option<String>),
 }
 
-/// A block entry; the body is in `Family::Bodies` under height and hash.
+/// A block entry. The body is stored separately in `Family::Bodies`, keyed by height and hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BlockRecord {
     pub(crate) term: Term,
@@ -259,7 +260,7 @@ pub(crate) struct BlockRecord {
     pub(crate) forced: ForcedPosition,
 }
 
-/// The applied state: small, written with every apply.
+/// The applied state. It is kept small because every apply rewrites it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Applied {
     pub(crate) log: Option<LogIdRecord>,
@@ -268,13 +269,16 @@ pub(crate) struct Applied {
     pub(crate) forced: ForcedPosition,
 }
 
-/// Whose signatures the chain holds.
+/// Tracks which blocks other members may have signed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OthersSign {
-    /// Up to this height other members may have signed.
+    /// The highest block that another member may have signed.
     pub(crate) up_to: Height,
-    /// They may still: they vote, or one that was removed leads until the next election. Not when this member
-    /// removed the last of them itself: it leads and goes on alone.
+    /// Whether other members may still sign new blocks.
+    ///
+    /// True while there are other voters. After the last one is removed, it stays true until the next
+    /// election, because the removed voter may still be the leader. If this member was the leader during the
+    /// removal, it becomes false immediately.
     pub(crate) on: bool,
 }
 
@@ -285,14 +289,14 @@ pub(crate) struct HeaderRecord {
     pub(crate) header: Header,
 }
 
-/// A signature and the header it is for.
+/// A signature and the hash of the signed header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SignatureRecord {
     pub(crate) hash: Hash,
     pub(crate) signature: Bytes,
 }
 
-/// The first height of a range on DA, and where it is.
+/// The first height of a block range, and the DA height at which the range was posted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RangeRecord {
     pub(crate) from: Height,
@@ -315,7 +319,7 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// A change here is a change of the store's format: it needs a migration step.
+    /// Checks a value's encoding. A changed encoding is a new store format and needs a migration step.
     fn assert_golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, golden: &str) {
         let bytes = codec::encode(value);
         assert_eq!(hex(&bytes), golden, "{value:?}");

@@ -1,10 +1,11 @@
-//! How one member goes on when the majority of its cluster is gone for good.
+//! Recovery of one surviving member after the majority of its cluster is permanently lost.
 //!
-//! Raft changes no membership without a majority, and rightly: it cannot know that the others are
-//! gone. A person can. The membership in which this member votes alone is written at the end of its
-//! log; at the next start it elects itself, and commits with it everything that the log holds. That
-//! may be one block more than was committed: nobody else has signed another one there, or the chain
-//! outside shows it, which is to be looked at first.
+//! Raft cannot change the membership without a quorum, because it cannot know that the other members are
+//! gone. An operator can know that. Recovery appends a membership entry that makes the survivor the only
+//! voter. At its next start, the survivor elects itself and commits its whole log.
+//!
+//! The log may end with one block that was never committed. Committing it is safe unless another member
+//! signed a different block at that height, so check the published chain first.
 
 use std::collections::BTreeMap;
 
@@ -20,42 +21,43 @@ use crate::raft_types::{Entry, Membership, log_id};
 use crate::records::{VoteRecord, meta, number_key};
 use crate::store::Store;
 
-/// What a member of a cluster has, when it is all that is left.
+/// The state of a surviving member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rest {
-    /// The last block in its log.
+    /// The last block in the member's log.
     pub last: (Height, Hash),
-    /// The last one that it knows to be committed.
+    /// The highest block that the member knows to be committed.
     pub committed: Height,
-    /// The blocks above that, up to the last one.
+    /// The blocks in the log above `committed`.
     pub above: Vec<(Height, Hash)>,
-    /// The end of its log: of several members that are left, the one with the highest has everything.
+    /// The last log entry. If several members survive, the one with the highest value has the most complete
+    /// log.
     pub log: (Term, LogIndex),
     pub own: Member,
-    /// The other members, learners too.
+    /// The other members, including learners.
     pub others: Vec<Member>,
 }
 
-/// Why a store cannot be that of all that is left. Nothing was changed.
+/// The reason why a member cannot be recovered. The store is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecoverError {
-    /// It has no cluster.
+    /// The store belongs to no cluster.
     #[error("this store belongs to no cluster")]
     NoCluster,
-    /// The cluster does not know it.
+    /// This node is not in the cluster's membership.
     #[error("this node is no member of its cluster: recover a member instead")]
     NoMember,
-    /// There are no others.
+    /// This node is already the only member.
     #[error("this node is the only member of its cluster: start it, there is nothing to recover")]
     Alone,
-    /// Blocks are not here.
+    /// The store lacks this number of block bodies.
     #[error(
         "this member lacks {0} older blocks, but may be the only one with the newest: recover another remaining member, and \
          keep this one's disk. If there is no other, DA and full nodes have the chain: with this member stopped, restore the \
          sequencer from them (docs/guides/full-node.md). That may sign the last blocks again, if only this member has them"
     )]
     Missing(u64),
-    /// The membership contradicts itself.
+    /// The new membership is invalid.
     #[error("invalid membership: {0}")]
     Membership(String),
     /// The store failed.
@@ -64,11 +66,11 @@ pub enum RecoverError {
 }
 
 impl Store {
-    /// What this member has.
+    /// Returns the state that a recovery would start from, without changing the store.
     ///
     /// # Errors
     ///
-    /// `RecoverError` when it cannot go on alone.
+    /// Returns an error if this member cannot be recovered. See `RecoverError`.
     pub fn rest(&self) -> Result<Rest, RecoverError> {
         if self.cluster().is_none() {
             return Err(RecoverError::NoCluster);
@@ -101,22 +103,22 @@ impl Store {
         Ok(Rest { last, committed: tip.height, above, log, own, others })
     }
 
-    /// Makes this member the only one of another cluster, in which the chain goes on. Durable when it
-    /// returns, and done whole or not at all. The store must be opened anew afterwards, before anything
-    /// else is done with it.
+    /// Makes this node the only member of a new cluster that continues the chain.
     ///
-    /// The cluster is another one so that members of the old one that come back are refused.
+    /// The change is atomic and durable on return. The store must be closed and opened again before any
+    /// further use. The new cluster ID ensures that returning members of the old cluster are refused.
     ///
     /// # Errors
     ///
-    /// `RecoverError` when it cannot go on alone.
+    /// Returns an error if this member cannot be recovered. See `RecoverError`.
     pub async fn go_on_alone(&self, cluster: Uuid) -> Result<Rest, RecoverError> {
         let rest = self.rest()?;
         let inner = &*self.inner;
         let id = MemberId::of(inner.identity.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, rest.own.clone())]))
             .map_err(|error| RecoverError::Membership(error.to_string()))?;
-        // A term of its own: the others may have had another entry at this index in the last one.
+        // Use a new term, because other members may have had a different entry at this index in the last
+        // term.
         let (term, index) = {
             let log = inner.log.lock();
             let (last, vote) =
@@ -127,7 +129,8 @@ impl Store {
         let entry = Entry { log_id, payload: EntryPayload::Membership(membership) };
         let mut batch = Batch::default();
         batch.put(Family::Log, number_key(log_id.index), encode(&record_of(&entry)));
-        // As one that stood in that term, and was not elected.
+        // Store the vote of an unelected candidate in that term, so that the next election uses a higher
+        // term.
         let vote = VoteRecord { term, voted_for: id, committed: false };
         batch.put(Family::Meta, meta::VOTE, encode(&vote));
         batch.put(Family::Meta, meta::CLUSTER, encode(&cluster));

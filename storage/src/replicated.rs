@@ -1,4 +1,4 @@
-//! The state that follows from the log alone, for comparing members.
+//! The part of a member's state that depends only on the Raft log. Used to compare members.
 
 use std::fmt::{Debug, Write};
 use std::sync::Arc;
@@ -10,44 +10,46 @@ use crate::chain::Chain;
 use crate::raft_types::StoredMembership;
 use crate::records::Applied;
 
-/// What a member has after the last log entry that it applied. It is the same on every member that applied the same
-/// entries, whether one by one or by a snapshot (P5).
+/// A member's state after its last applied log entry.
+///
+/// The state is identical on all members that have applied the same entries, whether one by one or through a
+/// snapshot (P5).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replicated {
-    /// The last applied entry; `None` before the first.
+    /// The last applied entry; `None` if no entry has been applied.
     pub log: Option<(LogIndex, Term)>,
-    /// The last block.
+    /// The last applied block.
     pub tip: Tip,
-    /// How far the chain is on DA.
+    /// The progress of DA submission and inclusion.
     pub da: DaProgress,
-    /// The position of forced inclusion.
+    /// The forced-inclusion position.
     pub forced: ForcedPosition,
-    /// The version of log entries in force.
+    /// The active log entry version.
     pub command_version: u8,
-    /// The reason of a pause, while production is paused.
+    /// The operator's reason for pausing production; `None` if not paused.
     pub pause: Option<Arc<str>>,
-    /// The members.
+    /// The applied membership.
     pub membership: StoredMembership,
 }
 
 impl Replicated {
     pub(crate) fn of(chain: &Chain) -> Self {
-        // Every field is named: whoever adds one decides whether members must agree in it.
+        // The pattern lists every field, so adding one forces a decision on whether members must agree on it.
         let Chain {
             applied: Applied { log, tip, da, forced },
             membership,
             command_version,
             pause,
-            // A member's own: who signed what it holds, which bodies it lacks, what it keeps in memory.
+            // Local state: who signed the stored blocks, missing bodies, and the block cache.
             others_sign: _,
             missing: _,
             recent: _,
-            // Of nodes that follow; they have no log.
+            // Used only by full and light nodes, which have no Raft log.
             follow: _,
             bases: _,
             evidence: _,
             left_out: _,
-            // Not part of a snapshot: a member that continues from one waits for the next note.
+            // Not included in snapshots. A member that installs a snapshot waits for the next DA note.
             da_notes: _,
             pruned: _,
         } = chain;
@@ -62,7 +64,8 @@ impl Replicated {
         }
     }
 
-    /// The fields in which another member's state differs, with both values; `None` when all are equal.
+    /// Describes the fields that differ from `other`, with both values. Returns `None` if the states are
+    /// equal.
     #[must_use]
     pub fn difference(&self, other: &Self) -> Option<String> {
         if self == other {

@@ -1,4 +1,4 @@
-//! The store on a real disk: one RocksDB, one write-ahead log, never disabled (P4).
+//! The RocksDB backend. All column families share one write-ahead log, which is never disabled (P4).
 
 use std::fs::File;
 use std::io;
@@ -21,26 +21,29 @@ use crate::backend::{
 use crate::memory::is_empty;
 
 const MIB: usize = 1 << 20;
-/// Values from this size on lie in blob files: compaction does not copy block bodies around.
+/// Minimum size in bytes of a block body stored in a blob file. Blob files keep compaction from rewriting
+/// large bodies.
 const BLOB_FROM: u64 = 4 * 1024;
 
-/// A file in the directory for as long as its database is being made.
+/// The name of a marker file that exists while the database is being created.
 const UNFINISHED: &str = "UNFINISHED";
 
-/// A RocksDB directory.
+/// A RocksDB database in a directory.
 pub struct Rocks {
-    /// `None` once closed, and while it is being opened again. Nothing slow happens under this lock:
-    /// readers are on threads that must go on.
+    /// The database; `None` after closing and during a reopen. Never do slow work under this lock, because
+    /// readers run on threads that must not block.
     db: RwLock<Option<Arc<DB>>>,
-    /// Read while the database is used, which takes as long as the device does. Whoever lets go of the
-    /// database takes it out first, so that nobody comes anew, and then waits here for those who use it.
+    /// Read-locked for the duration of each database call, however slow the device is.
+    ///
+    /// `close_db` first empties `db` to stop new calls. It then write-locks this field to wait for the calls
+    /// in progress.
     in_use: RwLock<()>,
-    /// One at a time lets go of it or takes it.
+    /// Serializes `close` and `reopen`.
     turn: Mutex<()>,
-    /// Closed for ever.
+    /// Whether the backend is closed permanently.
     closed: AtomicBool,
     path: PathBuf,
-    /// Changes only while `db` is locked for writing.
+    /// The number of reopens. Changes only while `db` is write-locked.
     generation: AtomicU64,
 }
 
@@ -51,11 +54,13 @@ impl std::fmt::Debug for Rocks {
 }
 
 impl Rocks {
-    /// Opens a directory and takes its lock; makes what is missing.
+    /// Opens the database in a directory and takes its lock. Creates the database and its column families if
+    /// they are missing.
     ///
     /// # Errors
     ///
-    /// `Io` also when another process has the directory open (see `is_lock_error`).
+    /// Returns an error if the database cannot be opened. If another process has it open, the error is `Io`
+    /// (see `is_lock_error`).
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let mut create = options();
         create.create_if_missing(true);
@@ -70,52 +75,53 @@ impl Rocks {
         })
     }
 
-    /// Whether a directory holds a database that was made to its end.
+    /// Returns `true` if the directory holds a fully created database.
     #[must_use]
     pub fn exists(path: &Path) -> bool {
         path.join("CURRENT").exists() && !path.join(UNFINISHED).exists()
     }
 
-    /// Reads one value of a database that may be in use, and changes nothing there.
+    /// Reads one value in read-only mode. The database may be in use by another process.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the directory holds no readable database.
+    /// Returns an error if the directory does not hold a readable database.
     pub(crate) fn peek(path: &Path, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let db = DB::open_cf_for_read_only(&Options::default(), path, [family.name()], false);
         get(&db.map_err(|error| store_error(&error))?, family, key)
     }
 
-    /// Says that the database in a directory is being made: cut short, it is none. Durable when it returns.
+    /// Durably marks the database in a directory as being created. `exists` returns `false` until `finish` is
+    /// called.
     ///
     /// # Errors
     ///
-    /// The system's, when it cannot be written.
+    /// Returns an error if the marker file cannot be written.
     pub fn begin(path: &Path) -> io::Result<()> {
         File::create(path.join(UNFINISHED))?.sync_all()?;
         File::open(path)?.sync_all()
     }
 
-    /// The database is whole. Durable when it returns.
+    /// Durably marks the database as fully created.
     ///
     /// # Errors
     ///
-    /// As `begin`.
+    /// Returns an error if the marker file cannot be removed.
     pub fn finish(path: &Path) -> io::Result<()> {
         std::fs::remove_file(path.join(UNFINISHED))?;
         File::open(path)?.sync_all()
     }
 
-    /// The database, for one use.
+    /// Borrows the database for one call.
     fn db(&self) -> Result<InUse<'_>, StoreError> {
         let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
         let db_here = db.as_ref().ok_or_else(|| self.gone())?.clone();
-        // Nobody waits for this lock while there is a database to use.
+        // This never blocks: `in_use` is write-locked only after `db` has been emptied.
         let until_here = self.in_use.read().unwrap_or_else(PoisonError::into_inner);
         Ok(InUse { db: db_here, _until_here: until_here })
     }
 
-    /// Why there is none.
+    /// Returns the error for a call made while `db` is `None`.
     fn gone(&self) -> StoreError {
         match self.closed.load(Ordering::Relaxed) {
             true => StoreError::closed(),
@@ -123,7 +129,8 @@ impl Rocks {
         }
     }
 
-    /// Lets go of the database; its lock is released when this returns.
+    /// Closes the database after the calls in progress have finished. The directory lock is released on
+    /// return.
     fn let_go(&self) {
         let before = self.db.write().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(db) = before {
@@ -133,9 +140,9 @@ impl Rocks {
     }
 }
 
-/// The database while somebody uses it.
+/// A guard that keeps the database open during a call.
 struct InUse<'a> {
-    // Dropped before the lock is released: the last one out closes it.
+    // Declared first so that it is dropped before the lock guard. `close_db` then holds the last reference.
     db: Arc<DB>,
     _until_here: RwLockReadGuard<'a, ()>,
 }
@@ -159,7 +166,7 @@ fn open(path: &Path, options: &Options) -> Result<DB, StoreError> {
 fn options() -> Options {
     let mut options = Options::default();
     options.create_missing_column_families(true);
-    // After a power cut the surviving writes are a prefix of all writes: what P4 builds on.
+    // P4 relies on this mode: the writes that survive a power loss are a prefix of all writes.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_manual_wal_flush(false);
     options.set_max_total_wal_size(128 * MIB as u64);
@@ -174,8 +181,9 @@ fn options() -> Options {
 fn family_options(family: Family, cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
-    // Filters and indices grow with the chain: in the cache they have its bound. In parts, a read needs a few
-    // kilobytes of them; whole ones are half a megabyte each, and would push each other out of the cache.
+    // Filters and indices grow with the chain, so keep them in the block cache to bound their memory.
+    // Partition them so that a read loads only a few kilobytes. Unpartitioned, they take half a megabyte each
+    // and would evict each other.
     table.set_cache_index_and_filter_blocks(true);
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
@@ -186,7 +194,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
-    // What a flush frees at once, and what resident memory swings by under load (docs/testing.md).
+    // A flush frees this much at once, so it determines how far resident memory fluctuates under load
+    // (docs/testing.md).
     options.set_write_buffer_size(8 * MIB);
     match family {
         Family::Bodies => {
@@ -208,7 +217,7 @@ fn store_error(error: &Error) -> StoreError {
         return StoreError::Full(text);
     }
     match error.kind() {
-        // What the system refuses while options are compared comes as a wrong argument.
+        // RocksDB reports an I/O error during its options check as an invalid argument.
         ErrorKind::InvalidArgument if text.contains("IO error:") => StoreError::Io(text),
         ErrorKind::Corruption | ErrorKind::InvalidArgument | ErrorKind::NotSupported => {
             StoreError::Corrupt(text)
@@ -217,7 +226,7 @@ fn store_error(error: &Error) -> StoreError {
     }
 }
 
-/// Whether an error says that the directory is open already, here or in another process.
+/// Returns `true` if the error means that this or another process already has the database open.
 #[must_use]
 pub fn is_lock_error(error: &StoreError) -> bool {
     matches!(error, StoreError::Io(text) if text.contains("LOCK") && text.to_lowercase().contains("lock "))
@@ -228,7 +237,8 @@ fn get(db: &DB, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>
     Ok(value.map(Bytes::from))
 }
 
-/// At least what an operation takes in a batch: growing one copies a whole block.
+/// Returns an upper bound for an operation's size in a write batch. Batches are preallocated, because growing
+/// one would copy a whole block.
 fn bytes_of(operation: &Operation) -> usize {
     const FRAME: usize = 24;
     match operation {
@@ -309,14 +319,15 @@ impl Backend for Rocks {
         db.flush_wal(true).map_err(|error| store_error(&error))
     }
 
-    /// Whoever closes or reopens the database waits for the view, which notices that at the next keys.
+    /// `close` and `reopen` wait for the view. The view detects them within `CLOSE_CHECK_INTERVAL_KEYS` keys
+    /// and fails.
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
         let db = self.db()?;
         read(&Frozen { rocks: self, db: &db, snapshot: db.snapshot() })
     }
 
-    /// The memory tables that the replay of the write-ahead log fills are flushed and synced by
-    /// RocksDB: what is visible afterwards is durable, also when the sync before had failed.
+    /// RocksDB flushes and syncs the memtables that it recovers from the write-ahead log. All visible data is
+    /// therefore durable afterwards, even if the last sync failed.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
         if self.closed.load(Ordering::Relaxed) {
@@ -346,14 +357,14 @@ impl Backend for Rocks {
     }
 }
 
-/// The database as it was at one moment.
+/// A point-in-time view of the database.
 struct Frozen<'a> {
     rocks: &'a Rocks,
     db: &'a DB,
     snapshot: Snapshot<'a>,
 }
 
-/// Keys between two looks at whether the database is to be closed.
+/// Number of keys that a view visits between checks for a pending close.
 const KEYS_AT_A_TIME: usize = 256;
 
 impl View for Frozen<'_> {
@@ -367,7 +378,7 @@ impl View for Frozen<'_> {
             return Ok(());
         }
         let mut read = within(&range);
-        // The cache belongs to those who serve clients and make blocks.
+        // Do not evict the cached data that client requests and block production use.
         read.fill_cache(false);
         read.set_readahead_size(MIB);
         let mut keys = self.snapshot.raw_iterator_cf_opt(family_handle(self.db, family), read);
@@ -389,7 +400,7 @@ impl View for Frozen<'_> {
     }
 }
 
-/// Options that read a range only.
+/// Returns read options that restrict an iterator to `range`.
 fn within(range: &(Bound<&[u8]>, Bound<&[u8]>)) -> ReadOptions {
     let mut read = ReadOptions::default();
     match range.0 {
@@ -405,7 +416,7 @@ fn within(range: &(Bound<&[u8]>, Bound<&[u8]>)) -> ReadOptions {
     read
 }
 
-/// The smallest key greater than this one.
+/// Returns the smallest key greater than `key`.
 fn successor(key: &[u8]) -> Vec<u8> {
     let mut next = key.to_vec();
     next.push(0);
@@ -420,10 +431,10 @@ mod tests {
 
     use super::*;
 
-    /// A place that is armed is armed for every test.
+    /// Serializes the tests, because fail points are global to the process.
     static TURN: Mutex<()> = Mutex::new(());
 
-    /// What a reader on another thread is told once there is no database.
+    /// Reads on another thread until the database is unavailable, and returns the resulting error.
     fn refused_elsewhere(rocks: &Arc<Rocks>) -> Result<StoreError, RecvTimeoutError> {
         let (tell, told) = channel();
         let rocks = rocks.clone();
@@ -438,7 +449,8 @@ mod tests {
         told.recv_timeout(Duration::from_secs(10))
     }
 
-    /// A device that hangs in a call, and a store that is opened again because of another failure.
+    /// One call hangs on the device while an unrelated failure triggers a reopen. New reads must fail instead
+    /// of blocking.
     #[test]
     fn nobody_waits_for_a_store_that_waits_for_its_device() {
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -455,7 +467,8 @@ mod tests {
         assert_eq!(rocks.generation(), 1);
     }
 
-    /// Replaying a write-ahead log takes as long as it takes; the threads of the actors read meanwhile.
+    /// Replaying the write-ahead log can take a long time. Reads from actor threads must not block during the
+    /// replay.
     #[test]
     fn nobody_waits_for_a_store_that_is_being_opened_again() {
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);

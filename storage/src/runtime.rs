@@ -1,6 +1,6 @@
-//! openraft's runtime: tokio, with chance that comes from a seed when one is set.
+//! The async runtime for openraft: tokio with a random number generator that can be seeded.
 //!
-//! openraft draws its election time-outs; in a simulation they must come from the run's seed.
+//! openraft randomizes its election timeouts. Simulations seed the generator to make runs reproducible.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -12,36 +12,39 @@ use rand::rngs::{SmallRng, ThreadRng};
 use rand::{SeedableRng, TryRng};
 
 thread_local! {
-    /// What the next generator on this thread is seeded with; `None`: the machine's entropy.
+    /// The seed for the next generator on this thread. `None` selects system entropy.
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
-    /// Whether tasks belong to the set of tasks they are started from.
+    /// Whether tasks are spawned on the current `LocalSet`.
     static TASK_SETS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// From now on what openraft starts on this thread belongs to the `LocalSet` it is started from,
-/// and ends with it. For simulations, where several nodes share a runtime and one crashes.
+/// Makes openraft spawn its tasks on this thread's current `LocalSet`, so that they end when the set is
+/// dropped.
+///
+/// Simulations use this to crash one of several nodes that share a runtime.
 pub fn keep_to_task_sets(keep: bool) {
     TASK_SETS.set(keep);
 }
 
-/// From now on what openraft draws on this thread follows from this seed. For simulations, which
-/// run every node on one thread; `None` goes back to the machine's entropy.
+/// Seeds openraft's random numbers on this thread. `None` restores system entropy.
+///
+/// Intended for simulations, which run all nodes on one thread.
 pub fn seed_chance(seed: Option<u64>) {
     SEED.set(seed);
 }
 
-/// Tokio, as openraft's runtime.
+/// The tokio runtime, adapted for openraft.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
 
-/// Where one draw comes from.
+/// A source of random numbers.
 #[derive(Debug)]
 enum Source {
     Seeded(Box<SmallRng>),
     Entropy(ThreadRng),
 }
 
-/// A generator for openraft.
+/// The random number generator for openraft.
 #[derive(Debug)]
 pub struct Chance(Source);
 
@@ -50,7 +53,8 @@ impl Chance {
     fn next() -> Self {
         match SEED.get() {
             Some(seed) => {
-                // Each generator has a seed of its own: the golden ratio walks through all of them.
+                // Give each generator its own seed. The golden-ratio increment cycles through all `u64`
+                // values.
                 SEED.set(Some(seed.wrapping_add(0x9e37_79b9_7f4a_7c15)));
                 Self(Source::Seeded(Box::new(SmallRng::seed_from_u64(seed))))
             }

@@ -1,8 +1,11 @@
-//! The snapshots of the engine's state that a node keeps: its own, and one that it fetches.
+//! Creates and stores snapshots of the engine's state, including snapshots fetched from peers.
 //!
-//! A snapshot is a folder: `manifest`, numbered chunks, and `next`, the signed header that commits to the state. It
-//! is written from a view of the store, on a thread of its own, so blocks go on. `next` comes last, once the
-//! snapshot's block is final: a folder without it is no snapshot yet.
+//! A snapshot is a folder with a `manifest`, numbered chunks, and `next`, the signed header that commits to
+//! the state. A dedicated thread writes the chunks from a point-in-time view of the store, so block execution
+//! continues.
+//!
+//! A new snapshot moves from `Writing` to `Written` and then waits until its block is final. Writing `next`
+//! completes it. A folder without `next` is incomplete.
 
 mod directory;
 mod memory;
@@ -28,44 +31,44 @@ use crate::jobs::Completion;
 use crate::reader::Reader;
 use crate::state::{ChunkWriter, StateExport};
 
-/// A chunk is written once it has so many bytes. One record may make it larger.
+/// Default chunk size in bytes. The last record of a chunk may take it over this size.
 const CHUNK: usize = 1 << 20;
 
 const MANIFEST: &str = "manifest";
 const NEXT: &str = "next";
 
-/// Where snapshots are kept: a folder of named files for each height.
+/// File storage for snapshots, with one folder per height.
 pub trait SnapshotFiles: Send + Sync + 'static {
-    /// The heights that have a folder, ascending.
+    /// Returns the heights that have a folder, in ascending order.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the folders cannot be listed.
     fn heights(&self) -> io::Result<Vec<Height>>;
 
-    /// A file; `None` when there is none.
+    /// Reads a file. Returns `None` if it does not exist.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be read.
     fn read(&self, height: Height, name: &str) -> io::Result<Option<Bytes>>;
 
-    /// Writes a file whole or not at all. Durable when it returns, with every file of the folder before it.
+    /// Writes a file atomically. On return, this file and all earlier files in the folder are durable.
     ///
     /// # Errors
     ///
-    /// The system's; `StorageFull` also while little room is left.
+    /// Returns an error if the file cannot be written, or `StorageFull` if free space is low.
     fn write(&self, height: Height, name: &str, bytes: &[u8]) -> io::Result<()>;
 
-    /// Removes a folder, if it is there.
+    /// Removes a folder, if it exists.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the folder cannot be removed.
     fn remove(&self, height: Height) -> io::Result<()>;
 }
 
-/// Why there is no snapshot.
+/// An error from creating or reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The files cannot be read or written.
@@ -74,43 +77,43 @@ pub enum SnapshotError {
     /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// One is being written, or waits until its block is final.
+    /// Another snapshot is being written or is waiting for its block to become final.
     #[error("the snapshot at height {0} is not complete yet")]
     Pending(Height),
-    /// What is in a folder contradicts itself or the chain.
+    /// The snapshot is inconsistent or conflicts with the chain.
     #[error("invalid snapshot at height {height}: {reason}")]
     Wrong {
         height: Height,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
 }
 
-/// How far the newest snapshot is.
+/// The state of the snapshot being created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Making {
-    /// Nothing is on its way.
+    /// No snapshot is in progress.
     #[default]
     Idle,
-    /// The state at this height is being written.
+    /// The snapshot at this height is being written.
     Writing(Height),
-    /// It is written and waits until its block is final.
+    /// The snapshot is written and is waiting for its block to become final.
     Written(Height),
 }
 
-/// Called with the outcome of a snapshot, on the thread that wrote it.
+/// A callback that receives the result of writing a snapshot. It runs on the writing thread.
 pub type Written = Box<dyn FnOnce(Result<Manifest, SnapshotError>) + Send>;
 
-/// A snapshot on this node's disk.
+/// A snapshot stored on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
-    /// What it holds.
+    /// The description of the snapshot's contents.
     pub manifest: Manifest,
-    /// Its block is final, and the header that commits to its state is with it.
+    /// Whether the snapshot's block is final and the header that commits to its state is stored.
     pub is_complete: bool,
 }
 
-/// The snapshots of a node. Clones are the same.
+/// A handle to a node's state snapshots. Clones share the same state.
 #[derive(Clone)]
 pub struct Snapshots {
     files: Arc<dyn SnapshotFiles>,
@@ -118,7 +121,7 @@ pub struct Snapshots {
     keep: usize,
     chunk: usize,
     making: Arc<Mutex<Making>>,
-    /// The height of the newest complete one.
+    /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
 }
 
@@ -129,11 +132,12 @@ impl std::fmt::Debug for Snapshots {
 }
 
 impl Snapshots {
-    /// Snapshots of the chain with this genesis, of which so many complete ones are kept.
+    /// Opens the snapshots of the chain with this genesis hash. `keep` is the number of complete snapshots to
+    /// retain, at least one.
     ///
     /// # Errors
     ///
-    /// The system's, when they cannot be listed.
+    /// Returns an error if the existing snapshots cannot be listed or read.
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
         let newest = Arc::default();
         let (keep, making) = (keep.max(1), Arc::default());
@@ -149,7 +153,8 @@ impl Snapshots {
         Ok(snapshots)
     }
 
-    /// Writes chunks of about so many bytes. Nodes with other sizes have other manifests.
+    /// Sets the approximate chunk size in bytes. Nodes with different chunk sizes produce different
+    /// manifests.
     #[must_use]
     pub fn in_chunks_of(mut self, bytes: usize) -> Self {
         self.chunk = bytes;
@@ -160,17 +165,18 @@ impl Snapshots {
         self.making.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The height of the newest complete snapshot; `None` before the first.
+    /// Returns the height of the newest complete snapshot, if any.
     #[must_use]
     pub fn newest(&self) -> Option<Height> {
         Some(Height(self.newest.load(Ordering::Relaxed))).filter(|height| *height > Height(0))
     }
 
-    /// Removes the oldest complete snapshot: the store needs the room. Returns its height; `None`: there is none.
+    /// Frees disk space by removing the oldest snapshot other than the pending one. Returns its height, or
+    /// `None` if there is no such snapshot.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the snapshots cannot be listed or removed.
     pub fn make_room(&self) -> io::Result<Option<Height>> {
         let pending = self.pending();
         let complete = self.files.heights()?.into_iter().find(|height| Some(*height) != pending);
@@ -180,7 +186,7 @@ impl Snapshots {
         Ok(Some(height))
     }
 
-    /// The height of a snapshot that is not complete yet.
+    /// Returns the height of the snapshot that is being written or is waiting for its block to become final.
     #[must_use]
     pub fn pending(&self) -> Option<Height> {
         match *self.making() {
@@ -189,12 +195,14 @@ impl Snapshots {
         }
     }
 
-    /// Begins to write the state that the engine has in the store now. Returns when that state is held: blocks may
-    /// be executed from then on. `written` is called at the end.
+    /// Starts writing a snapshot of the engine's current state in `store`.
+    ///
+    /// Returns once a point-in-time view of the state exists. Block execution may resume at that point.
+    /// `written` is called when the write ends.
     ///
     /// # Errors
     ///
-    /// `Pending` while another one is not complete; when no thread can be started.
+    /// Returns `Pending` if another snapshot is incomplete, or `Files` if the thread cannot be spawned.
     pub fn begin(
         &self,
         store: Arc<dyn Backend>,
@@ -225,7 +233,7 @@ impl Snapshots {
                 let thread = std::thread::Builder::new().name("snapshot".into());
                 let spawned = thread.spawn(move || {
                     write(&mut || {
-                        // Whoever waits for it is still there.
+                        // The send cannot fail, because the caller is still waiting on the receiver.
                         let _ = held.send(());
                     });
                 });
@@ -233,7 +241,7 @@ impl Snapshots {
                     *self.making() = Making::Idle;
                     return Err(error.into());
                 }
-                // A thread that ended without it has reported why.
+                // If the thread ends without signalling, it has passed its error to `written`.
                 let _ = is_held.recv();
             }
         }
@@ -286,7 +294,7 @@ impl Snapshots {
             chunks.end()
         });
         if let Err(error) = finished {
-            // The disk may be full: what is there already is of no use.
+            // Remove the partial snapshot, which is useless and may be filling the disk.
             self.files.remove(height)?;
             return Err(error.into());
         }
@@ -304,12 +312,15 @@ impl Snapshots {
         Ok(manifest)
     }
 
-    /// Completes the snapshot that is written once its block is final and the chain has the header that commits to
-    /// it. Removes those that are too many. Returns the new one.
+    /// Completes the written snapshot, if its block is final and the next block's signed header is available.
+    ///
+    /// Returns the manifest of the completed snapshot. Also removes the old snapshots beyond the retention
+    /// limit.
     ///
     /// # Errors
     ///
-    /// `Wrong` when the chain commits to another state: the snapshot is removed.
+    /// Returns `Wrong` and removes the snapshot if the chain commits to a different state. Also returns an
+    /// error if the files or the store cannot be accessed.
     pub fn complete(&self, reader: &Reader, signer: &Signer) -> Result<Option<Manifest>, SnapshotError> {
         let Making::Written(height) = *self.making() else { return Ok(None) };
         if reader.da_progress().included < height {
@@ -337,32 +348,32 @@ impl Snapshots {
         read(height, MANIFEST, &bytes).map(Some)
     }
 
-    /// The snapshot at a height, once it is written.
+    /// Returns the snapshot at a height, if its manifest has been written.
     ///
     /// # Errors
     ///
-    /// When its files cannot be read.
+    /// Returns an error if the snapshot's files cannot be read.
     pub fn kept(&self, height: Height) -> Result<Option<Kept>, SnapshotError> {
         let Some(manifest) = self.manifest(height)? else { return Ok(None) };
         let is_complete = self.files.read(height, NEXT)?.is_some();
         Ok(Some(Kept { manifest, is_complete }))
     }
 
-    /// All snapshots that are written, by height.
+    /// Returns all snapshots that have a manifest, in ascending order of height.
     ///
     /// # Errors
     ///
-    /// When the files cannot be read.
+    /// Returns an error if the files cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, SnapshotError> {
         let heights = self.files.heights()?.into_iter();
         heights.filter_map(|height| self.kept(height).transpose()).collect()
     }
 
-    /// The heights of snapshots of which some chunks were fetched.
+    /// Returns the heights of partially fetched snapshots.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the files cannot be read.
     pub fn begun(&self) -> io::Result<Vec<Height>> {
         let pending = self.pending();
         let mut begun = vec![];
@@ -374,11 +385,11 @@ impl Snapshots {
         Ok(begun)
     }
 
-    /// The complete snapshots from a height on, the newest first.
+    /// Returns the complete snapshots at or above `from`, newest first.
     ///
     /// # Errors
     ///
-    /// When the files cannot be read.
+    /// Returns an error if the files cannot be read.
     pub fn offers(&self, from: Height) -> Result<Vec<Offer>, SnapshotError> {
         let heights = self.files.heights()?.into_iter().rev().filter(|height| *height >= from);
         let mut offers = vec![];
@@ -390,11 +401,11 @@ impl Snapshots {
         Ok(offers)
     }
 
-    /// The complete snapshot at a height.
+    /// Returns the snapshot at a height, if it is complete.
     ///
     /// # Errors
     ///
-    /// When its files cannot be read.
+    /// Returns an error if the snapshot's files cannot be read or belong to another chain or height.
     pub fn offer(&self, height: Height) -> Result<Option<Offer>, SnapshotError> {
         let Some(next) = self.files.read(height, NEXT)? else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else { return Ok(None) };
@@ -406,30 +417,30 @@ impl Snapshots {
         Ok(Some(Offer { manifest, next }))
     }
 
-    /// A chunk; `None` when it is not here or not what its hash says.
+    /// Reads a chunk. Returns `None` if the chunk is missing or does not match `hash`.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be read.
     pub fn chunk(&self, height: Height, index: u32, hash: Hash) -> io::Result<Option<Bytes>> {
         let found = self.files.read(height, &chunk_name(index))?;
         Ok(found.filter(|chunk| Hash::of(chunk) == hash))
     }
 
-    /// Keeps a chunk of a snapshot that is being fetched.
+    /// Stores a chunk of a snapshot that is being fetched.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be written.
     pub fn keep_chunk(&self, height: Height, index: u32, chunk: &[u8]) -> io::Result<()> {
         self.files.write(height, &chunk_name(index), chunk)
     }
 
-    /// A fetched snapshot is whole and was checked: from now on this node offers it, too.
+    /// Marks a fully fetched and verified snapshot as complete, so that this node also offers it to peers.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the files cannot be written or old snapshots cannot be removed.
     pub fn adopt(&self, offer: &Offer) -> Result<(), SnapshotError> {
         let height = offer.manifest.height;
         self.files.write(height, MANIFEST, &codec::encode(&offer.manifest))?;
@@ -442,7 +453,7 @@ impl Snapshots {
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the folder cannot be removed.
     pub fn remove(&self, height: Height) -> io::Result<()> {
         let mut making = self.making();
         if *making == Making::Written(height) {
@@ -451,13 +462,13 @@ impl Snapshots {
         self.files.remove(height)
     }
 
-    /// Keeps the newest complete ones and what is being made; the rest is older, or was never finished.
+    /// Removes all snapshots except the pending one and the newest `keep` complete ones.
     fn remove_old(&self) -> Result<(), SnapshotError> {
         let mut complete = 0;
         for height in self.files.heights()?.into_iter().rev() {
             let is_complete = self.files.read(height, NEXT)?.is_some();
             complete += usize::from(is_complete);
-            // The next snapshot may have begun meanwhile.
+            // Check `pending` for each folder, because a new snapshot may start during the loop.
             if Some(height) != self.pending() && (!is_complete || complete > self.keep) {
                 self.files.remove(height)?;
             }
@@ -479,7 +490,7 @@ fn read<T: serde::de::DeserializeOwned>(
         .map_err(|error| SnapshotError::Wrong { height, reason: format!("{name} is damaged: {error}") })
 }
 
-/// Writes records as chunks.
+/// Packs records into chunks and writes each chunk to a file.
 struct Chunks<'a> {
     files: &'a dyn SnapshotFiles,
     limit: usize,

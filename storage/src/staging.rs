@@ -1,9 +1,11 @@
-//! Where the state of a snapshot is put together, beside that of the engine, until it is checked.
+//! The staging area, where a state snapshot is assembled and verified before it replaces the engine's state.
 //!
-//! The staging area holds the engine's four families a second time, under keys of `Family::Bodies` that no block
-//! has: a column family of its own would keep older versions of baton from opening the store. Only a state whose
-//! root was checked takes the place of the engine's. That is done in parts; a crash in the middle leaves an empty
-//! engine, which executes from genesis or takes the snapshot again.
+//! The area mirrors the engine's four column families under a reserved key prefix in `Family::Bodies`. A
+//! separate column family would prevent older versions of baton from opening the store.
+//!
+//! The staged state replaces the engine's state only after its root has been verified. The replacement takes
+//! several batches. A crash between them leaves an empty engine, which then executes from genesis or installs
+//! the snapshot again.
 
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -17,17 +19,18 @@ use crate::records::meta;
 use crate::state::tag;
 use crate::store::Inner;
 
-/// Heights of blocks never begin with these bytes.
+/// The key prefix of staged records. It cannot collide with a body's key, because no block reaches this
+/// height.
 const PREFIX: [u8; 8] = [0xff; 8];
 
-/// Bytes and records that take the place of the engine's state at a time.
+/// Limits for one batch of a replacement, in bytes and in records.
 const PART_BYTES: usize = 1 << 20;
 const PART_RECORDS: usize = 8192;
 
-/// Where the store names the app whose state it holds. It stays when the state is replaced.
+/// The key in `Family::KvMeta` that names the app that owns the state. A replacement preserves this key.
 pub const OWNER: &[u8] = b"app";
 
-/// The staging area of a store. Clones are the same.
+/// A handle to a store's staging area. Clones share the same area.
 #[derive(Clone)]
 pub struct Staging {
     inner: Arc<Inner>,
@@ -39,7 +42,7 @@ impl std::fmt::Debug for Staging {
     }
 }
 
-/// How far the staged state has taken the place of the engine's.
+/// A cursor that tracks the progress of a state replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
     generation: u64,
@@ -55,13 +58,13 @@ impl Staging {
         &*self.inner.backend
     }
 
-    /// Empties the staging area and returns it, as an engine sees its own families.
+    /// Clears the staging area and returns a backend that maps the engine's column families into it.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn begin(&self) -> Result<Arc<dyn Backend>, StoreError> {
-        // An engine whose state was being replaced has none.
+        // An unfinished replacement leaves a partial state, which must be discarded.
         if self.backend().get(Family::Meta, meta::REPLACING_STATE)?.is_some() {
             self.clear_engine()?;
         }
@@ -71,12 +74,12 @@ impl Staging {
         Ok(Arc::new(Staged { inner: self.inner.clone(), generation: self.backend().generation() }))
     }
 
-    /// Removes the engine's state: what is staged takes its place. From here on the engine has none until `replace`
-    /// returns `None`.
+    /// Deletes the engine's state and starts replacing it with the staged state. The engine has no valid
+    /// state until `replace` returns `None`.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn begin_replacing(&self) -> Result<Replacement, StoreError> {
         let generation = self.backend().generation();
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
@@ -87,11 +90,13 @@ impl Staging {
         Ok(Replacement { generation, after: Bytes::copy_from_slice(&PREFIX) })
     }
 
-    /// Moves the next part; `None` when all of it is in place.
+    /// Copies the next batch of staged records into the engine's column families. Returns `None` when the
+    /// replacement is complete.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the store was opened again meanwhile. Then begin anew.
+    /// Returns an error if the device fails or the store was reopened during the replacement. The caller must
+    /// then start over.
     pub fn replace(&self, at: Replacement) -> Result<Option<Replacement>, StoreError> {
         let Replacement { generation, after } = at;
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
@@ -103,7 +108,7 @@ impl Staging {
                 let family = Family::ENGINE[usize::from(key[PREFIX.len()])];
                 bytes += key.len() + value.len();
                 let own = &key[PREFIX.len() + 1..];
-                // Whose state it is, the node knows itself.
+                // Keep this node's own app name instead of the snapshot's.
                 if (family, own) != (Family::KvMeta, OWNER) {
                     batch.put(family, Bytes::copy_from_slice(own), Bytes::copy_from_slice(value));
                 }
@@ -120,17 +125,17 @@ impl Staging {
         }
         self.inner.seen(self.backend().write(batch))?;
         if last.is_none() {
-            // The engine reads its position again.
+            // A new generation makes the engine reload its position.
             self.inner.states.fetch_add(1, Ordering::Relaxed);
         }
         Ok(last.map(|after| Replacement { generation, after }))
     }
 
-    /// Removes the engine's state, which turned out to be wrong, and what is staged.
+    /// Deletes the engine's state and the staged state. Used when the engine's state turns out to be invalid.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn clear_engine(&self) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         abandon(self.backend(), &mut batch)?;
@@ -188,15 +193,17 @@ fn staged_end() -> Bytes {
     [&PREFIX[..], &[0xff]].concat().into()
 }
 
-/// The key of a staged record.
+/// Returns the key under which an engine record is staged.
 fn staged_key(family: Family, key: &[u8]) -> Bytes {
     [&PREFIX[..], &[tag(family)], key].concat().into()
 }
 
-/// The engine's families in the staging area. There is nothing else behind it.
+/// A backend that maps the engine's column families into the staging area. It supports no other column
+/// families.
 struct Staged {
     inner: Arc<Inner>,
-    /// What was written in an earlier one may be lost.
+    /// The backend's generation when staging began. Writes fail after a reopen, which may have lost staged
+    /// records.
     generation: u64,
 }
 

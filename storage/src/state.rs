@@ -1,4 +1,4 @@
-//! The state of an engine as a snapshot carries it: records of the four families that belong to engines.
+//! The format of state snapshots: records from the engine's four column families, packed into chunks.
 
 use std::ops::Bound;
 
@@ -6,13 +6,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::backend::{Family, StoreError};
 
-/// The format of a chunk, its first byte.
+/// The chunk format version, stored as the first byte of each chunk.
 const FORMAT: u8 = 1;
 
-/// What a record takes beside its key and value.
+/// Size of a record's prefix in bytes: family tag, key length and value length.
 const FRAME: usize = 9;
 
-/// One key and its value.
+/// A key-value pair of the engine's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// One of [`Family::ENGINE`].
@@ -21,25 +21,25 @@ pub struct Record {
     pub value: Bytes,
 }
 
-/// Keys of one family.
+/// A range of keys in one column family.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     /// One of [`Family::ENGINE`].
     pub family: Family,
-    /// The first key.
+    /// The inclusive start of the range.
     pub from: Bytes,
-    /// The first key behind the range; `None`: it goes to the end.
+    /// The exclusive end of the range; `None` if unbounded.
     pub to: Option<Bytes>,
 }
 
 impl KeyRange {
-    /// All keys of a family.
+    /// Returns the range of all keys in a column family.
     #[must_use]
     pub const fn all(family: Family) -> Self {
         Self { family, from: Bytes::new(), to: None }
     }
 
-    /// As `Backend::scan` takes it.
+    /// Returns the bounds in the form that `Backend::scan` takes.
     #[must_use]
     pub fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let to = self.to.as_ref().map_or(Bound::Unbounded, |to| Bound::Excluded(&to[..]));
@@ -47,25 +47,27 @@ impl KeyRange {
     }
 }
 
-/// What of a store is the state of its engine.
+/// The data that an engine exports into a state snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StateExport {
-    /// Keys that are taken as they are, in this order.
+    /// Key ranges that are copied from the store unchanged, in this order.
     pub ranges: Vec<KeyRange>,
-    /// Records that come after them: what the engine stores about itself, without anything that differs between
-    /// nodes at the same height. Nodes whose snapshots are equal serve them to each other's readers in turns.
+    /// The engine's metadata, written after the ranges.
+    ///
+    /// These records must be identical on all nodes at the same height. Identical snapshots let a node fetch
+    /// chunks from several peers in turn.
     pub records: Vec<Record>,
 }
 
 impl StateExport {
-    /// Everything in the engine's families.
+    /// Returns an export of all of the engine's column families.
     #[must_use]
     pub fn everything() -> Self {
         Self { ranges: Family::ENGINE.map(KeyRange::all).to_vec(), records: vec![] }
     }
 }
 
-/// Collects records until there are enough for a chunk.
+/// Encodes records into a chunk.
 #[derive(Debug)]
 pub(crate) struct ChunkWriter {
     bytes: BytesMut,
@@ -76,7 +78,7 @@ impl ChunkWriter {
         Self { bytes: BytesMut::from(&[FORMAT][..]) }
     }
 
-    /// Bytes so far.
+    /// Returns the current size of the chunk in bytes.
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }
@@ -95,17 +97,17 @@ impl ChunkWriter {
         self.bytes.put_slice(value);
     }
 
-    /// The chunk; the next one begins.
+    /// Returns the finished chunk and starts a new one.
     pub(crate) fn take(&mut self) -> Bytes {
         std::mem::replace(self, Self::new()).bytes.freeze()
     }
 }
 
-/// Reads a chunk. Keys and values share its memory.
+/// Decodes a chunk. The returned keys and values share the chunk's memory.
 ///
 /// # Errors
 ///
-/// `Corrupt` when it is none.
+/// Returns `Corrupt` if the chunk is malformed.
 pub fn records_in(chunk: &Bytes) -> Result<Vec<Record>, StoreError> {
     let malformed = || StoreError::Corrupt("a chunk of a snapshot is malformed".into());
     let mut rest = chunk.clone();
@@ -127,7 +129,7 @@ pub fn records_in(chunk: &Bytes) -> Result<Vec<Record>, StoreError> {
     Ok(records)
 }
 
-/// The number of an engine's family, in chunks and in keys of the staging area.
+/// Returns the byte that identifies an engine column family in chunks and in staging keys.
 pub(crate) fn tag(family: Family) -> u8 {
     let place = Family::ENGINE.iter().position(|other| *other == family);
     place.and_then(|place| u8::try_from(place).ok()).expect("a snapshot holds families of the engine only")

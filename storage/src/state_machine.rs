@@ -1,4 +1,7 @@
-//! openraft's state machine around the writer.
+//! openraft's state machine, implemented on top of the `Writer`.
+//!
+//! It receives committed entries and snapshots from openraft, and replies with the outcome (`Verdict`) of
+//! each entry.
 
 use std::io;
 
@@ -13,14 +16,16 @@ use crate::log_store::io_error;
 use crate::raft_types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::writer::Writer;
 
-/// Most entries that are applied in one batch.
+/// Maximum number of entries applied in one batch.
 const BATCH: usize = 64;
 
-/// A snapshot as openraft hands it around. The head is boxed: each of openraft's commands is as large as the
-/// largest, and it copies some of them for every message that it takes.
+/// A Raft snapshot in openraft's representation.
+///
+/// The `Head` is boxed to keep openraft's command enum small, because openraft copies several commands for
+/// every message.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Box<Head>>;
 
-/// Applies what is committed, and builds and installs snapshots.
+/// Applies committed entries, and builds and installs snapshots.
 #[derive(Clone, Debug)]
 pub struct StateMachine {
     writer: Writer,
@@ -31,8 +36,10 @@ impl StateMachine {
         Self { writer }
     }
 
-    /// Waits until an entry is in the write-ahead log. A leader may be told to apply before its
-    /// own append is written: an apply must never get ahead of its entry (P4).
+    /// Waits until an entry is in the write-ahead log.
+    ///
+    /// On the leader, openraft may apply an entry before the local append is written. The applied state must
+    /// never precede its entry in the write-ahead log (P4).
     async fn until_logged(&self, index: u64) -> Result<(), StoreError> {
         let inner = &self.writer.inner;
         let job = inner.log.lock().job_of(index);
@@ -57,7 +64,7 @@ fn snapshot(head: Head) -> Result<Snapshot, StoreError> {
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = Box<Head>;
 
-    /// Not durable when it returns; ahead in the write-ahead log of any later purge.
+    /// The snapshot is not synced, but it precedes any later log purge in the write-ahead log.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.writer.build_head().and_then(snapshot).map_err(io_error)
     }
@@ -72,7 +79,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((chain.applied.log.map(Into::into), chain.membership.clone()))
     }
 
-    /// Visible when it returns, not synced: see `Writer::commit`.
+    /// The changes are visible on return but not synced. See `Writer::commit`.
     async fn apply<Strm>(&mut self, entries: Strm) -> Result<(), io::Error>
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
@@ -111,7 +118,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.clone()
     }
 
-    /// Durable when it returns: the leader counts what the snapshot covers as stored here.
+    /// The snapshot is durable on return, because the leader then counts its entries as stored on this
+    /// member.
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, head: Box<Head>) -> Result<(), io::Error> {
         if head.meta().map_err(io_error)? != *meta {
             return Err(io::Error::new(

@@ -1,4 +1,4 @@
-//! What the storage thread is doing, for metrics and the watchdog.
+//! Statistics of the storage thread, for metrics and the watchdog.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -6,26 +6,26 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A moment's view of the storage jobs of one store.
+/// The current statistics of a store's write jobs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Syncs of the write-ahead log that succeeded.
+    /// Number of successful syncs of the write-ahead log.
     pub fsyncs: u64,
-    /// Groups of jobs that were written together.
+    /// Number of job groups written. The jobs of a group share one write.
     pub batches: u64,
-    /// Jobs taken.
+    /// Number of jobs submitted.
     pub jobs: u64,
-    /// Jobs waiting now.
+    /// Number of jobs currently queued.
     pub queue_length: u64,
-    /// How long the last sync took. Zero when jobs run inline: no clock is read then.
+    /// Duration of the last sync. Zero when jobs run inline, because that mode does not time syncs.
     pub last_fsync: Duration,
-    /// Time spent writing groups with log entries.
+    /// Time spent writing groups that contain log entries.
     pub append: Duration,
-    /// Time spent syncing those groups.
+    /// Time spent syncing groups that contain log entries.
     pub append_sync: Duration,
     /// Time spent applying committed entries.
     pub apply: Duration,
-    /// Since when the storage thread works on the group it has not finished.
+    /// Start time of the group in progress; `None` while the storage thread is idle.
     pub busy_since: Option<Instant>,
 }
 
@@ -34,7 +34,7 @@ pub struct Stats {
 pub(crate) struct Spent(AtomicU64);
 
 impl Spent {
-    /// Adds the time that the work takes.
+    /// Runs `work` and adds its duration to the total.
     pub(crate) fn on<T>(&self, work: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let result = work();

@@ -1,4 +1,7 @@
-//! Opening a store, and the handle everything else is reached through.
+//! Creates, opens and reopens a store. `Store` provides the handles for the log, the chain and the queue.
+//!
+//! The first error puts the store into a failed state, in which writes fail. `Store::reopen` clears that
+//! state. `Store::close` is final.
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -31,53 +34,54 @@ use crate::state_machine::StateMachine;
 use crate::stats::Stats;
 use crate::writer::{Notify, Writer};
 
-/// What to open, and for which chain.
+/// Options for opening or creating a store.
 #[derive(Clone, Debug)]
 pub struct OpenOptions {
-    /// The RocksDB directory; not used in memory.
+    /// The RocksDB directory. Ignored by in-memory stores.
     pub path: PathBuf,
-    /// The chain's name.
+    /// The expected chain ID.
     pub chain_id: String,
-    /// What the chain begins with.
+    /// The expected genesis.
     pub genesis: Genesis,
-    /// How storage jobs complete.
+    /// Whether storage jobs run on a dedicated thread or inline.
     pub completion: Completion,
 }
 
-/// Why a store was not opened.
+/// An error from opening or creating a store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// There is no store. An empty directory never forms a cluster by itself.
+    /// The directory holds no store. Opening never creates one, so that an empty directory cannot form a
+    /// cluster.
     #[error("there is no store in {0}: run `baton init` first")]
     NotInitialised(PathBuf),
-    /// There is a store already, where one should be made.
+    /// A store cannot be created because one already exists.
     #[error("a store already exists in {0}: nothing was changed")]
     AlreadyInitialised(PathBuf),
     /// The store belongs to another chain.
     #[error("the store belongs to {found}, not to {wanted}: check the genesis file and the data directory")]
     OtherChain {
-        /// Whose it is.
+        /// The chain that the store belongs to.
         found: String,
-        /// Whose it should be.
+        /// The configured chain.
         wanted: String,
     },
-    /// A newer version of baton wrote it.
+    /// The store was written by a newer version of baton.
     #[error(
         "the store has format {found}, this version of baton reads up to {known}: start the newer version"
     )]
     NewerFormat {
-        /// Its format.
+        /// The store's format version.
         found: u32,
-        /// The newest known format.
+        /// The newest format version that this binary supports.
         known: u32,
     },
-    /// Its log has entries that this version cannot apply.
+    /// The log has entries that this version of baton cannot apply.
     #[error("a newer version of baton is required: {0}")]
     NewerEntries(String),
-    /// Somebody has it open.
+    /// Another process has the store open.
     #[error("the store in {0} is in use by another process: stop that one first")]
     InUse(PathBuf),
-    /// What is stored contradicts itself.
+    /// The stored data is inconsistent.
     #[error("the store is damaged: {0}")]
     Damaged(String),
     /// The device or file system failed.
@@ -95,15 +99,15 @@ impl From<StoreError> for OpenError {
     }
 }
 
-/// Why a store did not become part of a cluster. Nothing was changed.
+/// An error from joining or forming a cluster. The store is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
-    /// It belongs to another one.
+    /// The store already belongs to a different cluster.
     #[error("this store belongs to cluster {here} and cannot join cluster {asked}")]
     Other {
-        /// Its cluster.
+        /// The store's cluster.
         here: Uuid,
-        /// The other one.
+        /// The requested cluster.
         asked: Uuid,
     },
     /// A leader added this node, so its cluster exists even if none of its members replies.
@@ -117,20 +121,20 @@ pub enum ClusterError {
     Store(#[from] StoreError),
 }
 
-/// Whose store this is, and which of its lives.
+/// The identity of a store and the number of its current boot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Random, made with the store, never changed.
+    /// A random ID, assigned when the store is created and never changed.
     pub storage: Uuid,
-    /// How often the store was opened; this opening is counted durably.
+    /// Number of times the store has been opened, including this time. The count is durable.
     pub boot: u64,
-    /// The chain's name.
+    /// The chain ID.
     pub chain_id: String,
-    /// The genesis' hash.
+    /// The hash of the genesis.
     pub genesis_hash: Hash,
 }
 
-/// What every handle shares.
+/// The state shared by all handles of a store.
 pub(crate) struct Inner {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) jobs: Jobs,
@@ -139,24 +143,27 @@ pub(crate) struct Inner {
     pub(crate) sequence: Sequence,
     pub(crate) genesis: Genesis,
     pub(crate) identity: Identity,
-    /// Changes of the chain come one after another.
+    /// Serializes changes to the chain.
     pub(crate) turn: Mutex<()>,
-    /// So do installing a head and filling in bodies, which wait for the disk.
+    /// Serializes changes that await the disk, such as snapshot installation and backfill.
     pub(crate) repair: tokio::sync::Mutex<()>,
-    /// The newest version of log entries that can be applied.
+    /// The newest log entry version that this node can apply.
     pub(crate) known: AtomicU8,
     /// The cluster this store belongs to.
     pub(crate) cluster: Mutex<Option<Uuid>>,
-    /// It was made a cluster's store while it was open: nothing follows into it any more.
+    /// Set by a takeover, which converts a full node's store into a cluster member's. `Writer::follow` fails
+    /// afterwards.
     pub(crate) taken_over: AtomicBool,
-    /// How often the engine's state was replaced.
+    /// Incremented whenever the engine's state is cleared or replaced.
     pub(crate) states: AtomicU64,
     path: Option<PathBuf>,
 }
 
 impl Inner {
-    /// Remembers an error before it is handed on: a store that fails to read is in trouble. One that
-    /// is being opened again was in trouble before, and may be open by now.
+    /// Passes `result` through, and marks the store as failed if it is an error.
+    ///
+    /// Errors caused by a reopen are not recorded. The original failure is already known, and the reopen may
+    /// have succeeded by now.
     pub(crate) fn seen<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result
             && !error.is_reopening()
@@ -166,7 +173,7 @@ impl Inner {
         result
     }
 
-    /// What is opened again must be what was open: another volume, or an older copy, may be in its place.
+    /// Checks that a reopened database is still this store, and not a different volume or an older copy.
     fn expect_own(&self, read: &ReadMeta<'_>) -> Result<(), StoreError> {
         let found =
             read(meta::IDENTITY)?.map(|bytes| decode::<Identified>("identity", &bytes)).transpose()?;
@@ -178,7 +185,7 @@ impl Inner {
         }
     }
 
-    /// The recorded range that holds a height of a lane.
+    /// Returns the recorded DA range that contains `height` in the header or data lane.
     pub(crate) fn range_with(&self, lane: Lane, height: Height) -> Result<Option<RangeRecord>, StoreError> {
         let (from, to) = (range_key(lane, height), range_key(lane, Height(u64::MAX)));
         let range = (Bound::Included(&from[..]), Bound::Included(&to[..]));
@@ -188,39 +195,39 @@ impl Inner {
         Ok(Some(record).filter(|record| record.from <= height))
     }
 
-    /// Whether a membership names this store.
+    /// Returns `true` if this node is a member in `membership`.
     pub(crate) fn is_named_by(&self, membership: &StoredMembership) -> bool {
         membership.membership().get_node(&MemberId::of(self.identity.storage)).is_some()
     }
 
-    /// Whether a membership has other voters than this store.
+    /// Returns `true` if `membership` has a voter other than this node.
     pub(crate) fn others_vote_in(&self, membership: &StoredMembership) -> bool {
         let own = MemberId::of(self.identity.storage);
         membership.membership().voter_ids().any(|voter| voter != own)
     }
 
-    /// Whether this member led in a term, as far as its last vote says.
+    /// Returns `true` if the last stored vote shows that this member was the leader in `term`.
     pub(crate) fn led_in(&self, term: Term) -> bool {
         let own = MemberId::of(self.identity.storage);
         let vote = self.log.lock().vote.map(VoteRecord::from);
         vote.is_some_and(|vote| vote.committed && vote.term == term.0 && vote.voted_for == own)
     }
 
-    /// Writes down that this store belonged to its cluster once a membership names it.
+    /// Adds the `BELONGED` marker to `batch` if this node is a member in `membership`.
     pub(crate) fn note_belonging(&self, membership: &StoredMembership, batch: &mut Batch) {
         if self.is_named_by(membership) {
             batch.put(Family::Meta, meta::BELONGED, vec![]);
         }
     }
 
-    /// Makes durable what was written before: a head that a member goes on from (B13).
+    /// Syncs all earlier writes, so that the snapshot that a member resumes from survives a crash (B13).
     pub(crate) async fn make_head_durable(&self) -> Result<(), StoreError> {
         let durable = !planted(Mutation::HeadWithoutSync);
         self.jobs.run(Kind::Other, Batch::default(), durable).await
     }
 }
 
-/// An open store. Clones are the same store; it closes with `close` or its last handle.
+/// An open store. Clones share the same store, which closes on `close` or when its last handle is dropped.
 #[derive(Clone)]
 pub struct Store {
     pub(crate) inner: Arc<Inner>,
@@ -233,13 +240,14 @@ impl std::fmt::Debug for Store {
 }
 
 impl Store {
-    /// Makes a store in a directory and opens it. Durable when it returns. One that was cut short is made anew.
+    /// Creates a store in a directory and opens it. The store is durable on return.
     ///
-    /// `storage` is its random identity; it is chosen by the caller and never changes.
+    /// If an earlier creation was interrupted, the store is created again. `storage` is a random ID, chosen
+    /// by the caller, that identifies the store permanently.
     ///
     /// # Errors
     ///
-    /// `AlreadyInitialised` when there is one; otherwise as `open`.
+    /// Returns `AlreadyInitialised` if a store exists. Otherwise fails like `open`.
     pub fn create(options: OpenOptions, storage: Uuid) -> Result<Self, OpenError> {
         let path = &options.path;
         let failed = |error: std::io::Error| OpenError::Io(format!("{}: {error}", path.display()));
@@ -254,11 +262,12 @@ impl Store {
         Self::start(Arc::new(backend), options, true, STEPS, COMMAND_VERSION)
     }
 
-    /// Opens the store in a directory. The boot counter is durable when it returns.
+    /// Opens the store in a directory and durably increments its boot counter.
     ///
     /// # Errors
     ///
-    /// `OpenError`, saying what to do.
+    /// Returns an error if the store is missing, in use, corrupt, too new or from another chain, or if the
+    /// device fails.
     pub fn open(options: OpenOptions) -> Result<Self, OpenError> {
         if !Rocks::exists(&options.path) {
             return Err(OpenError::NotInitialised(options.path));
@@ -267,11 +276,11 @@ impl Store {
         Self::start(Arc::new(backend), options, true, STEPS, COMMAND_VERSION)
     }
 
-    /// Makes a store on an in-memory disk and opens it. Durable when it returns.
+    /// Creates a store on an in-memory disk and opens it. The store is durable on return.
     ///
     /// # Errors
     ///
-    /// As `create`.
+    /// Fails like `create`.
     pub fn create_in_memory(disk: &Disk, options: OpenOptions, storage: Uuid) -> Result<Self, OpenError> {
         let backend = disk.attach();
         if migrate::format(&backend)?.is_some() {
@@ -285,17 +294,17 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// As `open`.
+    /// Fails like `open`.
     pub fn in_memory(disk: &Disk, options: OpenOptions) -> Result<Self, OpenError> {
         Self::in_memory_knowing(disk, options, COMMAND_VERSION)
     }
 
-    /// As `in_memory`, as a version of baton that knows log entries up to this version: for
-    /// simulations of rolling upgrades.
+    /// Like `in_memory`, but supports log entry versions only up to `known`. Used to simulate rolling
+    /// upgrades.
     ///
     /// # Errors
     ///
-    /// As `open`.
+    /// Fails like `open`.
     pub fn in_memory_knowing(disk: &Disk, options: OpenOptions, known: u8) -> Result<Self, OpenError> {
         Self::start(Arc::new(disk.attach()), options, false, STEPS, known)
     }
@@ -348,23 +357,23 @@ impl Store {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Whose store this is, and which of its lives.
+    /// Returns the store's identity and boot number.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.inner.identity.clone()
     }
 
-    /// The cluster this store belongs to; `None` before it belongs to one.
+    /// Returns the ID of the store's cluster, or `None` if it has not joined or formed one.
     #[must_use]
     pub fn cluster(&self) -> Option<Uuid> {
         *self.inner.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on this store belongs to a cluster, for ever. Durable when it returns.
+    /// Binds the store to a cluster permanently. The change is durable on return.
     ///
     /// # Errors
     ///
-    /// `Other` when it belongs to another one already; `Store` when the device fails.
+    /// Returns `Other` if the store already belongs to a different cluster, or `Store` if the device fails.
     pub async fn join_cluster(&self, cluster: Uuid) -> Result<(), ClusterError> {
         match self.cluster() {
             Some(here) if here == cluster => Ok(()),
@@ -373,12 +382,16 @@ impl Store {
         }
     }
 
-    /// The cluster that this store makes, and belongs to for ever: a new one, or the one that it was making
-    /// before a crash. Durable when it returns.
+    /// Binds the store permanently to a cluster that this node forms, and returns the cluster's ID. The
+    /// change is durable on return.
+    ///
+    /// The ID is `fresh`, unless this node already started forming a cluster before a crash. In that case the
+    /// earlier ID is kept.
     ///
     /// # Errors
     ///
-    /// `Given` when it belongs to a cluster that it did not make; `Store` when the device fails.
+    /// Returns `Given` if the store belongs to a cluster that another node formed, or `Store` if the device
+    /// fails.
     pub async fn make_cluster(&self, fresh: Uuid) -> Result<Uuid, ClusterError> {
         match self.cluster() {
             Some(here) if self.was_given()? => Err(ClusterError::Given(here)),
@@ -392,11 +405,11 @@ impl Store {
         }
     }
 
-    /// Whether this store belongs to a cluster that it did not make.
+    /// Returns `true` if the store belongs to a cluster that another node formed.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn was_given(&self) -> Result<bool, StoreError> {
         let made = self.inner.backend.get(Family::Meta, meta::MADE_CLUSTER);
         Ok(self.inner.seen(made)?.is_none() && self.cluster().is_some())
@@ -409,20 +422,21 @@ impl Store {
         Ok(())
     }
 
-    /// Waits until everything that was written so far is durable.
+    /// Waits until all earlier writes are durable.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn sync(&self) -> Result<(), StoreError> {
         self.inner.jobs.run(Kind::Other, Batch::default(), true).await
     }
 
-    /// Whether what is applied covers this entry of the log. If so, it is durable when it returns.
+    /// Returns `true` if the log has been applied up to the index of `id`. In that case, the applied state is
+    /// synced first.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn rests_on(&self, id: LogId) -> Result<bool, StoreError> {
         let applied = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).applied.log;
         if applied.is_none_or(|applied| applied.index < id.index) {
@@ -432,95 +446,96 @@ impl Store {
         Ok(true)
     }
 
-    /// From now on behaves like a version of baton that knows log entries up to this version: for
-    /// simulations of rolling upgrades.
+    /// Overrides the newest supported log entry version. Used to simulate rolling upgrades.
     pub fn pretend_to_know(&self, version: u8) {
         self.inner.known.store(version, Ordering::Relaxed);
     }
 
-    /// The newest version of log entries that can be applied here.
+    /// Returns the newest log entry version that this node can apply.
     #[must_use]
     pub fn known_command_version(&self) -> u8 {
         self.inner.known.load(Ordering::Relaxed)
     }
 
-    /// openraft's log.
+    /// Returns the log storage for openraft.
     #[must_use]
     pub fn log(&self) -> LogStore {
         LogStore::new(self.inner.clone())
     }
 
-    /// The one way into the chain. `notify` is called after every batch that is applied, on
-    /// the thread that applies; it must not block and must not call the writer.
+    /// Returns a writer, the only handle that adds blocks to the chain.
+    ///
+    /// `notify` is called on the applying thread after each applied batch. It must not block or call the
+    /// writer.
     #[must_use]
     pub fn writer(&self, notify: Notify) -> Writer {
         Writer::new(self.inner.clone(), notify)
     }
 
-    /// The writer's entrance for missing bodies, for who fetches them.
+    /// Returns a restricted writer for backfilling missing block bodies.
     #[must_use]
     pub fn filler(&self) -> Filler {
         Filler::new(self.writer(Box::new(|_| {})))
     }
 
-    /// openraft's state machine, around a writer.
+    /// Returns the state machine for openraft, which wraps a writer.
     #[must_use]
     pub fn state_machine(&self, notify: Notify) -> StateMachine {
         StateMachine::new(self.writer(notify))
     }
 
-    /// The chain, for reading.
+    /// Returns a read-only handle to the chain.
     #[must_use]
     pub fn reader(&self) -> Reader {
         Reader::new(self.inner.clone())
     }
 
-    /// The queue of accepted transactions.
+    /// Returns the queue of accepted transactions.
     #[must_use]
     pub fn queue(&self) -> QueueStore {
         QueueStore::new(self.inner.clone())
     }
 
-    /// The key-value store underneath, for the families of the key-value engine. What fails there is a failure of
-    /// this store.
+    /// Returns the underlying key-value store, for access to the engine's column families. Any error from it
+    /// marks this store as failed.
     #[must_use]
     pub fn backend(&self) -> Arc<dyn Backend> {
         Arc::new(Reporting(self.inner.clone()))
     }
 
-    /// Where a snapshot is put together before it becomes the state of the engine.
+    /// Returns the staging area, where a state snapshot is assembled before it replaces the engine's state.
     #[must_use]
     pub fn staging(&self) -> Staging {
         Staging::new(self.inner.clone())
     }
 
-    /// What the storage jobs are doing.
+    /// Returns the statistics of the storage jobs.
     #[must_use]
     pub fn stats(&self) -> Stats {
         self.inner.jobs.counters().view()
     }
 
-    /// The first error of the store, if there was one. Every later change fails with it until
-    /// the store is closed and opened again.
+    /// Returns the error that put the store into the failed state, if any. All writes fail with this error
+    /// until the store is reopened.
     #[must_use]
     pub fn trouble(&self) -> Option<StoreError> {
         self.inner.jobs.trouble()
     }
 
-    /// Whether blocking work goes on threads of its own, or inline in a simulation.
+    /// Returns whether blocking work runs on dedicated threads or, in a simulation, inline.
     #[must_use]
     pub fn completion(&self) -> Completion {
         self.inner.jobs.completion()
     }
 
-    /// Opens the store again in place after a failure: every handle works again, and sees what
-    /// survived. No log store or state machine of before may be in use (stop Raft first).
+    /// Reopens the store in place after a failure. Existing handles work again afterwards.
     ///
-    /// What was not synced before the failure may be gone; what is visible afterwards is durable.
+    /// Stop Raft first: no existing log store or state machine may be in use. Writes that were not synced
+    /// before the failure may be lost. All data visible after the reopen is durable.
     ///
     /// # Errors
     ///
-    /// `OpenError` when the device still fails, or what it holds is damaged. Try again later.
+    /// Returns an error if the device still fails or the data is corrupt. The call can be retried.
     pub async fn reopen(&self) -> Result<(), OpenError> {
         let store = self.clone();
         match self.inner.jobs.completion() {
@@ -529,7 +544,7 @@ impl Store {
                 let (sender, receiver) = tokio::sync::oneshot::channel();
                 let thread = std::thread::Builder::new().name("reopen".into());
                 let spawned = thread.spawn(move || {
-                    // Whoever asked may have gone away.
+                    // The caller may have dropped the receiver.
                     let _ = sender.send(store.reopen_now());
                 });
                 spawned.map_err(|error| OpenError::Io(error.to_string()))?;
@@ -542,7 +557,7 @@ impl Store {
     fn reopen_now(&self) -> Result<(), OpenError> {
         let inner = &self.inner;
         let _turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        // What is asked of the store meanwhile fails before it reaches the device.
+        // Make concurrent writes fail before they reach the device.
         inner.jobs.report(&StoreError::reopening());
         inner.backend.reopen(&|read| inner.expect_own(read))?;
         staging::recover(&*inner.backend)?;
@@ -555,11 +570,12 @@ impl Store {
         Ok(())
     }
 
-    /// Bytes that are free for this process on the store's file system; `None` in memory.
+    /// Returns the bytes available to this process on the store's file system, or `None` for an in-memory
+    /// store.
     ///
     /// # Errors
     ///
-    /// `Io` when the file system does not answer.
+    /// Returns `Io` if the file system cannot be queried.
     pub fn free_space(&self) -> Result<Option<u64>, StoreError> {
         let Some(path) = &self.inner.path else { return Ok(None) };
         let stat = rustix::fs::statvfs(path)
@@ -567,14 +583,16 @@ impl Store {
         Ok(Some(stat.f_bavail.saturating_mul(stat.f_frsize)))
     }
 
-    /// Finishes and syncs what is queued, ends the storage thread and releases the lock of the
-    /// directory. Blocks until then. Every later call on any handle fails.
+    /// Finishes and syncs the queued jobs, stops the storage thread and releases the directory lock.
+    ///
+    /// Blocks until done. All later calls on any handle fail.
     pub fn close(&self) {
         self.inner.jobs.close();
     }
 }
 
-/// The backend for who is outside of the store: its failures are reported, so that the store is opened again.
+/// The backend handed to code outside this crate. It marks the store as failed on any error, which triggers a
+/// reopen.
 struct Reporting(Arc<Inner>);
 
 impl Backend for Reporting {
@@ -614,13 +632,13 @@ impl Backend for Reporting {
         self.0.seen(self.0.backend.freeze(read))
     }
 
-    /// Another one also when a snapshot took the place of the engine's state.
+    /// Also changes when a snapshot replaces the engine's state.
     fn generation(&self) -> u64 {
         self.0.states.load(Ordering::Relaxed) << DEVICE.count_ones() | self.0.backend.generation() & DEVICE
     }
 }
 
-/// The part of a generation that counts how often the device was opened again.
+/// Mask for the low half of a generation, which counts reopens of the backend.
 const DEVICE: u64 = u32::MAX as u64;
 
 fn open_rocks(path: &Path) -> Result<Rocks, OpenError> {
@@ -641,7 +659,7 @@ fn identify(backend: &dyn Backend, options: &OpenOptions, storage: Uuid) -> Resu
     Ok(backend.sync()?)
 }
 
-/// Checks that the store is one of ours, migrated, and of the wanted chain.
+/// Migrates the store to the current format and checks that it belongs to the configured chain.
 fn admit(backend: &dyn Backend, options: &OpenOptions, steps: &[Step]) -> Result<Identified, OpenError> {
     let format = migrate::format(backend)?.ok_or_else(|| OpenError::NotInitialised(options.path.clone()))?;
     if format > FORMAT {

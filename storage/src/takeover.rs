@@ -1,9 +1,8 @@
-//! How the store of a node that followed a chain becomes that of a cluster of one voter, in which
-//! the chain goes on.
+//! Takeover: converts a full node's store into the store of a single-voter cluster that continues the chain.
 //!
-//! One batch: before it the store follows, after it it is the cluster's. The blocks stay where
-//! they are; the state machine begins at the tip, as from a snapshot that stands where the log
-//! begins. Members that join later get that snapshot and fill in the bodies, as always.
+//! The conversion is one atomic batch and leaves the blocks in place. It writes a Raft snapshot of the tip at
+//! log index zero, from which the state machine starts. Members that join later install that snapshot and
+//! backfill the bodies as usual.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -21,38 +20,38 @@ use crate::raft_types::{Membership, StoredMembership, log_id};
 use crate::records::{LogIdRecord, MembershipRecord, VoteRecord, meta};
 use crate::writer::Writer;
 
-/// Why a store does not become a cluster's. Nothing was changed.
+/// An error from a takeover. The store is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TakeOverError {
-    /// It does not follow a chain.
+    /// The store does not belong to a full node.
     #[error("this store does not follow a chain: there is nothing to take over")]
     NotFollowing,
-    /// It has a log or a vote already.
+    /// The store already has a Raft log or a vote.
     #[error("this store has a Raft log already")]
     HasLog,
-    /// It ends elsewhere.
+    /// The tip is not the expected block.
     #[error(
         "the last block in this store is {hash} at height {height}, not {wanted} at height {wanted_height}"
     )]
     OtherTip {
-        /// The height of the last block.
+        /// The height of the stored tip.
         height: Height,
         hash: Hash,
-        /// The height it should have.
+        /// The expected height.
         wanted_height: Height,
-        /// The hash it should have.
+        /// The expected hash.
         wanted: Hash,
     },
-    /// The proposer signed two chains.
+    /// The proposer signed conflicting headers at this height.
     #[error("the proposer signed two headers for height {0}: find out which chain is right first")]
     Forked(Height),
-    /// A block is not here.
+    /// The block at this height is missing.
     #[error("this store has no block at height {0} yet")]
     Missing(Height),
-    /// The last block's signature is not here.
+    /// The tip's signature is missing.
     #[error("this store has no signature of the last block, at height {0}")]
     Unsigned(Height),
-    /// The members contradict each other.
+    /// The new membership is invalid.
     #[error("invalid membership: {0}")]
     Membership(String),
     /// The store failed.
@@ -61,16 +60,17 @@ pub enum TakeOverError {
 }
 
 impl Writer {
-    /// Ends following at this block: from here on the store belongs to a cluster whose only voter
-    /// is `member`. Durable when it returns, and done whole or not at all. The store must be
-    /// reopened afterwards, before anything else is done with it.
+    /// Converts the store into that of a cluster whose only voter is `member`. The tip must have the given
+    /// `height` and `hash`.
     ///
-    /// `seen` is the highest term the member's guard has signed in: the cluster's terms begin above it,
-    /// because the guard refuses older ones (P2).
+    /// The change is atomic and durable on return. The store must be reopened before any further use.
+    ///
+    /// `guard_term` is the highest term in which the member's guard has signed. The cluster's terms start
+    /// above it, because the guard refuses older terms (P2).
     ///
     /// # Errors
     ///
-    /// `TakeOverError`, saying what is not as it must be.
+    /// Returns an error if a precondition is not met or the store fails. See `TakeOverError`.
     pub async fn take_over(
         &self,
         height: Height,
@@ -124,9 +124,9 @@ impl Writer {
         if inner.backend.get(Family::Signatures, &crate::records::number_key(height.0))?.is_none() {
             return Err(TakeOverError::Unsigned(height));
         }
-        // From now on nobody writes into it where following stands, also when this fails: it may be written.
+        // Reject further `follow` writes. The batch may reach the disk even if the takeover reports an error.
         inner.taken_over.store(true, Ordering::Relaxed);
-        // As the first entry of a log that is made by initialising.
+        // Use the log ID that openraft gives the first entry of a newly initialized log.
         let first = log_id(0, 0);
         let id = MemberId::of(member.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)]))
@@ -157,7 +157,8 @@ impl Writer {
         batch.put(Family::Meta, meta::PURGED, encode(&LogIdRecord::from(first)));
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
         if seen > Term(0) {
-            // As one that stood in that term, and was not elected.
+            // Store the vote of an unelected candidate in that term, so that the next election uses a higher
+            // term.
             let vote = VoteRecord { term: seen.0, voted_for: id, committed: false };
             batch.put(Family::Meta, meta::VOTE, encode(&vote));
         }

@@ -1,7 +1,8 @@
-//! What apply decides about an entry: a compare-and-set on the tip (P1, hazard E1).
+//! The rules that accept or refuse a committed log entry. The outcome is the entry's *verdict*.
 //!
-//! Everything here is a pure function of the log so far: no disk, no clock, no engine (P5).
-//! The same entry in the same place of the log gets the same verdict on every member, for ever.
+//! A block entry is a compare-and-set on the tip (P1, hazard E1). Every rule is a pure function of the
+//! preceding log and does not use the disk, the clock or the engine (P5). An entry at a given log index
+//! therefore always gets the same verdict on every member.
 
 use baton_messages::chain::{Block, Header};
 use baton_messages::command::{
@@ -11,34 +12,38 @@ use baton_messages::genesis::Genesis;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, Term, Tip};
 
-/// How far below the tip a block is still recognised as standing already, and a signature's
-/// hash checked. The places in this window are part of snapshots, so every member knows them.
+/// Size of the verdict window: the number of most recent blocks, including the tip.
+///
+/// Inside the window, a repeated block is recognised as already committed, and a signature's header hash is
+/// checked. Snapshots include the positions (height, hash, time, term) of these blocks, so every member knows
+/// them.
 pub const WINDOW: u64 = 256;
 
-/// Times from here on are negative for ev-node (wire section 10).
+/// Exclusive upper bound of block timestamps. ev-node reads them as signed 64-bit integers, so larger values
+/// would be negative.
 const END_OF_TIME: u64 = 1 << 63;
 
-/// What becomes of a block entry.
+/// The outcome of applying a block entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// It extends the chain and is the tip now.
+    /// The block extends the chain and becomes the tip.
     Commit(Tip),
-    /// The same block stands already: its place.
+    /// The same block is already committed at this position.
     Standing(Tip),
-    /// It does not enter the chain.
+    /// The block is refused and the chain is unchanged.
     Refuse(Refusal),
 }
 
-/// Whether a height lies in the window below the tip.
+/// Returns `true` if `height` is inside the verdict window that ends at `tip`.
 #[must_use]
 pub const fn in_window(tip: Height, height: Height) -> bool {
     height.0 <= tip.0 && tip.0 - height.0 < WINDOW
 }
 
-/// Decides about a block entry.
+/// Decides whether a block entry extends the chain.
 ///
-/// `log_term` is the term of the log entry that carries it; `standing` is the place of a block
-/// with this very hash in the window below the tip, if there is one.
+/// `log_term` is the term of the log entry. `existing` is the position of a committed block with the same
+/// hash, if the verdict window contains one.
 #[must_use]
 pub fn block(
     genesis: &Genesis,
@@ -50,8 +55,8 @@ pub fn block(
     decide(genesis, tip, standing, log_term, entry, TimeRule::Rises)
 }
 
-/// What of a decision stands, given the position of forced inclusion before the block and the one
-/// that comes with it: it never goes back, or transactions would be forced twice (hazard E7).
+/// Refuses a new block that would move the forced-inclusion position backwards, which would include forced
+/// transactions twice (hazard E7). Other decisions pass through unchanged.
 #[must_use]
 pub fn forced(decision: Decision, before: ForcedPosition, after: ForcedPosition) -> Decision {
     match decision {
@@ -60,8 +65,8 @@ pub fn forced(decision: Decision, before: ForcedPosition, after: ForcedPosition)
     }
 }
 
-/// As [`block`], for a block of a chain that is followed: it may have the time of the one before,
-/// as ev-node allows it.
+/// Like [`block`], but for a block that a full node receives. The block may have the same timestamp as its
+/// parent, because ev-node allows that.
 #[must_use]
 pub fn followed(
     genesis: &Genesis,
@@ -73,7 +78,7 @@ pub fn followed(
     decide(genesis, tip, standing, log_term, entry, TimeRule::MayRest)
 }
 
-/// As [`followed`], for a header without its data: of a chain of which only headers are kept.
+/// Like [`followed`], but checks only the header. Used by light nodes.
 #[must_use]
 pub fn followed_header(genesis: &Genesis, tip: &Tip, header: &Header, hash: Hash) -> Decision {
     match refusal_of_header(genesis, tip, header, TimeRule::MayRest) {
@@ -82,7 +87,7 @@ pub fn followed_header(genesis: &Genesis, tip: &Tip, header: &Header, hash: Hash
     }
 }
 
-/// What the time of a block must do after the one before.
+/// The rule for a block's timestamp relative to its parent's.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TimeRule {
     Rises,
@@ -126,7 +131,7 @@ fn refusal_of_header(genesis: &Genesis, tip: &Tip, header: &Header, rule: TimeRu
     let first = tip.height == Height(0);
     let next = if first { genesis.initial_height } else { tip.height.next() };
     let parent: &[u8] = if first { &[] } else { &tip.hash.0 };
-    // Equal times are refused, here and by whoever builds blocks (hazard E8).
+    // Block producers also refuse equal timestamps (hazard E8).
     let may_rest = rule == TimeRule::MayRest || planted(Mutation::EqualTime);
     let rests = may_rest && header.time == tip.time;
     let time_rises = if first { header.time == genesis.start_time } else { rests || header.time > tip.time };
@@ -143,7 +148,7 @@ fn refusal_of_header(genesis: &Genesis, tip: &Tip, header: &Header, rule: TimeRu
     }
 }
 
-/// Whether a block's data are what its header says.
+/// Returns `true` if a block's data and metadata match its header.
 #[must_use]
 pub fn agrees_with_itself(block: &Block) -> bool {
     let header = block.header();
@@ -155,12 +160,15 @@ pub fn agrees_with_itself(block: &Block) -> bool {
     metadata_agrees && header.data_hash == block.commitment().0[..]
 }
 
-/// Whether the data of a block are those that the block above names. Headers do not say what a
-/// block's metadata holds, so two bodies may fit one header; only one of them was committed, and
-/// blobs on DA hold it byte for byte (P7). A block that names nothing says nothing, and data without
-/// transactions are never posted: nodes of ev-node that follow make those up, and differ.
+/// Returns `true` if a block's data matches the `last_data_hash` in the next block, `above`.
 ///
-/// No verdict of apply depends on it.
+/// A header does not commit to all of the metadata, so two different bodies can match one header. Only one of
+/// them was committed, and the DA blobs must contain exactly those bytes (P7).
+///
+/// The check passes if `above` has no `last_data_hash`. It also passes for an empty block: empty data is
+/// never posted, so ev-node's full nodes construct their own, which can differ.
+///
+/// No verdict depends on this function.
 #[must_use]
 pub fn agrees_with_above(block: &Block, above: &Block) -> bool {
     let metadata = above.data().metadata.as_ref();
@@ -168,11 +176,11 @@ pub fn agrees_with_above(block: &Block, above: &Block) -> bool {
     block.txs().is_empty() || named.is_none_or(|named| block.data().hash().0[..] == named[..])
 }
 
-/// Decides about a signature: it must be for a committed header.
+/// Decides whether to record a signature, which must be for a committed header.
 ///
-/// `standing` is the place of a header with the signature's hash in the window below the tip.
-/// Below the window every height is taken for committed: the store keeps the signature only if
-/// it fits the header there.
+/// `existing` is the position of the block with the signature's hash, if the verdict window contains it. A
+/// signature for a height below the window always gets the verdict `Recorded`. The store still discards it if
+/// it does not match the stored header.
 #[must_use]
 pub fn signature(tip: &Tip, standing: Option<Tip>, signature: &HeaderSignature) -> Verdict {
     let committed = if in_window(tip.height, signature.height) {
@@ -183,10 +191,12 @@ pub fn signature(tip: &Tip, standing: Option<Tip>, signature: &HeaderSignature) 
     if committed { Verdict::Recorded } else { Verdict::Refused(Refusal::OutOfOrder, *tip) }
 }
 
-/// Decides about a range on DA: it continues its lane exactly, from the chain's first height on, or
-/// lies in what is recorded.
+/// Decides whether to record a range of blocks posted to DA. Returns the verdict, and the new progress if it
+/// changed.
 ///
-/// Returns the new progress when there is any.
+/// Headers and data are posted in separate lanes. The range must either be recorded already or start directly
+/// after the last recorded height of its lane. A lane's first range must start at `first`, the chain's
+/// initial height.
 #[must_use]
 pub fn submitted(
     tip: &Tip,
@@ -216,9 +226,11 @@ pub fn submitted(
     (Verdict::Recorded, Some(next))
 }
 
-/// Decides about an inclusion: it rises, and both lanes have come as far.
+/// Decides whether to record DA inclusion up to `height`. Returns the verdict, and the new progress if it
+/// changed.
 ///
-/// Returns the new progress when there is any.
+/// The included height never decreases. It can advance only as far as both headers and data have been
+/// submitted.
 #[must_use]
 pub fn included(tip: &Tip, da: &DaProgress, height: Height) -> (Verdict, Option<DaProgress>) {
     if height <= da.included {

@@ -1,4 +1,10 @@
-//! The one way into the chain: `commit`, `install_head`, `backfill`.
+//! The write path of the chain.
+//!
+//! * `commit` applies committed log entries and returns a verdict (the outcome) for each. The rules are in
+//!   the `verdict` module.
+//! * `build_head` and `install_head` create and install a `Head`, the Raft snapshot. It contains no block
+//!   bodies.
+//! * `backfill` stores the bodies that a snapshot skipped, and `prune` removes old bodies.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -30,41 +36,41 @@ use crate::records::{
 use crate::store::Inner;
 use crate::verdict::{self, Decision, in_window};
 
-/// What a batch of applied entries came to.
+/// The result of applying a batch of log entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedEvent {
-    /// The tip now.
+    /// The tip after the batch.
     pub tip: Tip,
-    /// The last applied entry.
+    /// The index of the last applied entry.
     pub index: LogIndex,
     pub term: Term,
-    /// Blocks of this batch, each with the entry that carried it.
+    /// The blocks committed by this batch, each with the index of its log entry.
     pub blocks: Vec<(LogIndex, Tip)>,
-    /// Entries of this batch that were refused, and why.
+    /// The entries of this batch that were refused, each with the reason.
     pub refused: Vec<(LogIndex, Refusal)>,
 }
 
-/// Called after every applied batch, on the thread that applies. It must not block and must
-/// not call the writer.
+/// A callback that runs on the applying thread after each applied batch. It must not block or call the
+/// writer.
 pub type Notify = Box<dyn Fn(AppliedEvent) + Send + Sync>;
 
-/// A block that was missing, and what is known about it.
+/// A missing block to store, with its optional metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backfill {
     pub block: Arc<Block>,
-    /// The signature of its header, if known.
+    /// The header's signature, if known.
     pub signature: Option<Bytes>,
-    /// Where on DA its header and data are, if known.
+    /// The DA heights of the header and the data, if known.
     pub da: Option<(DaHeight, DaHeight)>,
 }
 
-/// Why a block was not filled in. Blocks before it in the same call were not either.
+/// An error from backfilling. None of the blocks in the call were stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackfillError {
-    /// Nothing is missing.
+    /// No block body is missing.
     #[error("no block body is missing")]
     Complete,
-    /// It is not the block that is wanted next.
+    /// The block is not the next missing block.
     #[error(
         "block {found} at height {height} instead of the missing block {wanted} at height {wanted_height}"
     )]
@@ -72,12 +78,12 @@ pub enum BackfillError {
         /// The height of the offered block.
         height: Height,
         found: Hash,
-        /// The height that is wanted.
+        /// The height of the next missing block.
         wanted_height: Height,
-        /// The hash that is wanted.
+        /// The hash of the next missing block.
         wanted: Hash,
     },
-    /// Its data are not what its header says, or the block above.
+    /// The block's data does not match its own header, or the data hash in the next block.
     #[error("the data of block {0} does not match its header or the next block")]
     Contradiction(Height),
     /// The store failed.
@@ -85,8 +91,10 @@ pub enum BackfillError {
     Store(#[from] StoreError),
 }
 
-/// Writes the chain. There is one for a store at a time: on a cluster member the Raft state
-/// machine holds it, on a full node the syncer.
+/// The handle that writes the chain.
+///
+/// A store has one writer at a time. The Raft state machine holds it on a cluster member, and the syncer
+/// holds it on a full node.
 #[derive(Clone)]
 pub struct Writer {
     pub(crate) inner: Arc<Inner>,
@@ -99,7 +107,7 @@ impl std::fmt::Debug for Writer {
     }
 }
 
-/// What a batch of entries changes, before anything is written.
+/// The changes from a batch of entries, collected in memory before they are written.
 struct Draft<'a> {
     inner: &'a Inner,
     applied: Applied,
@@ -111,11 +119,11 @@ struct Draft<'a> {
     headers: BTreeMap<Height, Hash>,
     with_bodies: bool,
     command_version: u8,
-    /// What became of an operator's pause, when entries of the batch changed it.
+    /// The new pause state, if an entry in the batch changed it.
     pause: Option<Option<Arc<str>>>,
-    /// The last block's time is late enough for the next one.
+    /// Whether a block may have the same timestamp as its parent.
     equal_times: bool,
-    /// What the log says of DA, once entries of the batch changed it.
+    /// The new DA notes, if an entry in the batch changed them.
     da_notes: Option<DaNotes>,
 }
 
@@ -124,24 +132,25 @@ impl Writer {
         Self { inner, notify: Arc::new(notify) }
     }
 
-    /// Applies committed entries: a compare-and-set on the tip for each. Returns their verdicts.
+    /// Applies committed log entries and returns their verdicts. Each block entry is a compare-and-set on the
+    /// tip.
     ///
-    /// Headers, index, signatures, positions and the applied log id are one batch, visible when
-    /// this returns and not synced: the entries must be in the write-ahead log already, so what
-    /// survives a crash of an apply implies its entries, and what does not is applied again (P4).
+    /// All changes are written in one batch, which is visible on return but not synced. The entries must
+    /// already be in the write-ahead log. This ensures that the applied state never survives a crash without
+    /// its entries. If the batch is lost, the entries are applied again (P4).
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device failed; then nothing of the batch is applied.
+    /// Returns an error if the device fails. No entry is applied in that case.
     pub fn commit(&self, entries: &[Entry]) -> Result<Vec<Verdict>, StoreError> {
         self.inner.jobs.counters().apply.on(|| self.apply(entries, false))
     }
 
-    /// As `commit`, for a store without a log of its own: the bodies are written too.
+    /// Like `commit`, but also writes the block bodies. Used for entries that are not in this store's log.
     ///
     /// # Errors
     ///
-    /// As `commit`.
+    /// Fails like `commit`.
     pub fn import(&self, entries: &[Entry]) -> Result<Vec<Verdict>, StoreError> {
         self.apply(entries, true)
     }
@@ -185,7 +194,7 @@ impl Writer {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.applied, chain.command_version, chain.others_sign)
         };
-        // A member's entries come from its log; openraft's own suite applies some of no log.
+        // Only check cluster members: openraft's test suite applies entries that are not consecutive.
         if inner.cluster.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
             follows(applied.log, entries)?;
         }
@@ -292,7 +301,7 @@ impl Writer {
             headers: BTreeMap::new(),
             with_bodies: true,
             command_version,
-            // A node that follows makes no blocks.
+            // A full node produces no blocks, so it is never paused.
             pause: None,
             equal_times: true,
             da_notes: None,
@@ -314,15 +323,16 @@ impl Writer {
         self.inner.chain.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a snapshot of what is applied, and keeps it as the current one.
+    /// Builds a snapshot of the applied state and stores it as the current snapshot.
     ///
-    /// Not durable when it returns, but ahead in the write-ahead log of any later purge.
+    /// The write is not synced, but it precedes any later log purge in the write-ahead log.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn build_head(&self) -> Result<Head, StoreError> {
-        // What is found damaged here nobody else may look at: it must not be tried for ever.
+        // Mark the store as failed. No other read may hit this corruption, and the build would be retried
+        // forever.
         self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
@@ -355,11 +365,11 @@ impl Writer {
         Ok(head)
     }
 
-    /// The current snapshot: the last one that was built or installed.
+    /// Returns the snapshot that was built or installed last.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the data is damaged.
+    /// Returns an error if the device fails or the data is corrupt.
     pub fn current_head(&self) -> Result<Option<Head>, StoreError> {
         let read = |bytes: Bytes| {
             Head::decode(&bytes).map_err(|error| StoreError::Corrupt(format!("snapshot: {error}")))
@@ -369,17 +379,18 @@ impl Writer {
         found.inspect_err(|error| self.inner.jobs.report(error))
     }
 
-    /// Continues from a snapshot instead of the log before it. Durable when it returns.
+    /// Replaces the applied state with a snapshot. The change is durable on return.
     ///
-    /// The bodies between the old tip and the new one are missing then; `backfill` takes them.
+    /// The bodies between the old tip and the new tip are recorded as missing. Use `backfill` to store them.
     ///
     /// # Errors
     ///
-    /// `HeadError` when the snapshot is not acceptable or the store fails.
+    /// Returns an error if the snapshot is invalid or the store fails.
     pub async fn install_head(&self, head: Head) -> Result<(), HeadError> {
         let inner = &*self.inner;
         let _repair = inner.repair.lock().await;
-        // What was queued before, such as a truncation, must come before in the log too.
+        // Wait for queued jobs, such as a truncation, so that they precede the snapshot in the write-ahead
+        // log.
         if !planted(Mutation::SnapshotOvertakes) {
             inner.jobs.run(Kind::Other, Batch::default(), false).await?;
         }
@@ -419,11 +430,11 @@ impl Writer {
         batch.put(Family::Meta, meta::APPLIED, encode(&applied));
         batch.put(Family::Meta, meta::MEMBERSHIP, encode(&head.membership));
         inner.note_belonging(&membership, &mut batch);
-        // A snapshot comes from another voter.
+        // The snapshot comes from another voter, which may have signed any block in it.
         let others_sign = OthersSign { up_to: head.tip.height, on: true };
         batch.put(Family::Meta, meta::OTHERS_SIGN, encode(&others_sign));
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
-        // What the log said meanwhile is not known here.
+        // Snapshots carry no DA notes, and the stored notes may be outdated.
         batch.delete(Family::Meta, meta::DA_NOTES);
         if head.command_version != FIRST_COMMAND_VERSION {
             put_command_version(&mut batch, head.command_version);
@@ -446,13 +457,14 @@ impl Writer {
         Ok(())
     }
 
-    /// Fills in missing bodies, downwards from the head: each block's hash must be the parent
-    /// hash of the one above. All of them or none; durable when it returns. Returns what is
-    /// wanted next.
+    /// Stores missing blocks, highest first, and returns the height and hash of the next missing block.
+    ///
+    /// Each block's hash must equal the parent hash in the header above it. The write is atomic and durable
+    /// on return.
     ///
     /// # Errors
     ///
-    /// `BackfillError` when a block is not the wanted one or the store fails.
+    /// Returns an error if a block is not the next missing block or the store fails.
     pub async fn backfill(&self, blocks: &[Backfill]) -> Result<Option<(Height, Hash)>, BackfillError> {
         let inner = &*self.inner;
         let _repair = inner.repair.lock().await;
@@ -470,14 +482,14 @@ impl Writer {
         Ok(Some((height, chain::wanted_hash(&*inner.backend, height)?)))
     }
 
-    /// Removes bodies up to a height for good, also those that were still to be filled in. Bodies that the log refers to
-    /// stay. Headers stay, too. Returns up to where they are removed now.
+    /// Permanently removes the block bodies up to a height, and returns the highest pruned height.
     ///
-    /// Not durable when it returns: after a crash the next call does it again.
+    /// Missing bodies in that range no longer need backfilling. Headers are kept, and so are bodies that the
+    /// Raft log still references. The write is not synced: if a crash loses it, the next call repeats it.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub async fn prune(&self, up_to: Height) -> Result<Height, StoreError> {
         let inner = &*self.inner;
         let _repair = inner.repair.lock().await;
@@ -486,7 +498,7 @@ impl Writer {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.pruned, chain.tip().height, chain.missing.clone())
         };
-        // The next block names the data of the tip.
+        // Keep the tip's body, because the next block includes the hash of its data.
         let up_to = logged.map_or(up_to, |logged| up_to.min(logged.previous())).min(tip.previous());
         if up_to <= pruned {
             return Ok(pruned);
@@ -506,12 +518,12 @@ impl Writer {
         Ok(up_to)
     }
 
-    /// Notes the signature of a committed header that did not come in the log; it must have been
-    /// verified. Durable when it returns.
+    /// Durably stores the signature of a committed header, for signatures that arrive outside the Raft log.
+    /// The caller must have verified the signature.
     ///
     /// # Errors
     ///
-    /// `BackfillError` when it is for another header or the store fails.
+    /// Returns an error if the signature is for a different header or the store fails.
     pub async fn note_signature(&self, signature: &HeaderSignature) -> Result<(), BackfillError> {
         let inner = &*self.inner;
         let _repair = inner.repair.lock().await;
@@ -562,7 +574,7 @@ impl Writer {
         batch.put(Family::Headers, number_key(height.0), encode(&record));
         batch.put(Family::Bodies, body_key(height, found), encode(block.data()));
         if chain::place(backend, found)?.is_none() {
-            // Below the window nobody asks for the term.
+            // The term is unknown, but it is only read for blocks inside the verdict window.
             let place = Tip { height, hash: found, time: block.header().time, term: Term(0) };
             batch.put(Family::Index, found.to_bytes(), encode(&place));
         }
@@ -577,7 +589,7 @@ impl Writer {
         Ok(())
     }
 
-    /// The lowest block of a gap must stand on what was here before the gap.
+    /// Checks that the lowest block of a gap is a child of the stored block below the gap.
     fn check_joint(&self, block: &Block) -> Result<(), BackfillError> {
         if block.height() == self.inner.genesis.initial_height {
             return Ok(());
@@ -598,7 +610,8 @@ impl Writer {
     }
 }
 
-/// Each entry of a log is applied once and none is left out: verdicts that agree depend on it.
+/// Checks that the entries directly follow the last applied entry, without gaps or repeats. Otherwise this
+/// member's verdicts could diverge from those of the other members.
 fn follows(applied: Option<LogIdRecord>, entries: &[Entry]) -> Result<(), StoreError> {
     let mut wanted = applied.map(|applied| applied.index + 1);
     for entry in entries {
@@ -641,7 +654,8 @@ impl Draft<'_> {
         self.applied.log = Some(LogIdRecord::from(entry.log_id));
         match &entry.payload {
             EntryPayload::Blank => {
-                // The first entry of a leader: what is below it others may have signed, also one that was removed.
+                // A new leader's first entry. Other members, including a removed leader, may have signed the
+                // blocks before it.
                 if self.others_sign.on {
                     self.others_sign = OthersSign { up_to: self.applied.tip.height, on: false };
                 }
@@ -702,8 +716,10 @@ impl Draft<'_> {
         self.da_notes = Some(notes);
     }
 
-    /// A range that is recorded carries a note. One that has moved begins where a recorded one does: no other is read
-    /// here, or the state would depend on how the log is cut into batches.
+    /// Applies the DA note carried by a range that is already recorded.
+    ///
+    /// A `Moved` range must start where a recorded range starts. Stored ranges are not read here, because the
+    /// result would then depend on how the log is split into batches.
     fn note_da(&mut self, range: &Submitted) {
         self.change_notes(|notes| notes.note(range));
         if let DaNote::Moved(_) = range.note() {
@@ -713,8 +729,10 @@ impl Draft<'_> {
         }
     }
 
-    /// The only entry that can stop a member: going on would give other verdicts than the others
-    /// give (hazard A25).
+    /// Activates a log entry version.
+    ///
+    /// This is the only entry that can stop a member. A member that does not support the version would reach
+    /// different verdicts than the other members (hazard A25).
     fn activate(&mut self, version: u8) -> Result<Verdict, StoreError> {
         let known = self.inner.known.load(Ordering::Relaxed);
         if version > known {
@@ -773,7 +791,8 @@ impl Draft<'_> {
         Ok(verdict)
     }
 
-    /// Whether the header at a height below the window has this hash, as far as is known here.
+    /// Returns `false` if a header with a different hash is known at `height`. Used for heights below the
+    /// verdict window.
     fn may_fit(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         if let Some(found) = self.headers.get(&height) {
             return Ok(*found == hash);
@@ -782,7 +801,7 @@ impl Draft<'_> {
         Ok(record.is_none_or(|record| record.hash == hash))
     }
 
-    /// The place of the block with a hash, when it is in the window below the tip.
+    /// Returns the position of the committed block with this hash, if the block is inside the verdict window.
     fn standing(&self, hash: Hash) -> Result<Option<Tip>, StoreError> {
         let place = match self.places.get(&hash) {
             Some(place) => Some(*place),

@@ -1,4 +1,6 @@
-//! The store from outside. One program: each links RocksDB.
+//! Integration tests of the store's public API.
+//!
+//! All tests share one binary, because each test binary has to link RocksDB.
 
 mod chain;
 mod cluster;

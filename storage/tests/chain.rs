@@ -1,4 +1,4 @@
-//! What the chain remembers: blocks, signatures, DA positions, snapshots and backfill.
+//! Tests of the stored chain: blocks, signatures, DA positions, snapshots and backfill.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ fn entries(chain: &[Arc<Block>]) -> Vec<Entry> {
     (1..).zip(chain).map(|(index, block)| entry(1, index, block)).collect()
 }
 
-/// A store with a chain of so many blocks.
+/// Creates a store with a chain of `count` blocks.
 fn grown(count: u64) -> (Disk, Store, Vec<Arc<Block>>) {
     let disk = Disk::new();
     let store = create(&disk);
@@ -177,7 +177,7 @@ async fn a_member_continues_from_a_snapshot_and_backfills_downwards() {
     assert_eq!(reader.block(Height(10)).unwrap(), None);
     assert_eq!(reader.block(Height(3)).unwrap().as_ref(), Some(&chain[2]));
 
-    // The chain grows meanwhile.
+    // The chain can grow before the backfill is complete.
     let eleventh = next_block(&reader.tip(), &[]);
     let verdict = writer.import(&[entry(1, 11, &eleventh)]).unwrap();
     assert_eq!(verdict, [Verdict::Committed(tip_of(&eleventh, 1))]);
@@ -220,7 +220,7 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
     let other = MemberId(own.0 ^ 1);
     store.writer(nobody()).commit(&[named(1, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(false));
-    // Both at once: it is named by none that is seen afterwards.
+    // One batch adds and removes the node, so no membership that readers can see includes it.
     store.writer(nobody()).commit(&[named(2, &[other, own]), named(3, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(true));
     disk.crash(Keep::All);
@@ -243,7 +243,7 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reader.signs_alone_above(), Some(Height(0)));
     writer.import(&[voters(3, &[own, MemberId(own.0 ^ 1)]), entry(1, 4, &chain[1])]).unwrap();
     assert_eq!(reader.signs_alone_above(), None);
-    // The other one leads until somebody is elected, and may sign what comes meanwhile.
+    // The removed voter remains the leader until the next election and may sign more blocks.
     writer.import(&[voters(5, &[own]), entry(1, 6, &chain[2])]).unwrap();
     assert_eq!(reader.signs_alone_above(), None);
     writer.import(&[blank(2, 7)]).unwrap();
@@ -252,7 +252,8 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reopen(&disk).reader().signs_alone_above(), Some(Height(3)));
 }
 
-/// Its guard is judged by all that it signs alone, or an old copy of it would sign that again (A15).
+/// The guard must be checked against every block that the member signs alone. Otherwise an outdated copy of
+/// the guard could sign those heights again (A15).
 #[tokio::test]
 async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
     let (_, _, chain) = grown(3);
@@ -319,7 +320,7 @@ async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
     let head = leader.writer(nobody()).build_head().unwrap();
     let store = create(&Disk::new());
     let writer = store.writer(nobody());
-    // Another first block, also at genesis time: a fork that must not be papered over.
+    // A different first block with the genesis time creates a fork, which the backfill must detect.
     writer.import(&[entry(1, 1, &next_block(&Tip::default(), &[b"fork"]))]).unwrap();
     writer.install_head(head).await.unwrap();
     let fill: Vec<Backfill> = chain[1..].iter().rev().map(filling).collect();
@@ -335,7 +336,7 @@ async fn verdicts_agree_between_full_and_snapshot_based_members() {
     let store = create(&Disk::new());
     let new = store.writer(nobody());
     new.install_head(head).await.unwrap();
-    // A third one, from the second one's snapshot: the window is handed on.
+    // A third member installs the second member's snapshot, which must carry the same verdict window.
     let third = create(&Disk::new());
     let third = third.writer(nobody());
     third.install_head(new.build_head().unwrap()).await.unwrap();
@@ -388,7 +389,7 @@ async fn openrafts_snapshot_carries_the_head() {
     assert_eq!(machine.get_current_snapshot().await.unwrap().unwrap().snapshot, snapshot.snapshot);
 }
 
-/// A member that continued from a head with blocks 1 to 3, and keeps what is above 6.
+/// A member with blocks 1 to 3 installs a snapshot at height 10 and then prunes up to height 6.
 #[tokio::test]
 async fn pruned_bodies_are_gone_and_nobody_fetches_them() {
     let (_, leader, chain) = grown(10);

@@ -1,4 +1,4 @@
-//! What the store knows for a cluster: which one, versions of entries, how much log there is.
+//! Tests of the store's cluster state: cluster ID, log entry versions, snapshots and log size.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -150,8 +150,8 @@ async fn a_pause_survives_restarts_and_snapshots_until_it_is_lifted() {
     assert_eq!(reopen(&other).reader().pause(), None);
 }
 
-/// Entries after which nothing that a snapshot carries has the value that it has in an empty store. `mark` makes two such
-/// logs differ everywhere.
+/// Returns entries that set every snapshot field to a non-default value. Different values of `mark` produce
+/// different field values.
 fn eventful(term: u64, mark: u64) -> Vec<Entry> {
     let chain = blocks(3);
     let forced = |block| ForcedPosition { da_height: DaHeight(10 * mark + block), tx_index: mark };
@@ -175,7 +175,8 @@ fn eventful(term: u64, mark: u64) -> Vec<Entry> {
     std::iter::once(membership).chain(commands).collect()
 }
 
-/// Fails where a field has the value of an empty store: the test would not see it getting lost.
+/// Panics if a field has the same value as in an empty store, because the test could not detect the loss of
+/// that field.
 fn expect_nothing_empty(state: &Replicated) {
     let empty = create(&Disk::new()).reader().replicated();
     let Replicated { log, tip, da, forced, command_version, pause, membership } = state;
@@ -194,7 +195,7 @@ async fn a_snapshot_carries_all_state_that_follows_from_the_log() {
     let head = leader.writer(nobody()).build_head().unwrap();
     let sent = Head::decode(&head.encode()).unwrap();
 
-    // Into an empty store, and over other values: those of before must not shine through.
+    // Install into an empty store and into a store with other values. None of the old values may remain.
     for before in [vec![], eventful(1, 4)] {
         let disk = Disk::new();
         let follower = create(&disk);

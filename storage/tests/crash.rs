@@ -1,5 +1,6 @@
-//! The crash model: the power goes between any two effects, and what was not synced is lost but
-//! for a prefix. What the functions promise must hold whatever happens (P3, P4).
+//! Tests that the store's durability guarantees hold after a power loss at any point (P3, P4).
+//!
+//! Each crash keeps the synced writes and a prefix of the unsynced writes.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ enum Op {
         count: u8,
         variant: u8,
     },
-    /// The last block once more, in a new entry.
+    /// Appends the last block again in a new entry.
     Repeat,
     Truncate {
         count: u8,
@@ -76,23 +77,23 @@ fn life() -> impl Strategy<Value = Life> {
     })
 }
 
-/// What must be true of the disk, and what may be.
+/// A model of the data that must or may survive a crash.
 #[derive(Default)]
 struct Model {
     term: u64,
-    /// The last vote that was acknowledged.
+    /// The term of the last acknowledged vote.
     vote: u64,
-    /// What the log must hold: acknowledged and not removed since.
+    /// The entries that must survive, because they were acknowledged and not removed.
     log: BTreeMap<u64, Entry>,
-    /// Everything that was ever appended: what a crash may bring back.
+    /// All entries ever appended. Any of them may reappear after a crash.
     ever: Vec<Entry>,
     /// The tip after each entry.
     tips: BTreeMap<u64, Tip>,
-    /// The highest index that was ever committed; nothing up to it is truncated.
+    /// The highest index ever committed. Entries up to it are never truncated.
     committed: u64,
     purged: u64,
     queue: BTreeMap<u64, Tx>,
-    /// Given out, acknowledged or not.
+    /// All known sequence numbers assigned by the queue, whether acknowledged or not.
     numbers: BTreeSet<u64>,
     removed: BTreeSet<u64>,
 }
@@ -238,7 +239,7 @@ async fn run(node: &mut Node, model: &mut Model, op: &Op) -> Outcome {
     Ok(())
 }
 
-/// Checks what is on the disk after a crash, and makes the model follow it.
+/// Checks the store against the model after a crash, then updates the model to match the surviving data.
 async fn check(node: &mut Node, model: &mut Model) {
     let vote = node.log.read_vote().await.unwrap();
     assert!(vote.map_or(0, |vote| vote.leader_id.term) >= model.vote, "a vote never regresses");
@@ -270,7 +271,7 @@ async fn check(node: &mut Node, model: &mut Model) {
     for (number, tx) in &model.queue {
         assert_eq!(queued.get(number), Some(tx), "an accepted transaction survives");
     }
-    // Both lives of a lost tail: it may be back, and so may what was removed.
+    // Unacknowledged writes may have survived, and unsynced removals may have been undone.
     model.numbers.extend(queued.keys());
     model.queue = queued;
 
@@ -298,7 +299,7 @@ fn power_off_at(effect: usize) -> Hook {
 async fn live(lives: Vec<Life>) {
     let disk = Disk::new();
     let mut model = Model { term: 1, ..Model::default() };
-    // openraft's logs begin at zero.
+    // openraft's logs start at index zero.
     let first = blank(1, 0);
     append(&mut create(&disk).log(), vec![first.clone()]).await.unwrap();
     model.tips.insert(0, Tip::default());
@@ -308,12 +309,12 @@ async fn live(lives: Vec<Life>) {
         let mut node = Node::on(reopen(&disk));
         assert_eq!(node.store.identity().boot, boot);
         check(&mut node, &mut model).await;
-        // openraft can start from whatever is there.
+        // openraft must be able to start from any surviving state.
         let mut start = StorageHelper::new(&mut node.log, &mut node.machine).with_id(MemberId(1));
         start.get_initial_state().await.unwrap();
         model.purged = node.log.get_log_state().await.unwrap().last_purged_log_id.map_or(0, |id| id.index);
 
-        // A new leader's term; entries of the old one are told apart by it.
+        // Start a new term, so that new entries differ from those of the previous boot.
         model.term += 1;
         disk.set_hook(Some(power_off_at(life.power_off_at)));
         for op in &life.ops {
@@ -340,7 +341,8 @@ proptest! {
     }
 }
 
-/// The model above must be able to see a broken promise: here is one.
+/// Shows that the simulated disk really loses unsynced writes. Without such losses, the model test above
+/// could not detect a violation.
 #[tokio::test]
 async fn a_lost_apply_is_applied_again_from_the_log() {
     let disk = Disk::new();

@@ -1,4 +1,4 @@
-//! The store of a light node: headers with their signatures, no bodies.
+//! Tests of a light node's store, which holds signed headers but no block bodies.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The log on the store: bodies, the tail, the storage thread and its errors.
+//! Tests of the Raft log: block bodies, the in-memory tail, the storage thread and its errors.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::ops::Bound;
@@ -93,7 +93,7 @@ async fn a_purge_takes_the_bodies_of_refused_blocks_only() {
     let verdicts = [Verdict::Committed(tip), Verdict::Refused(Refusal::Height, tip), Verdict::Internal];
     assert_eq!(apply(&store, &entries), verdicts);
     assert_eq!(bodies(&store), 2, "a follower may still need the refused entry");
-    // Also when the entries are on the disk alone.
+    // The purge must also work after a restart, when the entries are only on disk.
     disk.crash(Keep::All);
     let store = reopen(&disk);
     let mut log = store.log();
@@ -103,7 +103,8 @@ async fn a_purge_takes_the_bodies_of_refused_blocks_only() {
     assert_eq!(log.try_get_log_entries(..).await.unwrap(), [blank(1, 2)]);
 }
 
-/// Only a damaged log could come to that; verdicts of other members would differ from then on.
+/// Only a corrupt log could cause this. Applying the entry would make this member's verdicts diverge from
+/// those of the other members.
 #[tokio::test]
 async fn no_entry_is_left_out_and_none_is_applied_twice() {
     for next in [0, 1, 3] {
@@ -122,8 +123,8 @@ async fn no_entry_is_left_out_and_none_is_applied_twice() {
     assert!(store.writer(nobody()).commit(&[blank(1, 0), blank(1, 2)]).is_err(), "within a batch");
 }
 
-/// The header of a committed block whose body the log still has may not be here yet: what is filled
-/// in at the same moment must not lose its body to the purge that follows the snapshot.
+/// After a snapshot is installed, the log may hold the body of a committed block whose header is still
+/// missing. The purge must keep that body, because a concurrent backfill may be storing the block.
 #[tokio::test]
 async fn a_purge_after_a_snapshot_takes_no_body_that_may_be_committed() {
     let chain = blocks(5);
@@ -180,7 +181,7 @@ async fn entries_read_the_same_from_memory_and_from_the_disk() {
     for (from, to) in ranges {
         assert_eq!(log.try_get_log_entries(from as u64..to as u64).await.unwrap(), expected(from, to));
     }
-    // Partly here, partly there.
+    // This read spans entries on disk and entries in memory.
     let next = blank(2, 202);
     append(&mut log, vec![next.clone()]).await.unwrap();
     let mut all = entries.clone();
@@ -261,7 +262,7 @@ async fn an_error_sticks_until_the_store_is_opened_again() {
     }
 }
 
-/// A store with its thread, and a disk that waits in every sync until it is let go.
+/// A store with a storage thread, on a disk that blocks in every sync until the test releases it.
 struct Slow {
     disk: Disk,
     store: Store,
@@ -292,7 +293,7 @@ impl Slow {
     }
 }
 
-/// Appends without waiting; the order of completions ends up in `done`.
+/// Appends an entry without waiting for the sync. `done` records the order of completions.
 async fn start_append(
     log: &mut LogStore,
     index: u64,
@@ -333,7 +334,7 @@ async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
 
     slow.let_go();
     slow.syncing.recv().unwrap();
-    // Everything is in the second group, the vote behind what was queued before it.
+    // The second group contains all queued jobs, with the vote last.
     assert_eq!(slow.store.stats().queue_length, 0);
     slow.let_go();
     for task in waiting {
@@ -356,7 +357,7 @@ async fn an_apply_waits_until_its_entry_is_in_the_write_ahead_log() {
     let done = Arc::new(Mutex::new(vec![]));
     let first = start_append(&mut log, 0, &done).await;
     slow.syncing.recv().unwrap();
-    // The thread is in a sync: this entry is in memory only.
+    // The storage thread is blocked in a sync, so this entry exists only in memory.
     let (sender, flushed) = baton_storage::TypeConfig::oneshot();
     log.append(vec![entry(1, 1, &chain[0])], IOFlushed::signal(sender)).await.unwrap();
     let applied = Arc::new(AtomicBool::new(false));
@@ -373,7 +374,7 @@ async fn an_apply_waits_until_its_entry_is_in_the_write_ahead_log() {
 
     slow.let_go();
     slow.syncing.recv().unwrap();
-    // Written and not synced: a leader may apply now.
+    // The entry is written but not synced, which is enough for a leader to apply it.
     apply.await.unwrap();
     assert_eq!(slow.store.reader().tip(), tip_of(&chain[0], 1));
     slow.let_go();
@@ -406,8 +407,8 @@ async fn closing_finishes_what_is_queued_and_refuses_the_rest() {
     assert_eq!(next, [1], "a number is never given out twice, also when the queue was empty");
 }
 
-/// openraft goes on with what an append returned before it hears of its completion: it would apply
-/// entries that nobody can read.
+/// openraft proceeds as soon as `append` returns, before the completion callback. If the append succeeded,
+/// openraft would try to apply unreadable entries.
 #[tokio::test]
 async fn a_store_in_trouble_takes_no_entries_that_nobody_could_read() {
     let disk = Disk::new();
@@ -449,7 +450,7 @@ async fn a_failed_store_can_be_reopened_in_place_with_durable_data() {
     assert_eq!(log.try_get_log_entries(..).await.unwrap(), [first, blank(1, 1)]);
 }
 
-/// What others are told that a member has must survive the loss of power (hazard A11).
+/// The log position that a member reports to other members must survive a power loss (hazard A11).
 #[tokio::test]
 async fn only_what_is_synced_counts_as_durable() {
     let slow = Slow::new();

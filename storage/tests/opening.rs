@@ -1,4 +1,4 @@
-//! Opening a store: what is refused, and how it says so.
+//! Tests of creating, opening and reopening a store, and of the resulting errors.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;
@@ -122,8 +122,8 @@ fn a_store_that_lost_headers_is_damaged() {
     assert!(matches!(error, OpenError::Damaged(_)), "{error}");
 }
 
-/// An operator takes the volume away to repair it: an empty store in its place would be a member that has
-/// forgotten what it acknowledged (P1, I10).
+/// An operator may unmount the volume for repair. If the node created an empty store in its place, the member
+/// would forget the entries that it has acknowledged (P1, I10).
 #[tokio::test]
 async fn a_missing_or_older_store_is_not_reopened_or_recreated() {
     let directory = tempfile::tempdir().unwrap();
@@ -158,8 +158,8 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
     }
 }
 
-/// The key-value engine writes beside the store: RocksDB takes no write after one that failed until it is
-/// opened again, and the store's owner does that.
+/// The key-value engine writes directly to the backend. After a failed write, RocksDB rejects all writes
+/// until it is reopened. The store must therefore report the failure, so that its owner reopens it.
 #[test]
 fn what_fails_for_the_engine_is_trouble_of_the_store() {
     let disk = Disk::new();
@@ -184,7 +184,7 @@ fn a_directory_is_in_use_until_its_store_is_closed() {
     store.close();
     let next = Store::open(options).unwrap();
     assert_eq!(next.identity().boot, 2);
-    // Handles of the closed store are dead, not dangerous.
+    // Calls on a closed store's handles fail safely.
     assert!(matches!(backend.get(Family::Meta, b"boot"), Err(StoreError::Io(_))));
     assert_eq!(reader.tip(), next.reader().tip());
 }
@@ -239,7 +239,8 @@ async fn everything_synced_is_there_after_a_restart_of_rocksdb() {
     assert_eq!(store.queue().load().unwrap(), [(0, Tx(Bytes::from_static(b"waiting")))]);
 }
 
-/// Found in one answer, all of them are kept at once, while the storage thread is at the first.
+/// One response can reveal several conflicts. They are stored concurrently while the storage thread is still
+/// writing the first.
 #[tokio::test]
 async fn concurrently_found_evidence_and_the_envelope_start_survive() {
     let directory = tempfile::tempdir().unwrap();

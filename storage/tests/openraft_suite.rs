@@ -1,4 +1,4 @@
-//! openraft's own suite for logs and state machines, on both stores.
+//! Runs openraft's storage test suite on the RocksDB and in-memory backends.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use baton_storage::memory::Disk;

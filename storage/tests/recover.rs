@@ -1,4 +1,4 @@
-//! How one member goes on when the others are gone for good.
+//! Tests of recovering one member after the other members are permanently lost.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use baton_messages::types::{Height, LogIndex, Member, MemberId, Term};
@@ -24,7 +24,8 @@ fn members(term: u64, index: u64, those: &[(MemberId, Member)]) -> Entry {
     Entry { log_id: log_id(term, index), payload: Payload::Membership(membership.unwrap()) }
 }
 
-/// A member of three that has three blocks, the last of which it does not know to be committed.
+/// Creates the store of one of three members. Its log has three blocks, and the last is not known to be
+/// committed.
 async fn left_over(disk: &Disk) -> Store {
     let store = create(disk);
     store.join_cluster(OLD).await.unwrap();
@@ -48,7 +49,7 @@ async fn the_survivor_votes_alone_in_a_new_cluster_and_keeps_its_log() {
     let last = (Height(3), chain[2].hash());
     let (above, log) = (vec![last], (Term(3), LogIndex(3)));
     assert_eq!(rest, Rest { last, committed: Height(2), above, log, own: member("a", STORAGE).1, others });
-    // Durable, and whole.
+    // The complete recovery survives a power loss.
     disk.crash(Keep::None);
     let store = reopen(&disk);
     assert_eq!((store.cluster(), store.was_given()), (Some(NEW), Ok(false)));
@@ -57,7 +58,7 @@ async fn the_survivor_votes_alone_in_a_new_cluster_and_keeps_its_log() {
     assert_eq!(entries, [entry(3, 3, &chain[2]), members(4, 4, &[member("a", STORAGE)])]);
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(log_id(4, 4)));
     assert_eq!(store.reader().tip().term, Term(3), "what was applied stays");
-    // A second time there is nobody to leave.
+    // A second recovery fails, because the node is now the only member.
     assert_eq!(store.go_on_alone(OLD).await, Err(RecoverError::Alone));
     assert_eq!(store.cluster(), Some(NEW));
 }

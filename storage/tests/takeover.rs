@@ -1,4 +1,4 @@
-//! How the store of a node that followed a chain becomes that of a cluster of one voter.
+//! Tests of converting a full node's store into the store of a single-voter cluster.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;
@@ -21,7 +21,8 @@ fn record(cursor: u64) -> FollowRecord {
     FollowRecord { cursor: DaHeight(cursor), ..FollowRecord::default() }
 }
 
-/// A store that has followed a chain of so many blocks; the last one may lack its signature.
+/// Creates a full node's store with `count` blocks. The last block has a signature only if `last_is_signed`
+/// is set.
 async fn followed(count: u64, last_is_signed: bool) -> (Disk, Store, Vec<Arc<Block>>) {
     let disk = Disk::new();
     let store = create(&disk);
@@ -51,7 +52,7 @@ async fn take_over(store: &Store, block: &Block) -> Result<(), TakeOverError> {
 async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
     let (disk, store, chain) = followed(5, true).await;
     take_over(&store, &chain[4]).await.unwrap();
-    // Durable, and whole.
+    // The complete takeover survives a power loss.
     disk.crash(Keep::None);
     let store = reopen(&disk);
     let reader = store.reader();
@@ -65,7 +66,7 @@ async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
     assert_eq!(reader.membership().membership().voter_ids().collect::<Vec<_>>(), [MemberId::of(STORAGE)]);
     assert_eq!(reader.first_height_with_body(), Height(1), "nothing is missing");
 
-    // The log begins after the block, and the chain goes on in it.
+    // The log starts after the old tip, and new entries extend the chain.
     let mut log = store.log();
     let state = log.get_log_state().await.unwrap();
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id(0, 0)), Some(log_id(0, 0))));
@@ -76,7 +77,7 @@ async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
     assert!(matches!(verdicts[0], Verdict::Committed(tip) if tip.height == Height(6)), "{verdicts:?}");
 }
 
-/// The guard is fenced by terms, and may outlive the store.
+/// The guard refuses older terms, and its file may be older than the store.
 #[tokio::test]
 async fn terms_begin_above_the_one_in_which_the_guard_signed_last() {
     let (disk, store, chain) = followed(5, true).await;

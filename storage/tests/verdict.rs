@@ -1,4 +1,4 @@
-//! Apply is a compare-and-set on the tip: every rule, and properties over random logs (P1, P5).
+//! Tests of the rules for applying log entries, individually and over random logs (P1, P5).
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -205,17 +205,17 @@ fn inclusion_rises_and_waits_for_both_lanes() {
     assert_eq!(decide(5), (Verdict::Refused(Refusal::OutOfOrder, tip()), None));
 }
 
-/// What a random log is made of: mostly plausible entries, many of them stale or repeated.
+/// One entry of a random log. Most entries are plausible, but many are stale or repeated.
 #[derive(Clone, Debug)]
 enum Step {
-    /// A block on the tip, or on one so far below it; variants differ in time.
+    /// A block whose parent is `back` blocks below the tip. `variant` varies its timestamp.
     Block {
         back: usize,
         variant: u64,
         stale_term: bool,
         tail: bool,
     },
-    /// The same block again.
+    /// A repeat of a committed block.
     Repeat {
         back: usize,
     },
@@ -245,7 +245,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Turns steps into a log. It keeps a model of the chain to aim at.
+/// Converts steps into log entries. A model of the chain supplies the parents and heights.
 fn log(steps: &[Step]) -> Vec<Entry> {
     let mut chain: Vec<(Arc<Block>, Tip)> = vec![];
     let mut da = DaProgress::default();

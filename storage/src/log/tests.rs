@@ -1,3 +1,5 @@
+//! Tests that the log distinguishes corruption from a concurrent truncation.
+
 use std::sync::Arc;
 
 use baton_messages::chain::{Data, Header};
@@ -10,7 +12,7 @@ use crate::backend::Batch;
 use crate::memory::{Disk, Memory};
 use crate::records::body_key;
 
-/// A device on which something happens just before the first body is read.
+/// A backend that runs a callback just before the first block body is read.
 struct Meanwhile {
     device: Arc<Memory>,
     act: Mutex<Option<Box<dyn FnOnce() + Send>>>,
@@ -50,7 +52,7 @@ fn block_entry(index: u64) -> Entry {
     entry(log_id(1, index), EntryPayload::Normal(Command::Block(command)))
 }
 
-/// A device with entries `0..=last`, of which the first is blank.
+/// Returns a backend with the entries `0..=last`. The first is blank, and the others are blocks.
 fn written(last: u64) -> Arc<Memory> {
     let device = Arc::new(Disk::new().attach());
     let mut batch = Batch::default();
@@ -66,7 +68,7 @@ fn written(last: u64) -> Arc<Memory> {
     device
 }
 
-/// Takes the bodies away from an entry on, and its record too or not.
+/// Deletes the bodies of all entries starting at `from`. Also deletes their log records if `records` is set.
 fn lose(device: &Memory, from: u64, records: bool) {
     let mut batch = Batch::default();
     if records {

@@ -1,4 +1,5 @@
-//! Snapshots on a disk: `snapshots/<height>/<file>`, so that one can be copied as it is.
+//! On-disk snapshot storage. The layout is `snapshots/<height>/<file>`, so a snapshot can be copied as a
+//! plain folder.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,20 +11,20 @@ use bytes::Bytes;
 
 use super::{MANIFEST, NEXT, SnapshotError, SnapshotFiles, chunk_name, read};
 
-/// A file is written under its name and this, and renamed when it is whole.
+/// The extension of a file that is still being written. The file is renamed when it is complete.
 const UNFINISHED: &str = "part";
 
-/// A directory with a folder for each snapshot.
+/// A directory with one folder per snapshot.
 #[derive(Clone, Debug)]
 pub struct Directory {
     path: PathBuf,
-    /// Bytes that stay free on the file system.
+    /// Minimum number of bytes to leave free on the file system.
     min_free: u64,
 }
 
 impl Directory {
-    /// Snapshots below this path, which need not exist yet. Nothing is written while fewer bytes than `min_free`
-    /// would be left on its file system.
+    /// Creates a snapshot storage under `path`, which need not exist yet. A write fails if it would leave
+    /// less than `min_free` bytes on the file system.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>, min_free: u64) -> Self {
         Self { path: path.into(), min_free }
@@ -57,7 +58,7 @@ impl SnapshotFiles for Directory {
         let Some(folders) = absent(fs::read_dir(&self.path))? else { return Ok(vec![]) };
         let mut heights = vec![];
         for folder in folders {
-            // What is not a number was put there by somebody else.
+            // Ignore entries with non-numeric names, which baton did not create.
             heights.extend(folder?.file_name().to_str().and_then(|name| name.parse().ok()).map(Height));
         }
         heights.sort_unstable();
@@ -88,7 +89,7 @@ impl SnapshotFiles for Directory {
     }
 }
 
-/// One complete snapshot, wherever it was copied to.
+/// A complete snapshot in a folder at any path, such as a copy from another node.
 #[derive(Clone, Debug)]
 pub struct Folder {
     path: PathBuf,
@@ -96,11 +97,11 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Reads what the folder of a snapshot holds, without its chunks.
+    /// Reads the manifest and the signed header from a snapshot folder. Does not read the chunks.
     ///
     /// # Errors
     ///
-    /// When it is no complete snapshot.
+    /// Returns an error if either file is missing, unreadable or corrupt.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = |name: &str| {
             let explain = |error: io::Error| io::Error::new(error.kind(), format!("{name}: {error}"));
@@ -111,17 +112,17 @@ impl Folder {
         Ok(Self { path: path.to_owned(), offer: Offer { manifest, next } })
     }
 
-    /// What it says it holds.
+    /// Returns the snapshot's manifest and signed header, unverified.
     #[must_use]
     pub const fn offer(&self) -> &Offer {
         &self.offer
     }
 
-    /// A chunk, unchecked.
+    /// Reads a chunk without verifying its hash.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be read.
     pub fn chunk(&self, index: usize) -> io::Result<Bytes> {
         let index = u32::try_from(index).map_err(io::Error::other)?;
         Ok(fs::read(self.path.join(chunk_name(index)))?.into())

@@ -1,4 +1,5 @@
-//! Snapshots in memory, for simulations: like files, they survive a crash of the process.
+//! In-memory snapshot storage for simulations. Like real files, the snapshots survive a simulated process
+//! crash.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +12,7 @@ use super::SnapshotFiles;
 
 type Folder = BTreeMap<String, Bytes>;
 
-/// Folders in memory. Clones are the same.
+/// A set of in-memory snapshot folders. Clones share the same folders.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryFiles {
     folders: Arc<Mutex<BTreeMap<Height, Folder>>>,
@@ -22,8 +23,8 @@ impl MemoryFiles {
         self.folders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Flips a bit in a file, chosen by a number, as a disk that fails silently. Returns the height of its snapshot;
-    /// `None` when there is nothing.
+    /// Simulates silent disk corruption by flipping one bit in the file that `pick` selects. Returns the
+    /// height of the affected snapshot, or `None` if there are no files.
     pub fn damage(&self, pick: u64) -> Option<Height> {
         let mut folders = self.lock();
         let count: usize = folders.values().map(BTreeMap::len).sum();

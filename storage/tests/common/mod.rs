@@ -1,4 +1,4 @@
-//! What the tests share: a genesis, blocks on top of each other, entries, a store in memory.
+//! Shared test fixtures: a genesis, linked blocks, log entries and an in-memory store.
 #![allow(dead_code, clippy::unwrap_used, reason = "each test file uses its part, and fails by panicking")]
 
 use std::sync::{Arc, Mutex};
@@ -37,7 +37,7 @@ pub fn nobody() -> Notify {
     Box::new(|_| {})
 }
 
-/// A notifier that keeps what it is told.
+/// Returns a callback that records every applied event, and the list of recorded events.
 pub fn listener() -> (Notify, Arc<Mutex<Vec<AppliedEvent>>>) {
     let heard = Arc::new(Mutex::new(vec![]));
     let told = heard.clone();
@@ -52,7 +52,7 @@ pub fn reopen(disk: &Disk) -> Store {
     Store::in_memory(disk, options(Completion::Inline)).unwrap()
 }
 
-/// The block after a tip, holding some transactions.
+/// Builds the block after `tip` with the given transactions.
 pub fn next_block(tip: &Tip, txs: &[&'static [u8]]) -> Arc<Block> {
     block_at(tip, Timestamp(if tip.height.0 == 0 { 1_000 } else { tip.time.0 + 10 }), txs)
 }
@@ -80,7 +80,7 @@ pub fn tip_of(block: &Block, term: u64) -> Tip {
     Tip { height: block.height(), hash: block.hash(), time: block.header().time, term: Term(term) }
 }
 
-/// A chain of so many blocks, from the first.
+/// Builds a chain of `count` blocks, starting at height one.
 pub fn blocks(count: u64) -> Vec<Arc<Block>> {
     let mut tip = Tip::default();
     let mut blocks = vec![];
@@ -112,7 +112,7 @@ pub fn signature(block: &Block) -> HeaderSignature {
     HeaderSignature { height: block.height(), hash: block.hash(), signature: Bytes::from(vec![9; 64]) }
 }
 
-/// Appends and waits until it is durable.
+/// Appends entries and waits until they are durable.
 pub async fn append(log: &mut LogStore, entries: Vec<Entry>) -> Result<(), std::io::Error> {
     let (sender, receiver) = TypeConfig::oneshot();
     log.append(entries, IOFlushed::signal(sender)).await?;
