@@ -1,19 +1,21 @@
-//! How close block production comes to its ceiling, 1/(commit + execute), and where the rest of a
-//! block's time goes. Rate, commit and execution are of the same run, so their ratio does not
-//! depend on the machine's speed alone.
+//! Measures how close block production comes to its ceiling of 1/(commit + execute), and breaks down the
+//! remaining time per block.
+//!
+//! The block rate and the commit and execution times come from the same run, so their ratio is largely
+//! independent of the machine's speed.
 
 use baton_benches::feed::Feed;
 use baton_benches::node::{Node, Pace, StoreKind};
 
-/// So many transactions are put into the queue at the most; many blocks of few, few of many.
+/// Maximum number of transactions in a run. Runs with larger blocks therefore have fewer blocks.
 const IN_QUEUE: usize = 200_000;
 
 fn main() {
     let mut arguments = std::env::args().skip(1);
     let measured = arguments.any(|argument| argument == "--bench");
     let filters: Vec<String> = std::env::args().skip(1).filter(|text| !text.starts_with('-')).collect();
-    let asked = filters.is_empty() || filters.iter().any(|filter| "ceiling".contains(filter.as_str()));
-    if !asked || std::env::args().any(|argument| argument == "--list") {
+    let is_selected = filters.is_empty() || filters.iter().any(|filter| "ceiling".contains(filter.as_str()));
+    if !is_selected || std::env::args().any(|argument| argument == "--list") {
         return;
     }
     println!("ceiling: share of 1/(commit + execute) reached, and each part's share of a block's time");
@@ -31,12 +33,12 @@ fn main() {
 fn report(place: StoreKind, txs: usize, blocks: usize) {
     let node = Node::start(place, Pace { lazy: true, max_txs: txs });
     let mut feed = Feed::default();
-    // Caches fill, files are made.
+    // Warm up: fill the caches and create the files.
     let _warm = node.execute(feed.txs(2 * txs));
     let before = node.timings();
     let elapsed = node.execute(feed.txs(blocks * txs));
     let spent = node.timings() - before;
-    // The first round may have begun a moment before the clock.
+    // Clamp at zero: the first block may have started just before the timer.
     let share = |seconds: f64| format!("{:.0}%", 100.0 * seconds.max(0.0) / elapsed.as_secs_f64());
     println!(
         "{:<28} {:>8} {:>8} {:>8} {:>8} {:>8} {:>8} {:>10.1}",

@@ -1,4 +1,4 @@
-//! The inner loops of block production, each on its own.
+//! Microbenchmarks of the individual steps of block production.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// Transactions per block where the number matters.
+/// Transactions per block, for the benchmarks that depend on the block size.
 const SIZES: [usize; 4] = [1, 100, 1_000, 10_000];
 
 fn txs(count: usize) -> BenchmarkId {
@@ -37,7 +37,7 @@ fn runtime() -> Runtime {
     builder.enable_all().build().expect("a runtime can be built")
 }
 
-/// A RocksDB store of its own, gone when dropped.
+/// Creates a RocksDB store in a temporary directory.
 fn store(chain: &Chain) -> (TempDir, Store) {
     let directory = place::directory();
     let options = OpenOptions {
@@ -78,7 +78,7 @@ fn blocks(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// The key-value app on RocksDB; its writes are not synced.
+/// Measures the key-value app on RocksDB. Its writes are not synced.
 fn execution(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("kv_execute");
     group.sample_size(20).measurement_time(Duration::from_secs(3));
@@ -114,7 +114,7 @@ fn execution(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// The guard's file: one slot and its fsync.
+/// Measures one write and fsync of a slot in the guard file.
 fn guard(criterion: &mut Criterion) {
     let directory = place::directory();
     let mut file = FileGuard::open(&directory.path().join("guard")).expect("a new guard");
@@ -131,7 +131,7 @@ fn guard(criterion: &mut Criterion) {
     });
 }
 
-/// Accepting transactions: the batch and its fsync.
+/// Measures the acceptance of transactions: one write to the queue and its fsync.
 fn queue(criterion: &mut Criterion) {
     let (runtime, mut feed) = (runtime(), Feed::default());
     let (_directory, store) = store(&Chain::default());
@@ -158,7 +158,7 @@ fn queue(criterion: &mut Criterion) {
     store.close();
 }
 
-/// Appending a block to the log: body, entry and the fsync before which nothing is committed.
+/// Measures appending a block to the Raft log: the body, the entry, and the fsync that a commit requires.
 fn append(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("append/fsync");
     for size in [1, 100, 10_000] {

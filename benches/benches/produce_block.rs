@@ -1,4 +1,4 @@
-//! From transactions in the queue to their executed block: `produce_block/store=… txs=…`.
+//! Measures the time from queued transactions to their executed block: `produce_block/store=… txs=…`.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ fn produce_block(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("produce_block");
     group.sampling_mode(SamplingMode::Flat).sample_size(20).measurement_time(Duration::from_secs(4));
     for txs in [0, 1, 100, 10_000] {
-        // The first has no transactions to count.
+        // Empty blocks have no transaction throughput.
         if txs > 0 {
             group.throughput(Throughput::Elements(txs as u64));
         }
         for place in [StoreKind::Memory, StoreKind::Disk] {
             let id = BenchmarkId::from_parameter(format_args!("store={place} txs={txs}"));
-            // Made when it is first needed, so that a filter leaves the others alone.
+            // Start the node lazily, so that filtered-out cases start none.
             let mut node = None;
             let mut feed = Feed::default();
             group.bench_function(id, |bencher| {

@@ -1,4 +1,4 @@
-//! Full blocks flat out, from a queue that never runs dry: `throughput/nodes=… txs=…`.
+//! Measures the maximum throughput with full blocks and a prefilled queue: `throughput/nodes=… txs=…`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use baton_benches::feed::Feed;
 use baton_benches::node::{Node, Pace, StoreKind};
 use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput};
 
-/// So many transactions are in the queue at a time.
+/// Maximum number of transactions queued at a time.
 const IN_QUEUE: usize = 200_000;
 
 fn throughput(criterion: &mut Criterion) {

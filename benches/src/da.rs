@@ -1,4 +1,4 @@
-//! A DA layer that is no bottleneck: it takes everything at once and keeps nothing.
+//! A stub DA layer that is never the bottleneck of a benchmark.
 
 use std::cell::Cell;
 
@@ -7,7 +7,7 @@ use baton_actors::da::{DaLayer, Proof};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 
-/// Takes everything at once and keeps nothing.
+/// A DA layer that accepts every submission at once and stores nothing.
 #[derive(Debug, Default)]
 pub struct Accepting(Cell<u64>);
 

@@ -1,4 +1,4 @@
-//! Transactions and blocks to measure with.
+//! Generates transactions and blocks for the benchmarks.
 
 use std::sync::Arc;
 
@@ -8,24 +8,24 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, StateRoot, Timestamp, Tx};
 use bytes::Bytes;
 
-/// Bytes of every transaction.
+/// Size of each transaction, in bytes.
 pub const TX_BYTES: usize = 32;
 
-/// What each takes of a block's limit, with its tag and length: so many fill a block exactly.
+/// Size of a transaction including its tag and length, as it counts against the block size limit.
 pub const ENCODED_TX_BYTES: usize = TX_BYTES + 2;
 
-/// Keys that are written; more transactions than this overwrite, so that the state stops growing.
+/// Number of distinct keys. Later transactions overwrite them, so the state stops growing.
 const KEYS: u64 = 100_000;
 
-/// The chain that is measured.
+/// The chain id of the benchmarks.
 pub const CHAIN: &str = "benchmark";
 
-/// Transactions of the key-value app, no two of them alike, all of [`TX_BYTES`] bytes.
+/// A generator of distinct key-value transactions of [`TX_BYTES`] bytes each.
 #[derive(Debug, Default)]
 pub struct Feed(u64);
 
 impl Feed {
-    /// The next transactions.
+    /// Returns the next `count` transactions.
     #[must_use]
     pub fn txs(&mut self, count: usize) -> Vec<Tx> {
         (0..count).map(|_| self.tx()).collect()
@@ -34,7 +34,7 @@ impl Feed {
     fn tx(&mut self) -> Tx {
         let number = self.0;
         self.0 += 1;
-        // Neighbours in the queue are no neighbours in the state.
+        // Scatter consecutive transactions across the key space.
         let key = number.wrapping_mul(7_919) % KEYS;
         let text = format!("k{key:010}={number:020}");
         debug_assert_eq!(text.len(), TX_BYTES);
@@ -42,7 +42,7 @@ impl Feed {
     }
 }
 
-/// A genesis whose time is past.
+/// Returns a genesis whose start time is in the past.
 #[must_use]
 pub fn genesis(proposer_address: Bytes) -> Genesis {
     Genesis {
@@ -55,7 +55,7 @@ pub fn genesis(proposer_address: Bytes) -> Genesis {
     }
 }
 
-/// Blocks on top of each other.
+/// A generator of consecutive blocks.
 #[derive(Debug)]
 pub struct Chain {
     genesis: Genesis,
@@ -70,13 +70,13 @@ impl Default for Chain {
 }
 
 impl Chain {
-    /// The genesis of the chain.
+    /// Returns the chain's genesis.
     #[must_use]
     pub const fn genesis(&self) -> &Genesis {
         &self.genesis
     }
 
-    /// The next block, with so many transactions.
+    /// Returns the next block, with `txs` transactions.
     #[must_use]
     pub fn block(&mut self, txs: usize) -> Arc<Block> {
         let txs = self.feed.txs(txs);

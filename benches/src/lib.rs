@@ -1,7 +1,7 @@
-//! What the benchmarks share: one node of real actors in real time, and what it is fed with.
+//! Shared code of the benchmarks: a node of real actors that runs in real time, and generators for its input.
 //!
-//! The node is wired as `baton start` wires it. What differs: the DA layer takes everything and
-//! keeps nothing, there is no RPC, and blocks follow each other without a pause.
+//! The node is wired as in `baton start`, with three differences: the DA layer is a stub, there is no RPC
+//! server, and the block time is zero.
 
 mod da;
 pub mod feed;

@@ -1,4 +1,4 @@
-//! One node of real actors, in real time.
+//! An in-process node for the benchmarks, with real actors and a real clock.
 
 use std::fmt;
 use std::rc::Rc;
@@ -32,12 +32,12 @@ use crate::feed::{CHAIN, ENCODED_TX_BYTES, TX_BYTES, genesis};
 use crate::place;
 use crate::timings::Timings;
 
-/// Where store and guard are.
+/// The storage medium of the store and the guard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreKind {
-    /// In memory, where a sync costs nothing.
+    /// In memory. Syncs cost nothing.
     Memory,
-    /// RocksDB and the guard's file on a disk, with every fsync.
+    /// RocksDB and the guard file on disk, with all fsyncs.
     Disk,
 }
 
@@ -50,21 +50,21 @@ impl fmt::Display for StoreKind {
     }
 }
 
-/// When a block is made, and how many transactions it takes at the most.
+/// Block production settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// Only when there are transactions.
+    /// Whether blocks are produced only when there are transactions.
     pub lazy: bool,
-    /// Most transactions of the feed in a block.
+    /// Maximum number of generated transactions per block.
     pub max_txs: usize,
 }
 
-/// No answer of the node takes longer, on any machine.
-const WITHIN: Duration = Duration::from_secs(120);
-/// What the queue takes: a whole run is put into it at once.
-const QUEUE: usize = 2_000_000;
+/// Timeout for the node's replies, long enough for a slow machine.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Capacity of the queue, in transactions. A whole run is queued at once.
+const QUEUE_CAPACITY: usize = 2_000_000;
 
-/// A node of real actors on a runtime of its own.
+/// A node of real actors on its own runtime.
 pub struct Node {
     system: Option<actix::SystemRunner>,
     wired: wiring::Node,
@@ -79,7 +79,7 @@ impl fmt::Debug for Node {
     }
 }
 
-/// The wall clock of this machine.
+/// The system's wall clock.
 struct SystemClock;
 
 impl Clock for SystemClock {
@@ -90,7 +90,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// Nothing here may need a person.
+/// Panics on `IntegrityStop`, which must not occur in a benchmark.
 struct Alarm;
 
 impl Actor for Alarm {
@@ -110,7 +110,7 @@ impl Node {
     ///
     /// # Panics
     ///
-    /// When the machine does not give what it needs.
+    /// Panics if the runtime's threads or the node's files cannot be created.
     #[must_use]
     pub fn start(place: StoreKind, pace: Pace) -> Self {
         let directory = (place == StoreKind::Disk).then(place::directory);
@@ -148,10 +148,10 @@ impl Node {
         }
     }
 
-    /// What the executor measured, once it has finished with the block that is the tip now.
+    /// Waits until the executor has finished the current tip, then returns its timings.
     #[must_use]
     pub fn timings(&self) -> Timings {
-        // Every block of the chain was made here.
+        // This node produced every block, so the tip's height equals the executor's block count.
         let tip = self.wired.reader.tip().height.0;
         self.block_on(async {
             loop {
@@ -164,14 +164,14 @@ impl Node {
         })
     }
 
-    /// Makes so many blocks, whatever is in them, and returns how long that took.
+    /// Returns the time taken to produce `count` blocks.
     ///
-    /// The tip is looked at every millisecond, so more blocks may be made: the time is that of
-    /// as many as were asked for, in proportion.
+    /// The tip is polled every millisecond, so the node may produce extra blocks. The result is scaled down
+    /// to `count` blocks.
     ///
     /// # Panics
     ///
-    /// When there are so many that a whole number of them is not exact any more.
+    /// Panics if the number of blocks exceeds `u32::MAX`.
     #[must_use]
     pub fn blocks(&self, count: u64) -> Duration {
         self.block_on(async {
@@ -182,17 +182,17 @@ impl Node {
         })
     }
 
-    /// Puts transactions into the queue, all in one durable step, and returns how long it took
-    /// from there until the last of them was executed.
+    /// Queues the transactions in one durable write. Returns the time from their acceptance until the last
+    /// one is executed.
     ///
     /// # Panics
     ///
-    /// When the node does not take or not execute them.
+    /// Panics if the node refuses the transactions or does not execute them in time.
     #[must_use]
     pub fn execute(&self, txs: Vec<Tx>) -> Duration {
         let last = txs.last().expect("there are transactions").hash();
         self.block_on(async {
-            let submit = self.wired.sequencer.submit_txs.send(SubmitTxs { txs }).timeout(WITHIN);
+            let submit = self.wired.sequencer.submit_txs.send(SubmitTxs { txs }).timeout(REPLY_TIMEOUT);
             let submitted = submit.await.expect("the sequencer answers");
             let began = Instant::now();
             submitted.expect("the queue has room");
@@ -203,7 +203,7 @@ impl Node {
 
     async fn executed(&self, hash: Hash) {
         let wait = AwaitTx { hash, level: Level::Executed };
-        let outcome = self.wired.sequencer.await_tx.send(wait).timeout(WITHIN).await;
+        let outcome = self.wired.sequencer.await_tx.send(wait).timeout(REPLY_TIMEOUT).await;
         outcome.expect("the sequencer answers").expect("the transaction is known");
     }
 }
@@ -214,13 +214,13 @@ impl Drop for Node {
         let Some(system) = self.system.take() else { return };
         system.block_on(async {
             for part in &self.wired.shutdown {
-                // What does not stop is dropped with its thread.
+                // An actor that does not stop in time is dropped with its thread.
                 let _ = part.send(Shutdown).timeout(Duration::from_secs(10)).await;
             }
             self.store.close();
             System::current().stop();
         });
-        // The arbiters end with the system, and with them what engine and signer hold.
+        // Stopping the system ends the arbiters, which releases the engine's and the signer's resources.
         let _ = system.run();
     }
 }
@@ -269,7 +269,7 @@ fn parts(directory: Option<&TempDir>, store: &Store, key: FileKey) -> Parts {
     }
 }
 
-/// The node's defaults, but for the pace and the room in the queue.
+/// Returns the node's default settings, except for the pace and the queue capacity.
 fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
     let identity = store.identity();
     Settings {
@@ -289,8 +289,8 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             longest_pause: Duration::from_secs(30),
         },
         sequencer: sequencer::Config {
-            max_txs: QUEUE,
-            max_bytes: QUEUE * TX_BYTES,
+            max_txs: QUEUE_CAPACITY,
+            max_bytes: QUEUE_CAPACITY * TX_BYTES,
             max_tx_bytes: TX_BYTES,
             replay_window: 1_000,
             max_waiting: 1_000,
@@ -298,7 +298,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             awaits_cluster: false,
             forward: sequencer::forward::Config::default(),
         },
-        engine: engine::Config { call_timeout: WITHIN, ..engine::Config::default() },
+        engine: engine::Config { call_timeout: REPLY_TIMEOUT, ..engine::Config::default() },
         executor: executor::Config {
             block_time: Duration::ZERO,
             lazy: pace.lazy,
@@ -306,7 +306,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             max_bytes: pace.max_txs * ENCODED_TX_BYTES,
             max_da_backlog: 0,
             max_da_bytes: 0,
-            reply_within: WITHIN,
+            reply_within: REPLY_TIMEOUT,
             retry_after: Duration::from_millis(10),
             record_signature_after: Duration::from_millis(50),
             signs_ahead: true,
@@ -323,13 +323,13 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             max_blobs: 512,
             interval: Duration::from_millis(250),
             da_block_time: Duration::from_secs(1),
-            submit_within: WITHIN,
-            reply_within: WITHIN,
+            submit_within: REPLY_TIMEOUT,
+            reply_within: REPLY_TIMEOUT,
             pool_blocks: 2,
             gas_price: String::new(),
         },
         syncer: syncer::Config {
-            reply_within: WITHIN,
+            reply_within: REPLY_TIMEOUT,
             retry_after: Duration::from_millis(250),
             log_every: 1_000,
             backfill: syncer::backfill::Config::default(),

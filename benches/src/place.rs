@@ -1,17 +1,18 @@
-//! Where the benchmarks put their files.
+//! Chooses the directory for the benchmarks' files.
 
 use std::path::PathBuf;
 
 use tempfile::TempDir;
 
-/// A fresh directory on the disk that is measured; it is gone when dropped.
+/// Creates a temporary directory on the disk under test: in `BATON_BENCH_DIR` if set, otherwise next to the
+/// benchmark's executable.
 ///
-/// Not in the system's temporary directory: that is often in memory, where an fsync costs nothing.
-/// `BATON_BENCH_DIR` names the disk; without it, it is the disk of the benchmark's executable.
+/// The system's temporary directory is unsuitable, because it is often in memory, where an fsync costs
+/// nothing.
 ///
 /// # Panics
 ///
-/// When there is no such directory or it cannot be written.
+/// Panics if the parent directory does not exist or is not writable.
 #[must_use]
 pub fn directory() -> TempDir {
     let parent = std::env::var_os("BATON_BENCH_DIR").map_or_else(beside_the_executable, PathBuf::from);

@@ -1,4 +1,4 @@
-//! What the executor measured, read from its metrics.
+//! Reads block production timings from the executor's metrics.
 
 use std::ops::Sub;
 use std::time::Duration;
@@ -9,30 +9,30 @@ use prometheus_client::registry::Registry;
 
 const PRODUCTION: executor::Operation = executor::Operation { operation: "block_production" };
 
-/// Time spent in the parts of block production, added up over the blocks made so far.
+/// Total time spent in each phase of block production.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Timings {
-    /// Blocks made.
+    /// Number of blocks produced.
     pub blocks: u64,
-    /// Seconds from asking for a batch to the executed block.
+    /// Seconds from the batch request until the block is executed.
     pub production: f64,
-    /// Seconds from proposing to committed.
+    /// Seconds from the proposal until the commit.
     pub commit: f64,
-    /// Seconds from asking the engine to its answer.
+    /// Seconds from the execution request until the engine's reply.
     pub execution: f64,
-    /// Seconds for guard and signature, beside the execution.
+    /// Seconds for the guard write and the signature. They run in parallel with the execution.
     pub signing: f64,
 }
 
 impl Timings {
-    /// What these metrics show now.
+    /// Reads the current totals from `metrics`.
     ///
     /// # Panics
     ///
-    /// When the executor no longer has one of these metrics.
+    /// Panics if one of the expected metrics is missing.
     #[must_use]
     pub fn of(metrics: &executor::Metrics) -> Self {
-        // A family shows what was asked for at least once.
+        // A metric family exports a series only after its first access.
         drop(metrics.operations.get_or_create(&PRODUCTION));
         let mut registry = Registry::default();
         metrics.register(&mut registry);
@@ -54,13 +54,14 @@ impl Timings {
         }
     }
 
-    /// Blocks per second if committing and executing were all there is: 1/(commit + execute).
+    /// Returns the upper bound on blocks per second, counting only commit and execution: 1/(commit +
+    /// execute).
     #[must_use]
     pub fn ceiling(&self) -> f64 {
         self.blocks as f64 / (self.commit + self.execution)
     }
 
-    /// Blocks per second over a span of time.
+    /// Returns the blocks per second over `elapsed`.
     #[must_use]
     pub fn rate(&self, elapsed: Duration) -> f64 {
         self.blocks as f64 / elapsed.as_secs_f64()

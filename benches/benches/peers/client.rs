@@ -1,4 +1,4 @@
-//! A connection to a node's HTTP port that costs little.
+//! A minimal HTTP client with low CPU overhead.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-/// No reply takes longer.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Timeout for a response.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub struct Connection(BufReader<TcpStream>);
 
@@ -15,11 +15,11 @@ impl Connection {
     pub fn to(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(READ_TIMEOUT))?;
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// Sends a request, and returns the status and the body of its reply.
+    /// Sends a request and returns the response's status and body.
     pub fn exchange(&mut self, request: &[u8]) -> io::Result<(u16, Vec<u8>)> {
         self.0.get_mut().write_all(request)?;
         let mut head = vec![];
@@ -34,7 +34,7 @@ impl Connection {
         Ok((status, body))
     }
 
-    /// Calls a method of ev-node's `StoreService`; `Null` when there is no reply.
+    /// Calls a method of ev-node's `StoreService`. Returns `Null` on failure.
     pub fn call(&mut self, method: &str, body: &str) -> Value {
         let request = format!(
             "POST /evnode.v1.StoreService/{method} HTTP/1.1\r\nHost: localhost\r\n\
@@ -46,9 +46,9 @@ impl Connection {
     }
 }
 
-/// The head of a request or a reply.
+/// The parsed head of an HTTP request or response.
 pub struct Head {
-    /// Zero in a request.
+    /// The status code. Zero in a request.
     pub status: u16,
     bytes: usize,
     body: usize,
@@ -72,7 +72,7 @@ impl Head {
         None
     }
 
-    /// Reads one whole message into the buffer, of a connection that has one under way at a time.
+    /// Reads one whole message into `buffer`. The connection must not use pipelining.
     pub async fn read(from: &mut tokio::net::TcpStream, buffer: &mut Vec<u8>) -> io::Result<Self> {
         buffer.clear();
         buffer.reserve(4096);
@@ -85,19 +85,19 @@ impl Head {
     }
 }
 
-/// The body of the reply to a GET; empty when there is none.
+/// Sends a GET request and returns the response body, or an empty string on failure.
 pub fn get(address: &str, path: &str) -> String {
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     let reply = Connection::to(address).and_then(|mut to| to.exchange(request.as_bytes()));
     reply.map(|(_, body)| String::from_utf8_lossy(&body).into_owned()).unwrap_or_default()
 }
 
-/// As [`get`], for JSON; `Null` when there is none.
+/// Like [`get`], but parses the body as JSON. Returns `Null` on failure.
 pub fn json(address: &str, path: &str) -> Value {
     serde_json::from_str(&get(address, path)).unwrap_or_default()
 }
 
-/// What a node's key-value app has counted.
+/// Counters of a node's key-value app.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats {
     /// Executed transactions.

@@ -1,4 +1,5 @@
-//! Three nodes with blocks of 10 ms over minutes: undisturbed, and with one leader killed after the other.
+//! Long runs of three nodes with a block time of 10 ms. `cadence` measures the gaps between blocks without
+//! faults. `kills` measures the failover time by killing the leader repeatedly.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,7 +12,7 @@ const SLOT: Duration = Duration::from_millis(10);
 pub fn kills(options: &Options) {
     let mut fleet = Fleet::start(&Kind::Baton, 3, "10ms");
     let kill = |number| {
-        // Each kill meets another moment of blocks and heartbeats.
+        // Vary the delay, so that the kills hit different phases of the block and heartbeat cycles.
         std::thread::sleep(Duration::from_millis(300 + number * 37 % 100));
         fleet.kill_and_restart().as_secs_f64() * 1e3
     };

@@ -1,4 +1,4 @@
-//! Home and command line of a node of ev-node's testapp.
+//! Initialises and starts a node of testapp, ev-node's example application.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ impl EvNode {
         self.home.with_extension("log")
     }
 
-    /// Makes a home with the genesis and the key of the first one.
+    /// Creates the node's home directory, and copies the genesis and the key from the first node.
     pub fn init(&self, program: &Path, passphrase: &str, first: &Self) {
         let home = self.home.display().to_string();
         let mut args = vec!["init", "--home", &home, "--chain_id", "bench", "--evnode.node.aggregator"];

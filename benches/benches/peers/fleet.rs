@@ -1,4 +1,4 @@
-//! A chain's nodes of either kind, as processes.
+//! Runs the nodes of a Baton or ev-node chain as local processes.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -16,12 +16,12 @@ use crate::client::{self, Connection, Stats};
 use crate::ev_node::EvNode;
 use crate::process::{self, PATIENCE, Process, baton, signal, until};
 
-/// The first port of Baton's devnet, and of ev-node's nodes.
+/// The base ports of Baton's devnet and of the ev-node cluster.
 const PORTS: (u16, u16) = (28_300, 28_400);
-/// ev-node's testapp sometimes ends while its cluster forms.
-const STARTS: usize = 5;
+/// Maximum number of start attempts. ev-node's testapp sometimes exits while its cluster is forming.
+const MAX_STARTS: usize = 5;
 
-/// What runs.
+/// The implementation under test.
 pub enum Kind {
     Baton,
     /// ev-node's testapp, with `baton da` as its DA layer.
@@ -38,15 +38,16 @@ pub struct Node {
 /// A chain's nodes and its DA layer.
 pub struct Fleet {
     pub nodes: Vec<Node>,
-    /// `baton devnet`, which ends its nodes; or the nodes and the DA server.
+    /// The child processes. For Baton: `baton devnet`, which stops its own nodes. For ev-node: the nodes and
+    /// the DA server.
     started: Vec<Process>,
     home: TempDir,
 }
 
 impl Fleet {
-    /// Starts a new chain and waits until it makes blocks.
+    /// Starts a new chain and waits until it produces blocks.
     pub fn start(kind: &Kind, count: u16, block_time: &str) -> Self {
-        for _ in 0..STARTS {
+        for _ in 0..MAX_STARTS {
             let mut fleet = Self { nodes: vec![], started: vec![], home: place::directory() };
             match kind {
                 Kind::Baton => fleet.start_baton(count, block_time),
@@ -60,10 +61,10 @@ impl Fleet {
             assert!(matches!(kind, Kind::EvNode(_)), "a node of Baton ended during its start");
             eprintln!("a node of ev-node ended during its start: starting a new cluster");
         }
-        panic!("ev-node failed to start {STARTS} times");
+        panic!("ev-node failed to start {MAX_STARTS} times");
     }
 
-    /// Whether every node still runs.
+    /// Returns whether all nodes are still running.
     pub fn is_whole(&self) -> bool {
         self.nodes.iter().all(|node| Path::new(&format!("/proc/{}/exe", node.pid)).exists())
     }
@@ -89,7 +90,7 @@ impl Fleet {
         self.started.push(devnet);
     }
 
-    /// One Raft cluster of ev-node's testapp, or a single sequencer.
+    /// Starts ev-node's testapp as a Raft cluster, or as a single sequencer if `count` is 1.
     fn start_ev_node(&mut self, program: &Path, count: u16, block_time: &str) {
         let home = self.home.path();
         let (passphrase, da) = (process::passphrase(home), format!("127.0.0.1:{}", PORTS.1));
@@ -108,7 +109,7 @@ impl Fleet {
         self.started.push(server);
     }
 
-    /// The leader's place among the nodes.
+    /// Waits for a leader and returns its index in `nodes`.
     pub fn leader(&self) -> usize {
         let leads =
             |node: &Node| self.nodes.len() == 1 || client::json(&node.rpc, "/raft/node")["is_leader"] == true;
@@ -120,19 +121,19 @@ impl Fleet {
         leader.expect("it was waited for")
     }
 
-    /// What the node that is furthest has counted.
+    /// Returns the counters of the most advanced node.
     pub fn stats(&self) -> Stats {
         let all = self.nodes.iter().map(|node| client::stats(&node.intake));
         all.max_by_key(|stats| (stats.executed, stats.blocks)).unwrap_or_default()
     }
 
-    /// Processor time that the nodes have taken, without the DA layer.
+    /// Returns the total CPU time of the nodes, excluding the DA server.
     pub fn cpu(&self) -> Duration {
         self.nodes.iter().map(|node| process::cpu(node.pid)).sum()
     }
 
-    /// Kills a node, and waits until another one has executed a block that was built after the kill. Blocks of the
-    /// killed leader that are executed later do not count.
+    /// Kills a node and returns the time until another node has executed a block built after the kill. Blocks
+    /// built by the killed leader do not count, even if they are executed later.
     pub fn kill(&self, victim: usize) -> Duration {
         let others = self.nodes.iter().filter(|node| node.pid != self.nodes[victim].pid);
         let mut others: Vec<Connection> =
@@ -151,7 +152,7 @@ impl Fleet {
         since.elapsed()
     }
 
-    /// As `kill`, for Baton's leader, which is then started again. Returns when every member is ready.
+    /// Like `kill`, but targets Baton's leader and then restarts it. Returns once every member is ready.
     pub fn kill_and_restart(&mut self) -> Duration {
         let leader = self.leader();
         let command = fs::read_to_string(format!("/proc/{}/cmdline", self.nodes[leader].pid));
@@ -167,7 +168,7 @@ impl Fleet {
     }
 }
 
-/// The chain is thrown away: a clean stop would only take time.
+/// Kills the nodes. The chain is discarded, so a clean stop would only waste time.
 impl Drop for Fleet {
     fn drop(&mut self) {
         for process in &mut self.started {

@@ -1,4 +1,4 @@
-//! What this machine needs for the system calls alone, without any node.
+//! Measures the *floor*: the cost of the bare system calls on this machine, without a node.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -19,10 +19,10 @@ use crate::client::Head;
 use crate::load::{Load, runtime};
 use crate::process;
 
-/// Repetitions of which the mean counts.
-const TIMES: u32 = 300;
+/// Number of repetitions that are averaged.
+const REPETITIONS: u32 = 300;
 
-/// The mean time of a step, with a pause before each.
+/// Returns the mean duration of `step`. Sleeps for `pause` before each repetition.
 fn mean(pause: Duration, mut step: impl FnMut()) -> Duration {
     let timed = |_| {
         std::thread::sleep(pause);
@@ -30,14 +30,15 @@ fn mean(pause: Duration, mut step: impl FnMut()) -> Duration {
         step();
         since.elapsed()
     };
-    (0..TIMES).map(timed).sum::<Duration>() / TIMES
+    (0..REPETITIONS).map(timed).sum::<Duration>() / REPETITIONS
 }
 
 fn append(log: &mut File, entry: &[u8]) {
     log.write_all(entry).and_then(|()| log.sync_data()).expect("the disk has room");
 }
 
-/// Starts a thread that appends and acknowledges entries of this size until the connection is closed.
+/// Starts a thread that appends and acknowledges entries of `bytes` bytes until the returned connection is
+/// closed.
 fn follower(path: &Path, bytes: usize) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let leader = listener.local_addr().and_then(TcpStream::connect).expect("it listens");
@@ -53,7 +54,7 @@ fn follower(path: &Path, bytes: usize) -> TcpStream {
     leader
 }
 
-/// A commit: one append and sync per node, in parallel, and one round trip.
+/// Measures a commit: one append and sync per node, in parallel, plus one network round trip.
 pub fn commit(nodes: u16, bytes: usize, pause: Duration) -> Duration {
     let directory = place::directory();
     let path = |node: u16| directory.path().join(node.to_string());
@@ -66,7 +67,8 @@ pub fn commit(nodes: u16, bytes: usize, pause: Duration) -> Duration {
     })
 }
 
-/// An empty block: its commit, then a page of the guard overwritten and synced. Returns its time, and its processor time.
+/// Measures an empty block: a commit, then a synced overwrite of one page of the guard. Returns the elapsed
+/// time and the CPU time.
 pub fn block(nodes: u16) -> (Duration, Duration) {
     let directory = place::directory();
     let before = own_cpu();
@@ -74,15 +76,16 @@ pub fn block(nodes: u16) -> (Duration, Duration) {
     let write =
         || guard.write_all_at(&[7; 4096], 0).and_then(|()| guard.sync_data()).expect("the disk has room");
     let time = commit(nodes, 512, Duration::ZERO) + mean(Duration::ZERO, write);
-    (time, (own_cpu() - before) / TIMES)
+    (time, (own_cpu() - before) / REPETITIONS)
 }
 
-/// Processor time of this process so far, finer than `/proc` has it.
+/// Returns this process's CPU time, at a finer resolution than `/proc` offers.
 fn own_cpu() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).expect("it is not negative")
 }
 
-/// Appends and syncs once in each slot. Returns the slots that ended late by more than a slot.
+/// Appends and syncs once per `slot`, for the duration `time`. Returns the intervals in which an iteration
+/// took more than two slots.
 pub fn late_slots(slot: Duration, time: Duration) -> Vec<Range<SystemTime>> {
     let directory = place::directory();
     let mut log = File::create(directory.path().join("log")).expect("a new file");
@@ -96,7 +99,8 @@ pub fn late_slots(slot: Duration, time: Duration) -> Vec<Range<SystemTime>> {
     late
 }
 
-/// Starts a thread that appends all waiting requests with one sync, until the sender is dropped.
+/// Starts a thread that appends all queued requests with a single sync. The thread ends when the sender is
+/// dropped.
 fn group_commit(mut log: File) -> mpsc::Sender<(Vec<u8>, oneshot::Sender<Vec<u8>>)> {
     let (sender, requests) = mpsc::channel::<(Vec<u8>, oneshot::Sender<Vec<u8>>)>();
     let runtime = Handle::current();
@@ -107,15 +111,15 @@ fn group_commit(mut log: File) -> mpsc::Sender<(Vec<u8>, oneshot::Sender<Vec<u8>
             bytes.clear();
             group.iter().for_each(|(request, _)| bytes.extend_from_slice(request));
             append(&mut log, &bytes);
-            // One wake of the server for the whole group.
+            // Wake the server only once for the whole group.
             runtime.spawn(async { group.into_iter().for_each(|(request, done)| _ = done.send(request)) });
         }
     });
     sender
 }
 
-/// Transactions per second, and microseconds of processor time for each, of a server that only appends requests to a
-/// file, syncs it, and replies.
+/// Measures a server that only appends requests to a file, syncs it and replies. Returns transactions per
+/// second and CPU microseconds per transaction.
 pub fn intake(load: Load) -> (f64, f64) {
     const TIME: Duration = Duration::from_secs(2);
     const REPLY: &[u8] = b"HTTP/1.1 202 Accepted\r\ncontent-length: 20\r\n\r\nTransaction accepted";

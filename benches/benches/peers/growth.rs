@@ -1,4 +1,5 @@
-//! One node at the usual size and at ten times that: keys, stored blocks, queue, and bytes of a block.
+//! Measures how one node scales. Compares a baseline with ten times as many keys, stored blocks, queued
+//! transactions or bytes per block.
 
 use std::process::Stdio;
 use std::time::Instant;
@@ -12,14 +13,14 @@ use crate::{Options, client};
 const DA: &str = "127.0.0.1:28500";
 const RPC: &str = "127.0.0.1:28510";
 const INTAKE: &str = "127.0.0.1:28511";
-/// A blob for the largest block.
+/// The DA server's blob size limit, enough for the largest block.
 const BLOB_BYTES: &str = "52428800";
 
 #[derive(Clone, Copy)]
 struct Case {
-    /// Each of its keys is written before the measurement.
+    /// The load. All of its keys are written before the measurement starts.
     load: Load,
-    /// Transactions that are measured.
+    /// Number of transactions in the measurement.
     txs: u64,
     stored_blocks: u64,
     queued: u64,
@@ -36,7 +37,7 @@ const USUAL: Case = Case {
     block_ms: 100,
 };
 
-/// Each case at so many times its usual size.
+/// Returns the cases, each scaled to `times` its baseline size.
 fn cases(times: u64) -> [(&'static str, Case); 4] {
     let keys = Case { load: Load { keys: times * 1_000_000, ..USUAL.load }, txs: 1_000_000, ..USUAL };
     let queue = Case { queued: times * 10_000, block_bytes: 500_000, block_ms: 20, ..USUAL };
@@ -50,14 +51,14 @@ fn cases(times: u64) -> [(&'static str, Case); 4] {
     ]
 }
 
-/// Waits until the node makes a block.
+/// Waits until the node produces a block.
 fn await_block() {
     until("production", || client::json(RPC, "/raft/node")["producing"] == true);
     let blocks = client::stats(INTAKE).blocks;
     until("a block", || client::stats(INTAKE).blocks > blocks);
 }
 
-/// Waits until DA holds every block so far, for as long as that progresses.
+/// Waits until DA has included all current blocks. Times out only if inclusion stalls.
 fn await_da() {
     let included = || client::json(RPC, "/status")["da"]["included"].as_u64().unwrap_or_default();
     until("a block", || client::stats(INTAKE).blocks > 0);
@@ -69,7 +70,8 @@ fn await_da() {
 }
 
 impl Case {
-    /// Processor time of a transaction up to DA, the peak of memory, and the time from a start to the first block.
+    /// Returns the CPU microseconds per transaction including DA submission, the peak memory in MiB, and the
+    /// seconds from a restart to the first block.
     fn measure(self) -> [f64; 3] {
         let directory = place::directory();
         let (log, passphrase) = (directory.path().join("log"), process::passphrase(directory.path()));

@@ -1,4 +1,5 @@
-//! Posting transactions: one thread for all connections, and requests made beforehand but for their numbers.
+//! The load generator. One thread drives all connections. Requests are built once, and only their numbers are
+//! rewritten for each post.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,22 +13,22 @@ use tokio::task::JoinSet;
 use crate::client::{self, Connection, Head};
 use crate::process::until;
 
-/// The number of the next transaction: no two of a run are alike.
+/// The number of the next transaction. It makes every transaction of a run unique.
 static NEXT: AtomicU64 = AtomicU64::new(0);
-/// A prime: every key has its turn, and neighbours in a request are no neighbours in the state.
+/// A prime stride, which visits every key and scatters consecutive transactions across the key space.
 const STRIDE: u64 = 1_234_577;
-/// The pause of a connection after a refusal.
+/// Backoff of a connection after a refused request.
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
 
-/// How transactions are posted.
+/// The shape of the load.
 #[derive(Clone, Copy)]
 pub struct Load {
     pub connections: usize,
-    /// Transactions in a request.
+    /// Transactions per request.
     pub together: u64,
-    /// Keys that are written in turn.
+    /// Number of distinct keys.
     pub keys: u64,
-    /// Bytes of a transaction.
+    /// Size of a transaction, in bytes.
     pub bytes: usize,
 }
 
@@ -35,7 +36,7 @@ impl Load {
     pub const SINGLE: Self = Self { connections: 128, together: 1, keys: 1_000, bytes: 100 };
     pub const BATCHES: Self = Self { connections: 16, together: 1_000, ..Self::SINGLE };
 
-    /// Posts to all addresses as fast as they reply. Returns how many transactions were accepted.
+    /// Posts to all addresses as fast as they reply. Returns the number of accepted transactions.
     pub fn flood(self, addresses: &[String], time: Duration) -> u64 {
         let end = Instant::now() + time;
         runtime().block_on(async {
@@ -70,7 +71,7 @@ impl Load {
         }
     }
 
-    /// Posts one request in each interval.
+    /// Posts one request per interval `every`, for the duration `time`.
     pub fn pace(self, address: &str, every: Duration, time: Duration) {
         let (mut post, began) = (self.poster(address), Instant::now());
         for due in (1..).map(|turn| every * turn).take_while(|due| *due <= time) {
@@ -79,7 +80,7 @@ impl Load {
         }
     }
 
-    /// Posts `count` transactions, of which at most `depth` wait at a time, and returns when all are executed.
+    /// Posts `count` transactions, with at most `depth` pending at a time. Returns once all are executed.
     pub fn feed(self, address: &str, count: u64, depth: u64) {
         let (mut post, before, mut executed) = (self.poster(address), client::stats(address).executed, 0);
         let mut reach = |wanted: u64| {
@@ -97,7 +98,7 @@ impl Load {
         reach(count);
     }
 
-    /// Each call posts a request until it is accepted.
+    /// Returns a closure that posts one request and retries until it is accepted.
     fn poster(self, address: &str) -> impl FnMut() + use<> {
         let (mut to, mut request) = (Connection::to(address).expect("the node listens"), Request::new(self));
         move || {
@@ -107,7 +108,7 @@ impl Load {
     }
 }
 
-/// A runtime on the calling thread.
+/// Creates a single-threaded runtime.
 pub fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().expect("the system has file descriptors")
 }
@@ -128,7 +129,7 @@ impl Request {
         Self { load, body_at: head.len(), bytes: [head, body].concat().into_bytes() }
     }
 
-    /// The request with the next transactions.
+    /// Fills in the next transactions and returns the request's bytes.
     fn renewed(&mut self) -> &[u8] {
         let first = NEXT.fetch_add(self.load.together, Ordering::Relaxed);
         for (number, tx) in (first..).zip(self.bytes[self.body_at..].chunks_mut(self.load.bytes + 1)) {

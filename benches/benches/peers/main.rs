@@ -1,6 +1,7 @@
-//! Baton as processes on this machine, beside ev-node's testapp and the machine's floor: `make bench-peers`.
+//! Benchmarks Baton as local processes: `make bench-peers`. Compares it with testapp, ev-node's example
+//! application, and with the *floor*: the cost of the bare system calls on this machine.
 //!
-//! `docs/benchmarks.md` has the method and the variables. A measurement that fails panics.
+//! `docs/benchmarks.md` describes the method and the environment variables. A failed measurement panics.
 
 #![allow(clippy::disallowed_methods, reason = "a client of real processes, outside of the simulation")]
 
@@ -21,22 +22,22 @@ use std::time::Duration;
 
 struct Options {
     rounds: u64,
-    /// Of each measurement.
+    /// Duration of each measurement.
     time: Duration,
-    /// A part of the names of the wanted rows.
+    /// A substring that selects rows by name.
     rows: String,
     kills: u64,
     minutes: u64,
 }
 
-/// The least value that this share of all values does not exceed.
+/// Returns the `share` quantile of `values`, by the nearest-rank method.
 fn quantile(values: impl Iterator<Item = f64>, share: f64) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     values[((values.len() as f64 * share).ceil() as usize).saturating_sub(1)]
 }
 
-/// The value of a variable; the error is for the user.
+/// Reads a positive number from an environment variable. The error is a message for the user.
 fn number(name: &str, default: u64) -> Result<u64, String> {
     let Ok(text) = env::var(name) else { return Ok(default) };
     let number = text.trim().parse().ok().filter(|number| *number > 0);
@@ -71,7 +72,8 @@ fn run() -> Result<(), String> {
 }
 
 fn main() -> ExitCode {
-    // `cargo test --benches` and `make bench` run everything here, and this has peers and takes minutes.
+    // `cargo test --benches` and `make bench` run every benchmark. Skip this one there, because it starts
+    // other processes and takes minutes.
     if env::var_os("BATON_BIN").is_none() {
         println!("peers: skipped, `make bench-peers` runs it");
     } else if let Err(reason) = run() {

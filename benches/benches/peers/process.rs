@@ -1,4 +1,4 @@
-//! Processes: started, measured and ended.
+//! Starts, measures and stops child processes.
 
 use std::fs;
 use std::io::Write;
@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// The longest wait for anything.
+/// Timeout of every wait.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub fn baton() -> PathBuf {
     std::env::var_os("BATON_BIN").map(PathBuf::from).expect("`make bench-peers` sets it")
 }
 
-/// A process that ends when it is dropped, also when a measurement fails.
+/// A child process that is stopped on drop, so that a failed measurement leaves nothing running.
 pub struct Process(pub Child);
 
 impl Process {
@@ -27,7 +27,7 @@ impl Process {
         Self(command.spawn().unwrap_or_else(|error| panic!("{}: {error}", program.display())))
     }
 
-    /// Starts `baton da`, and waits until it listens.
+    /// Starts `baton da` and waits until it listens.
     pub fn da(home: &Path, address: &str, flags: &[&str]) -> Self {
         assert!(std::net::TcpStream::connect(address).is_err(), "{address} is in use by another process");
         let files = home.join("da").display().to_string();
@@ -57,7 +57,7 @@ impl Drop for Process {
     }
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion. Panics if it fails.
 pub fn run(program: &Path, log: &Path, args: &[&str]) {
     let status = Process::start(program, log, Stdio::null(), args).0.wait().expect("it was started");
     let output = || fs::read_to_string(log).unwrap_or_default();
@@ -74,20 +74,20 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 pub fn signal(pid: u32, signal: Signal) {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("a process id");
-    // It may have ended.
+    // The process may have exited already.
     let _ = kill_process(pid, signal);
 }
 
-/// Processor time so far, of a process id or of `thread-self`.
+/// Returns the CPU time used so far. `of` is a process id or `thread-self`.
 pub fn cpu(of: impl std::fmt::Display) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{of}/stat")).expect("the process runs");
-    // Behind the name in brackets: the state, ten numbers, user and system time.
+    // After the parenthesised name come the state, ten numbers, the user time and the system time.
     let times = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').skip(11).take(2);
     let ticks: u64 = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
     Duration::from_millis(ticks * 1_000 / rustix::param::clock_ticks_per_second())
 }
 
-/// Resident memory in MiB: `VmRSS` now, `VmHWM` at its peak.
+/// Returns the resident memory in MiB. `field` is `VmRSS` for the current value or `VmHWM` for the peak.
 pub fn memory(pid: u32, field: &str) -> f64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
     let line = status.lines().find(|line| line.starts_with(field));
@@ -95,7 +95,7 @@ pub fn memory(pid: u32, field: &str) -> f64 {
     kib.expect("the process runs") / 1024.0
 }
 
-/// Writes the passphrase of a key, and returns its path.
+/// Writes a passphrase file for a signing key and returns its path.
 pub fn passphrase(home: &Path) -> String {
     let path = home.join("passphrase");
     let file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path);

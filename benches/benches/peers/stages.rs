@@ -1,4 +1,4 @@
-//! Where the time of a block goes, from the metrics of the leader of three nodes.
+//! Breaks down the time per block into stages, using the metrics of the leader of a three-node cluster.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const LOAD: Load = Load { together: 100, ..Load::SINGLE };
 struct Scrapes(String, String);
 
 impl Scrapes {
-    /// How much the series with this name and label have risen.
+    /// Returns the total increase of the series with this name and label.
     fn rise(&self, name: &str, label: &str) -> f64 {
         let name = format!("evnode_{name}{{");
         let sum = |text: &str| {
@@ -24,7 +24,7 @@ impl Scrapes {
         after - sum(&self.0).unwrap_or_default()
     }
 
-    /// The mean of a histogram.
+    /// Returns a histogram's mean over the measurement.
     fn mean(&self, name: &str, label: &str) -> f64 {
         self.rise(&format!("{name}_sum"), label) / self.rise(&format!("{name}_count"), label)
     }

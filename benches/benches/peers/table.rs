@@ -1,4 +1,5 @@
-//! Baton and ev-node in turn, with the floor beside both.
+//! Prints the comparison table. Each row measures Baton, ev-node and the floor (the cost of the bare system
+//! calls) in turn.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -7,10 +8,10 @@ use crate::fleet::{Fleet, Kind};
 use crate::load::Load;
 use crate::{Options, floor, quantile};
 
-/// Runs of a row that may fail.
+/// Maximum number of attempts per measurement.
 const ATTEMPTS: usize = 5;
 
-/// A chain and what is done to it; one or two lines of the table.
+/// A cluster setup and its workload. Yields one or two lines of the table.
 struct Row {
     name: &'static str,
     nodes: u16,
@@ -20,11 +21,11 @@ struct Row {
 
 #[derive(Clone, Copy)]
 enum Work {
-    /// Empty blocks, which the block time limits to so many per second.
+    /// Empty blocks. The value is the maximum rate per second that the block time allows.
     Blocks(f64),
-    /// Transactions to the leader: ev-node's followers forward none.
+    /// Transactions posted to the leader only, because ev-node's followers do not forward them.
     Posts(Load),
-    /// Transactions to every member.
+    /// Transactions posted to every member.
     Spread(Load),
     Kill,
 }
@@ -43,7 +44,7 @@ const ROWS: [Row; 9] = [
 ];
 
 impl Row {
-    /// The unit of each line. More is better for those per second.
+    /// Returns the unit of each line. Higher is better for rates per second, and lower for the other units.
     const fn units(&self) -> &'static [&'static str] {
         match self.work {
             Work::Blocks(_) => &["blocks/s", "CPU us/block"],
@@ -52,7 +53,7 @@ impl Row {
         }
     }
 
-    /// Repeats a run in which a node of ev-node ended: that one's counters are gone.
+    /// Measures the row. Repeats the run if a node of ev-node exits, because its counters are then lost.
     fn measure(&self, kind: &Kind, time: Duration) -> Vec<f64> {
         for _ in 0..ATTEMPTS {
             if let Some(figures) = self.attempt(kind, time) {
@@ -90,7 +91,7 @@ impl Row {
                 vec![time.as_secs_f64().recip().min(most), cpu.as_secs_f64() * 1e6]
             }
             Work::Posts(load) | Work::Spread(load) => <[f64; 2]>::from(floor::intake(load)).to_vec(),
-            // The vote, the term's first entry, and the block.
+            // A failover needs three commits: the vote, the term's first entry, and the block.
             Work::Kill => vec![3e3 * floor::commit(self.nodes - 1, 512, Duration::ZERO).as_secs_f64()],
         }
     }
