@@ -100,7 +100,7 @@ impl Writer {
 
     async fn change_bases(&self, change: impl FnOnce(&mut Vec<Base>, Height)) -> Result<(), StoreError> {
         let inner = &*self.inner;
-        let _repair = inner.repair.lock().await;
+        let _maintenance = inner.maintenance_lock.lock().await;
         let (before, tip) = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.bases.clone(), chain.tip().height)
@@ -136,10 +136,10 @@ impl Writer {
         record: &FollowRecord,
     ) -> Result<Tip, StoreError> {
         let inner = &*self.inner;
-        let turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let written = self.write_base(block, signature, record);
         let tip = written.inspect_err(|error| inner.jobs.report(error))?;
-        drop(turn);
+        drop(chain_lock);
         let blocks = vec![(LogIndex(0), tip)];
         (self.notify)(AppliedEvent { tip, index: LogIndex(0), term: Term(0), blocks, refused: vec![] });
         Ok(tip)

@@ -203,12 +203,12 @@ pub(crate) fn last_with_txs(
     backend: &dyn Backend,
     heights: RangeInclusive<Height>,
 ) -> Result<Option<Height>, StoreError> {
-    const AT_A_TIME: usize = 256;
+    const HEADERS_PER_SCAN: usize = 256;
     let empty = Data::default().commitment();
     let (from, mut to) = (number_key(heights.start().0), Bound::Included(number_key(heights.end().0)));
     loop {
         let range = (Bound::Included(&from[..]), to.as_ref().map(|key| &key[..]));
-        let headers = backend.scan(Family::Headers, range, Direction::Reverse, AT_A_TIME)?;
+        let headers = backend.scan(Family::Headers, range, Direction::Reverse, HEADERS_PER_SCAN)?;
         for (_, record) in &headers {
             let HeaderRecord { header, .. } = decode("header", record)?;
             if !header.data_hash.is_empty() && header.data_hash != empty.0[..] {

@@ -70,12 +70,12 @@ impl DaNotes {
             DaNote::Submitting(at) => notes.submitting = Submitting::Since(at),
             DaNote::SubmittingAgain(at) => notes.submitting = Submitting::AgainSince(at),
             DaNote::Lost => {
-                notes.found(range.from, range.to);
+                notes.remove_lost(range.from, range.to);
                 notes.lost.push((range.from, range.to));
                 notes.lost.sort_unstable();
             }
             DaNote::Moved(_) => {
-                notes.found(range.from, range.to);
+                notes.remove_lost(range.from, range.to);
                 if let Submitting::AgainSince(_) = notes.submitting {
                     notes.submitting = Submitting::No;
                 }
@@ -86,7 +86,7 @@ impl DaNotes {
 
 impl LaneNotes {
     /// Removes the heights `from..=to` from the lost ranges.
-    fn found(&mut self, from: Height, to: Height) {
+    fn remove_lost(&mut self, from: Height, to: Height) {
         let cut = |(first, last): (Height, Height)| {
             let below = (first, last.min(from.previous()));
             let above = (first.max(to.next()), last);

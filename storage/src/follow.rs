@@ -228,7 +228,7 @@ impl Writer {
     pub async fn keep_evidence(&self, evidence: Evidence) -> Result<(), StoreError> {
         let inner = &*self.inner;
         // Serialize concurrent calls, so that each record gets its own index.
-        let _repair = inner.repair.lock().await;
+        let _maintenance = inner.maintenance_lock.lock().await;
         let number = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             let known = |kept: &Evidence| kept.first == evidence.first && kept.second == evidence.second;

@@ -33,9 +33,9 @@ impl Writer {
         record: &FollowRecord,
     ) -> Result<Tip, StoreError> {
         let inner = &*self.inner;
-        let turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let tips = self.write_headers(headers, record).inspect_err(|error| inner.jobs.report(error))?;
-        drop(turn);
+        drop(chain_lock);
         let tip = inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip();
         let blocks = tips.into_iter().map(|tip| (LogIndex(0), tip)).collect();
         (self.notify)(AppliedEvent { tip, index: LogIndex(0), term: Term(0), blocks, refused: vec![] });

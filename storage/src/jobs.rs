@@ -60,7 +60,7 @@ pub(crate) struct Job {
     pub(crate) sync: bool,
     pub(crate) done: Done,
     /// The job's queue slot, released when the job completes.
-    pub(crate) room: Option<OwnedSemaphorePermit>,
+    pub(crate) slot: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Default)]
@@ -75,7 +75,7 @@ struct Queue {
     pushed: u64,
     closing: bool,
     /// Whether an inline group is waiting for its sync.
-    waiting: bool,
+    sync_pending: bool,
 }
 
 impl Queue {
@@ -90,23 +90,23 @@ impl Queue {
     }
 }
 
-struct Shared {
+struct JobRunner {
     backend: Arc<dyn Backend>,
     completion: Completion,
     queue: Mutex<Queue>,
     wake: Condvar,
-    room: Arc<Semaphore>,
+    slot: Arc<Semaphore>,
     counters: Counters,
     trouble: Mutex<Option<StoreError>>,
     /// The sequence number of the last written job, which may not be synced yet.
     written: watch::Sender<u64>,
     /// Ensures that only one group runs at a time, even when jobs run inline.
-    one_at_a_time: Mutex<()>,
+    group_lock: Mutex<()>,
 }
 
 /// The job queue of a store, and its storage thread.
 pub(crate) struct Jobs {
-    shared: Arc<Shared>,
+    runner: Arc<JobRunner>,
     thread: Mutex<Option<JoinHandle<()>>>,
     closed: Mutex<bool>,
 }
@@ -117,56 +117,56 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Jobs {
     pub(crate) fn start(backend: Arc<dyn Backend>, completion: Completion) -> std::io::Result<Self> {
-        let shared = Arc::new(Shared {
+        let runner = Arc::new(JobRunner {
             backend,
             completion,
             queue: Mutex::default(),
             wake: Condvar::new(),
-            room: Arc::new(Semaphore::new(MAX_JOBS)),
+            slot: Arc::new(Semaphore::new(MAX_JOBS)),
             counters: Counters::default(),
             trouble: Mutex::default(),
             written: watch::channel(0).0,
-            one_at_a_time: Mutex::default(),
+            group_lock: Mutex::default(),
         });
         let thread = match completion {
             Completion::Inline => None,
             Completion::Thread => {
-                let shared = shared.clone();
-                Some(std::thread::Builder::new().name("storage".into()).spawn(move || shared.work())?)
+                let runner = runner.clone();
+                Some(std::thread::Builder::new().name("storage".into()).spawn(move || runner.work())?)
             }
         };
-        Ok(Self { shared, thread: Mutex::new(thread), closed: Mutex::new(false) })
+        Ok(Self { runner, thread: Mutex::new(thread), closed: Mutex::new(false) })
     }
 
     /// Waits for a free slot in the queue.
-    pub(crate) async fn room(&self) -> Option<OwnedSemaphorePermit> {
-        self.shared.room.clone().acquire_owned().await.ok()
+    pub(crate) async fn slot(&self) -> Option<OwnedSemaphorePermit> {
+        self.runner.slot.clone().acquire_owned().await.ok()
     }
 
     /// Queues a job and returns its sequence number. In inline mode, also runs the queue.
     pub(crate) fn push(&self, job: Job) -> u64 {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = lock(&self.runner.queue);
         if queue.closing {
             drop(queue);
             (job.done)(Err(StoreError::closed()));
             return 0;
         }
-        self.shared.counters.jobs.fetch_add(1, Ordering::Relaxed);
+        self.runner.counters.jobs.fetch_add(1, Ordering::Relaxed);
         if job.kind != Kind::Vote {
             queue.pushed += 1;
         }
         let number = queue.pushed;
-        match self.shared.completion {
+        match self.runner.completion {
             Completion::Inline => {
                 queue.jobs.push_back(job);
                 drop(queue);
-                self.shared.run_inline();
+                self.runner.run_inline();
             }
             Completion::Thread => {
                 queue.jobs.push_back(job);
-                self.shared.counters.queue_length.fetch_add(1, Ordering::Relaxed);
+                self.runner.counters.queue_length.fetch_add(1, Ordering::Relaxed);
                 drop(queue);
-                self.shared.wake.notify_one();
+                self.runner.wake.notify_one();
             }
         }
         number
@@ -175,13 +175,13 @@ impl Jobs {
     /// Queues a job and waits for its result.
     pub(crate) async fn run(&self, kind: Kind, batch: Batch, sync: bool) -> Result<(), StoreError> {
         // Votes bypass backpressure, so that pending appends cannot keep an election waiting for a slot.
-        let room = if kind == Kind::Vote { None } else { self.room().await };
+        let slot = if kind == Kind::Vote { None } else { self.slot().await };
         let (sender, receiver) = oneshot::channel();
         let done: Done = Box::new(move |result| {
             // The caller may have dropped the receiver.
             let _ = sender.send(result);
         });
-        self.push(Job { kind, batch, sync, done, room });
+        self.push(Job { kind, batch, sync, done, slot });
         receiver.await.unwrap_or_else(|_| Err(StoreError::Io("the storage thread has ended".into())))
     }
 
@@ -189,28 +189,28 @@ impl Jobs {
     ///
     /// There is no backpressure, so the caller must bound the amount of data.
     pub(crate) fn background(&self, batch: Batch) {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = lock(&self.runner.queue);
         queue.background.operations.extend(batch.operations);
         drop(queue);
-        match self.shared.completion {
-            Completion::Inline => self.shared.run_inline(),
-            Completion::Thread => self.shared.wake.notify_one(),
+        match self.runner.completion {
+            Completion::Inline => self.runner.run_inline(),
+            Completion::Thread => self.runner.wake.notify_one(),
         }
     }
 
     /// Sets a change to be written with the next job, or when the store closes. Replaces any earlier hint.
     pub(crate) fn hint(&self, change: Operation) {
-        lock(&self.shared.queue).hint = Some(change);
+        lock(&self.runner.queue).hint = Some(change);
     }
 
     /// Returns the sequence number of the last written job.
     pub(crate) fn written(&self) -> u64 {
-        *self.shared.written.borrow()
+        *self.runner.written.borrow()
     }
 
     /// Waits until a job is visible and in the write-ahead log. The job may not be synced yet.
     pub(crate) async fn until_written(&self, number: u64) -> Result<(), StoreError> {
-        let mut written = self.shared.written.subscribe();
+        let mut written = self.runner.written.subscribe();
         let reached = written.wait_for(|written| *written >= number).await.is_ok();
         match self.trouble() {
             Some(trouble) => Err(trouble),
@@ -220,29 +220,29 @@ impl Jobs {
     }
 
     pub(crate) fn counters(&self) -> &Counters {
-        &self.shared.counters
+        &self.runner.counters
     }
 
     pub(crate) fn trouble(&self) -> Option<StoreError> {
-        lock(&self.shared.trouble).clone()
+        lock(&self.runner.trouble).clone()
     }
 
     /// Marks the store as failed. All later jobs fail with the first reported error.
     pub(crate) fn report(&self, trouble: &StoreError) {
-        self.shared.report(trouble);
+        self.runner.report(trouble);
     }
 
     pub(crate) fn completion(&self) -> Completion {
-        self.shared.completion
+        self.runner.completion
     }
 
     /// Clears the failed state after the backend has been reopened.
-    pub(crate) fn forgive(&self) {
-        let mut queue = lock(&self.shared.queue);
+    pub(crate) fn clear_failure(&self) {
+        let mut queue = lock(&self.runner.queue);
         // The hint may refer to log entries that the reopen lost.
         queue.hint = None;
-        *lock(&self.shared.trouble) = None;
-        self.shared.written.send_replace(queue.pushed);
+        *lock(&self.runner.trouble) = None;
+        self.runner.written.send_replace(queue.pushed);
     }
 
     /// Finishes the queued jobs, stops the thread, syncs and closes the backend.
@@ -251,27 +251,27 @@ impl Jobs {
         if std::mem::replace(&mut *over, true) {
             return;
         }
-        lock(&self.shared.queue).closing = true;
-        self.shared.wake.notify_one();
+        lock(&self.runner.queue).closing = true;
+        self.runner.wake.notify_one();
         if let Some(thread) = lock(&self.thread).take() {
             // If the thread panicked, it has already reported the failure.
             let _ = thread.join();
         }
         let (left, background) = {
-            let mut queue = lock(&self.shared.queue);
+            let mut queue = lock(&self.runner.queue);
             (std::mem::take(&mut queue.jobs), queue.take_background())
         };
         // Jobs remain only behind a delayed inline sync. They will never run, so fail them.
         for job in left {
             (job.done)(Err(StoreError::closed()));
         }
-        self.shared.run(vec![], background, self.written());
+        self.runner.run(vec![], background, self.written());
         if self.trouble().is_none()
-            && let Err(trouble) = self.shared.backend.sync()
+            && let Err(trouble) = self.runner.backend.sync()
         {
             self.report(&trouble);
         }
-        self.shared.backend.close();
+        self.runner.backend.close();
     }
 }
 
@@ -282,9 +282,9 @@ impl Drop for Jobs {
 }
 
 /// Fails all pending jobs and wakes all waiters when the storage thread exits, even after a panic.
-struct Farewell<'a>(&'a Shared);
+struct ExitGuard<'a>(&'a JobRunner);
 
-impl Drop for Farewell<'_> {
+impl Drop for ExitGuard<'_> {
     fn drop(&mut self) {
         let mut queue = lock(&self.0.queue);
         queue.closing = true;
@@ -300,7 +300,7 @@ impl Drop for Farewell<'_> {
     }
 }
 
-impl Shared {
+impl JobRunner {
     fn report(&self, trouble: &StoreError) {
         let mut first = lock(&self.trouble);
         if first.is_none() {
@@ -313,7 +313,7 @@ impl Shared {
     }
 
     fn work(&self) {
-        let _farewell = Farewell(self);
+        let _exit_guard = ExitGuard(self);
         loop {
             let mut queue = lock(&self.queue);
             while queue.is_empty() && !queue.closing {
@@ -338,21 +338,21 @@ impl Shared {
     fn run_inline(self: &Arc<Self>) {
         loop {
             let mut queue = lock(&self.queue);
-            if queue.waiting || queue.is_empty() {
+            if queue.sync_pending || queue.is_empty() {
                 return;
             }
             let group = Vec::from(std::mem::take(&mut queue.jobs));
             let background = queue.take_background();
             let number = queue.pushed;
-            queue.waiting = group.iter().any(|job| job.sync);
-            let sync = queue.waiting;
+            queue.sync_pending = group.iter().any(|job| job.sync);
+            let sync = queue.sync_pending;
             drop(queue);
             if !sync {
                 self.run(group, background, number);
                 continue;
             }
             let generation = self.backend.generation();
-            let (shared, began) = (self.clone(), Instant::now());
+            let (runner, began) = (self.clone(), Instant::now());
             let (group, written) = {
                 let mut group = group;
                 let written = self.write_group(&mut group, background, number);
@@ -362,15 +362,15 @@ impl Shared {
             let go = Box::new(move || {
                 let result = written.and_then(|()| {
                     // If the store was reopened during the delay, the group's writes may be lost.
-                    match shared.backend.generation() == generation {
-                        true => shared.sync_group(&group),
+                    match runner.backend.generation() == generation {
+                        true => runner.sync_group(&group),
                         false => Err(StoreError::reopened()),
                     }
                 });
-                *lock(&shared.counters.busy_since) = None;
-                lock(&shared.queue).waiting = false;
-                shared.finish(group, &result);
-                shared.run_inline();
+                *lock(&runner.counters.busy_since) = None;
+                lock(&runner.queue).sync_pending = false;
+                runner.finish(group, &result);
+                runner.run_inline();
             });
             match self.backend.wait_to_sync(go) {
                 Some(go) => go(),
@@ -385,7 +385,7 @@ impl Shared {
             return;
         }
         let result = {
-            let _turn = lock(&self.one_at_a_time);
+            let _lock = lock(&self.group_lock);
             *lock(&self.counters.busy_since) = self.now();
             let result = self.write(&mut group, background, number);
             *lock(&self.counters.busy_since) = None;
@@ -407,7 +407,7 @@ impl Shared {
         debug!(jobs = group.len(), ok = result.is_ok(), "storage group done");
         for job in group {
             (job.done)(result.clone());
-            drop(job.room);
+            drop(job.slot);
         }
     }
 

@@ -28,7 +28,7 @@ const TAIL_BYTES: usize = 16 << 20;
 const CHUNK: usize = 64;
 
 /// An entry in the tail.
-struct Tailed {
+struct TailEntry {
     entry: Entry,
     bytes: usize,
     /// The sequence number of the storage job that writes the entry.
@@ -43,7 +43,7 @@ pub(crate) struct State {
     pub(crate) purged: Option<LogId>,
     /// The last entry, or the last purged entry if the log is empty.
     pub(crate) last: Option<LogId>,
-    tail: VecDeque<Tailed>,
+    tail: VecDeque<TailEntry>,
     tail_bytes: usize,
     /// The number of retained entries that reference each block body.
     bodies: BTreeMap<(Height, Hash), usize>,
@@ -111,14 +111,14 @@ impl Log {
         let mut state = self.lock();
         let cuts = state.cuts + 1;
         *state = State { cuts, ..loaded };
-        *end(&self.durable) = *end(&durable);
+        *lock_durable(&self.durable) = *lock_durable(&durable);
         Ok(())
     }
 
     /// Returns the last synced entry or the last purged entry, whichever is later.
     pub(crate) fn durable(&self) -> Option<LogId> {
         // Do not hold both locks at once: `reload` takes them in the opposite order.
-        let last = *end(&self.durable);
+        let last = *lock_durable(&self.durable);
         last.max(self.lock().purged)
     }
 
@@ -126,7 +126,7 @@ impl Log {
     /// Appends are synced in order.
     pub(crate) fn note_durable(&self) -> impl Fn(Option<LogId>) + Send + use<> {
         let durable = self.durable.clone();
-        move |last| *end(&durable) = last
+        move |last| *lock_durable(&durable) = last
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
@@ -175,7 +175,7 @@ impl Log {
                     self.tolerate_gap(next, &mut found)?;
                 }
                 next = index + 1;
-                let Some(entry) = self.complete(backend, index, record)? else { continue };
+                let Some(entry) = self.assemble_entry(backend, index, record)? else { continue };
                 bytes += size(&entry);
                 if bytes > budget && !found.is_empty() {
                     return Ok(found);
@@ -203,7 +203,7 @@ impl Log {
     /// A gap is valid only before the start of the log, which a concurrent purge may have moved. The entries
     /// read so far are then discarded. Any other gap is corruption.
     fn tolerate_gap(&self, at: u64, found: &mut Vec<Entry>) -> Result<(), StoreError> {
-        if at < self.lock().begins() {
+        if at < self.lock().first_retained() {
             found.clear();
             Ok(())
         } else {
@@ -213,7 +213,7 @@ impl Log {
 
     /// Builds an entry from its record and its block body. Returns `None` if the entry was purged
     /// concurrently.
-    fn complete(
+    fn assemble_entry(
         &self,
         backend: &dyn Backend,
         index: u64,
@@ -267,7 +267,7 @@ impl State {
     }
 
     /// Returns the index of the first retained entry, or the next index if the log is empty.
-    fn begins(&self) -> u64 {
+    fn first_retained(&self) -> u64 {
         self.next().saturating_sub(self.sizes.len() as u64)
     }
 
@@ -280,11 +280,11 @@ impl State {
     fn plan(&self, from: u64, to: u64) -> (u64, u64, Vec<Entry>) {
         let (from, to) = (from.max(self.first()), to.min(self.next()));
         let on_disk = to.min(self.disk_end());
-        let at = |index: u64| self.tail.partition_point(|tailed| tailed.entry.log_id.index < index);
+        let at = |index: u64| self.tail.partition_point(|cached| cached.entry.log_id.index < index);
         (
             from,
             on_disk,
-            self.tail.range(at(from)..at(to.max(from))).map(|tailed| tailed.entry.clone()).collect(),
+            self.tail.range(at(from)..at(to.max(from))).map(|cached| cached.entry.clone()).collect(),
         )
     }
 
@@ -293,7 +293,7 @@ impl State {
     pub(crate) fn job_of(&self, index: u64) -> Option<u64> {
         let first = self.tail.front()?.entry.log_id.index;
         let position = usize::try_from(index.checked_sub(first)?).ok()?;
-        self.tail.get(position).map(|tailed| tailed.job)
+        self.tail.get(position).map(|cached| cached.job)
     }
 
     pub(crate) fn refers_to(&self, height: Height, hash: Hash) -> bool {
@@ -357,7 +357,7 @@ impl State {
     }
 
     /// Records the encoded size of an entry that is about to be pushed.
-    pub(crate) fn measure(&mut self, bytes: usize) {
+    pub(crate) fn push_record_size(&mut self, bytes: usize) {
         self.sizes.push_back(u32::try_from(bytes).unwrap_or(u32::MAX));
     }
 
@@ -365,7 +365,7 @@ impl State {
         let bytes = size(&entry);
         self.last = Some(entry.log_id);
         self.tail_bytes += bytes;
-        self.tail.push_back(Tailed { entry, bytes, job });
+        self.tail.push_back(TailEntry { entry, bytes, job });
         // Evict only written entries, because the tail holds the only readable copy of the others.
         while let Some(first) = self.tail.front().filter(|first| first.job <= written)
             && (self.tail.len() > TAIL_ENTRIES || self.tail_bytes - first.bytes > TAIL_BYTES)
@@ -387,9 +387,9 @@ impl State {
         let dropped = self.last.map_or(0, |last| (last.index + 1).saturating_sub(next));
         let kept = self.sizes.len().saturating_sub(usize::try_from(dropped).unwrap_or(usize::MAX));
         self.sizes.truncate(kept);
-        while self.tail.back().is_some_and(|tailed| tailed.entry.log_id.index >= next) {
-            if let Some(tailed) = self.tail.pop_back() {
-                self.tail_bytes -= tailed.bytes;
+        while self.tail.back().is_some_and(|cached| cached.entry.log_id.index >= next) {
+            if let Some(cached) = self.tail.pop_back() {
+                self.tail_bytes -= cached.bytes;
             }
         }
         self.last = last;
@@ -401,7 +401,7 @@ impl State {
         let kept = self.last.map_or(0, |last| last.index.saturating_sub(purged.index));
         let kept = usize::try_from(kept).unwrap_or(usize::MAX);
         self.sizes.drain(..self.sizes.len().saturating_sub(kept));
-        while self.tail.front().is_some_and(|tailed| tailed.entry.log_id.index <= purged.index) {
+        while self.tail.front().is_some_and(|cached| cached.entry.log_id.index <= purged.index) {
             self.drop_first();
         }
         self.purged = Some(purged);
@@ -411,7 +411,7 @@ impl State {
     }
 }
 
-fn end(durable: &Mutex<Option<LogId>>) -> MutexGuard<'_, Option<LogId>> {
+fn lock_durable(durable: &Mutex<Option<LogId>>) -> MutexGuard<'_, Option<LogId>> {
     durable.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -83,9 +83,9 @@ impl LogStore {
         if self.inner.log.durable().is_none_or(|last| last.index < id.index) {
             return Ok(false);
         }
-        let found = self.inner.seen(self.inner.backend.get(Family::Log, &number_key(id.index)))?;
+        let found = self.inner.report_err(self.inner.backend.get(Family::Log, &number_key(id.index)))?;
         let Some(bytes) = found else { return Ok(false) };
-        let record: LogRecord = self.inner.seen(decode("log entry", &bytes))?;
+        let record: LogRecord = self.inner.report_err(decode("log entry", &bytes))?;
         Ok(record.term == id.leader_id.term)
     }
 
@@ -137,7 +137,7 @@ impl LogStore {
         }
         state.refer(&record);
         let record = encode(&record);
-        state.measure(record.len());
+        state.push_record_size(record.len());
         batch.put(Family::Log, number_key(entry.log_id.index), record);
         Ok(())
     }
@@ -148,14 +148,14 @@ impl LogStore {
         kind: Kind,
         change: impl FnOnce(&mut State, &mut Batch) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let room = self.inner.jobs.room().await;
+        let slot = self.inner.jobs.slot().await;
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(trouble);
         }
         let mut state = self.inner.log.lock();
         let mut batch = Batch::default();
         change(&mut state, &mut batch).inspect_err(|error| self.inner.jobs.report(error))?;
-        self.inner.jobs.push(Job { kind, batch, sync: false, done: Box::new(|_| {}), room });
+        self.inner.jobs.push(Job { kind, batch, sync: false, done: Box::new(|_| {}), slot });
         Ok(())
     }
 
@@ -274,7 +274,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let room = self.inner.jobs.room().await;
+        let slot = self.inner.jobs.slot().await;
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(io_error(trouble));
         }
@@ -293,7 +293,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             callback.io_completed(result.map_err(io_error));
         });
         let sync = !planted(Mutation::AckBeforeSync);
-        let job = self.inner.jobs.push(Job { kind: Kind::Append, batch, sync, done, room });
+        let job = self.inner.jobs.push(Job { kind: Kind::Append, batch, sync, done, slot });
         let written = self.inner.jobs.written();
         for entry in entries {
             state.push(entry, job, written);

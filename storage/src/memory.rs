@@ -68,7 +68,7 @@ type Table = BTreeMap<Bytes, Bytes>;
 type Tables = BTreeMap<Family, Table>;
 
 #[derive(Default)]
-struct Platter {
+struct DiskState {
     durable: Tables,
     visible: Tables,
     unsynced: Vec<Batch>,
@@ -88,9 +88,9 @@ struct Platter {
     lost: u64,
 }
 
-impl Platter {
+impl DiskState {
     /// Makes the unsynced batches selected by `keep` durable and discards the others.
-    fn lose(&mut self, keep: Keep) {
+    fn drop_unsynced(&mut self, keep: Keep) {
         let all = self.unsynced.len();
         let kept = match keep {
             Keep::All => all,
@@ -129,16 +129,16 @@ pub fn options(chain_id: &str) -> OpenOptions {
 /// A simulated disk that outlives the processes that use it. Clones share the same disk.
 #[derive(Clone, Default)]
 pub struct Disk {
-    platter: Arc<Mutex<Platter>>,
+    state: Arc<Mutex<DiskState>>,
 }
 
 impl fmt::Debug for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let platter = self.lock();
+        let state = self.lock();
         f.debug_struct("Disk")
-            .field("writes", &platter.writes)
-            .field("syncs", &platter.syncs)
-            .field("unsynced", &platter.unsynced.len())
+            .field("writes", &state.writes)
+            .field("syncs", &state.syncs)
+            .field("unsynced", &state.unsynced.len())
             .finish_non_exhaustive()
     }
 }
@@ -150,20 +150,20 @@ impl Disk {
         Self::default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Platter> {
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
         // Poisoning is harmless: hooks never run in the middle of a change, so their panics leave the state
         // consistent.
-        self.platter.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Simulates a crash that loses the unsynced batches, except those selected by `keep`.
     ///
     /// The disk has power again afterwards. Backends attached before the crash fail permanently.
     pub fn crash(&self, keep: Keep) {
-        let mut platter = self.lock();
-        platter.lose(keep);
-        platter.powered_off = false;
-        platter.epoch += 1;
+        let mut state = self.lock();
+        state.drop_unsynced(keep);
+        state.powered_off = false;
+        state.epoch += 1;
     }
 
     /// Sets the hook that is called at every `Effect`. `None` removes it.
@@ -185,13 +185,13 @@ impl Disk {
     /// Corrupts the durable record that `pick` selects, so that reading it fails with a checksum error.
     /// Returns the record's family and key, or `None` if the disk is empty.
     pub fn damage(&self, pick: u64) -> Option<(Family, Bytes)> {
-        let mut platter = self.lock();
-        let count: usize = platter.durable.values().map(BTreeMap::len).sum();
+        let mut state = self.lock();
+        let count: usize = state.durable.values().map(BTreeMap::len).sum();
         let at = usize::try_from(pick % (count.max(1) as u64)).unwrap_or_default();
         let mut all =
-            platter.durable.iter().flat_map(|(family, table)| table.keys().map(|key| (*family, key)));
+            state.durable.iter().flat_map(|(family, table)| table.keys().map(|key| (*family, key)));
         let found = all.nth(at).map(|(family, key)| (family, key.clone()))?;
-        platter.damaged.insert(found.clone());
+        state.damaged.insert(found.clone());
         Some(found)
     }
 
@@ -209,17 +209,17 @@ impl Disk {
     /// Returns the number of torn writes and the total number of lost writes.
     #[must_use]
     pub fn losses(&self) -> (u64, u64) {
-        let platter = self.lock();
-        (platter.torn, platter.lost)
+        let state = self.lock();
+        (state.torn, state.lost)
     }
 
     /// Returns an independent disk with this disk's durable data, like a copy taken from a running node.
     #[must_use]
     pub fn copy(&self) -> Self {
-        let platter = self.lock();
-        let (durable, damaged) = (platter.durable.clone(), platter.damaged.clone());
-        let copy = Platter { visible: durable.clone(), durable, damaged, ..Platter::default() };
-        Self { platter: Arc::new(Mutex::new(copy)) }
+        let state = self.lock();
+        let (durable, damaged) = (state.durable.clone(), state.damaged.clone());
+        let copy = DiskState { visible: durable.clone(), durable, damaged, ..DiskState::default() };
+        Self { state: Arc::new(Mutex::new(copy)) }
     }
 
     /// Returns the term and the encoded record of a log entry, or `None` if the disk does not hold it. If
@@ -227,8 +227,8 @@ impl Disk {
     #[must_use]
     pub fn entry(&self, index: u64, durable: bool) -> Option<(u64, Bytes)> {
         let bytes = {
-            let platter = self.lock();
-            let tables = if durable { &platter.durable } else { &platter.visible };
+            let state = self.lock();
+            let tables = if durable { &state.durable } else { &state.visible };
             tables.get(&Family::Log)?.get(&number_key(index)[..])?.clone()
         };
         Some((LogRecord::term_in(&bytes).ok()?, bytes))
@@ -254,9 +254,9 @@ impl Disk {
             return found == *entry;
         }
         let applied = {
-            let platter = self.lock();
+            let state = self.lock();
             let bytes =
-                platter.durable.get(&Family::Meta).and_then(|table| table.get(meta::APPLIED).cloned());
+                state.durable.get(&Family::Meta).and_then(|table| table.get(meta::APPLIED).cloned());
             bytes.and_then(|bytes| decode::<Applied>("applied state", &bytes).ok())
         };
         applied.and_then(|applied| applied.log).is_some_and(|log| log.index >= index)
@@ -316,7 +316,7 @@ impl Disk {
         Memory { disk: self.clone(), epoch, closed: Mutex::new(false) }
     }
 
-    fn ask(&self, effect: Effect) -> Result<(), StoreError> {
+    fn run_hook(&self, effect: Effect) -> Result<(), StoreError> {
         // Call the hook without holding the lock, because it may access the disk.
         let hook = self.lock().hook.clone();
         match hook.map_or(EffectOutcome::Continue, |hook| hook(effect)) {
@@ -330,9 +330,9 @@ impl Disk {
     }
 }
 
-impl Platter {
+impl DiskState {
     /// Clears the damage of all records that `batch` overwrites or deletes.
-    fn mend(&mut self, batch: &Batch) {
+    fn clear_damage(&mut self, batch: &Batch) {
         if self.damaged.is_empty() {
             return;
         }
@@ -348,7 +348,7 @@ impl Platter {
         }
     }
 
-    fn whole(&mut self, family: Family, key: &[u8]) -> Result<(), StoreError> {
+    fn verify_checksum(&mut self, family: Family, key: &[u8]) -> Result<(), StoreError> {
         if self.damaged.is_empty() || !self.damaged.iter().any(|(other, at)| *other == family && at == key) {
             return Ok(());
         }
@@ -389,23 +389,23 @@ pub struct Memory {
 }
 
 impl Memory {
-    fn live(&self) -> Result<MutexGuard<'_, Platter>, StoreError> {
+    fn live(&self) -> Result<MutexGuard<'_, DiskState>, StoreError> {
         if *self.closed.lock().unwrap_or_else(PoisonError::into_inner) {
             return Err(StoreError::closed());
         }
-        let platter = self.disk.lock();
-        if platter.powered_off || platter.epoch != self.epoch {
+        let state = self.disk.lock();
+        if state.powered_off || state.epoch != self.epoch {
             return Err(power_off());
         }
-        Ok(platter)
+        Ok(state)
     }
 }
 
 impl Backend for Memory {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let mut platter = self.live()?;
-        platter.whole(family, key)?;
-        Ok(platter.visible.get(&family).and_then(|table| table.get(key)).cloned())
+        let mut state = self.live()?;
+        state.verify_checksum(family, key)?;
+        Ok(state.visible.get(&family).and_then(|table| table.get(key)).cloned())
     }
 
     fn scan(
@@ -415,8 +415,8 @@ impl Backend for Memory {
         direction: Direction,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let mut platter = self.live()?;
-        let Some(table) = platter.visible.get(&family) else { return Ok(vec![]) };
+        let mut state = self.live()?;
+        let Some(table) = state.visible.get(&family) else { return Ok(vec![]) };
         if is_empty(&range) {
             return Ok(vec![]);
         }
@@ -427,45 +427,45 @@ impl Backend for Memory {
             Direction::Reverse => found.rev().take(limit).map(pair).collect(),
         };
         for (key, _) in &found {
-            platter.whole(family, key)?;
+            state.verify_checksum(family, key)?;
         }
         Ok(found)
     }
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
         drop(self.live()?);
-        self.disk.ask(Effect::BeforeWrite)?;
+        self.disk.run_hook(Effect::BeforeWrite)?;
         {
-            let mut platter = self.live()?;
-            if batch.only_in.is_some_and(|generation| generation != platter.generation) {
+            let mut state = self.live()?;
+            if batch.only_in.is_some_and(|generation| generation != state.generation) {
                 return Err(StoreError::reopened());
             }
-            platter.writes += 1;
-            platter.mend(&batch);
-            apply(&mut platter.visible, batch.clone());
-            platter.unsynced.push(batch);
+            state.writes += 1;
+            state.clear_damage(&batch);
+            apply(&mut state.visible, batch.clone());
+            state.unsynced.push(batch);
         }
-        self.disk.ask(Effect::AfterWrite)
+        self.disk.run_hook(Effect::AfterWrite)
     }
 
     fn sync(&self) -> Result<(), StoreError> {
         drop(self.live()?);
-        self.disk.ask(Effect::BeforeSync)?;
+        self.disk.run_hook(Effect::BeforeSync)?;
         {
-            let mut platter = self.live()?;
-            platter.syncs += 1;
-            let batches = std::mem::take(&mut platter.unsynced);
+            let mut state = self.live()?;
+            state.syncs += 1;
+            let batches = std::mem::take(&mut state.unsynced);
             for batch in batches {
-                apply(&mut platter.durable, batch);
+                apply(&mut state.durable, batch);
             }
         }
-        self.disk.ask(Effect::AfterSync)
+        self.disk.run_hook(Effect::AfterSync)
     }
 
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
         let (tables, damaged) = {
-            let platter = self.live()?;
-            (platter.visible.clone(), platter.damaged.clone())
+            let state = self.live()?;
+            (state.visible.clone(), state.damaged.clone())
         };
         read(&Frozen { tables, damaged })
     }
@@ -482,13 +482,13 @@ impl Backend for Memory {
     /// Runs the write and sync hooks, so that a device that rejects writes also fails to reopen.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
         drop(self.live()?);
-        self.disk.ask(Effect::BeforeWrite)?;
-        self.disk.ask(Effect::BeforeSync)?;
-        let mut platter = self.live()?;
-        let keep = platter.kept_at_reopen.unwrap_or(Keep::All);
-        platter.lose(keep);
-        platter.generation += 1;
-        drop(platter);
+        self.disk.run_hook(Effect::BeforeWrite)?;
+        self.disk.run_hook(Effect::BeforeSync)?;
+        let mut state = self.live()?;
+        let keep = state.kept_at_reopen.unwrap_or(Keep::All);
+        state.drop_unsynced(keep);
+        state.generation += 1;
+        drop(state);
         is_ours(&|key| self.get(Family::Meta, key))
     }
 

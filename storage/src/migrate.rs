@@ -180,9 +180,9 @@ mod tests {
     fn a_migration_goes_on_where_a_crash_stopped_it() {
         for (effect, keep) in (1..16).flat_map(|effect| (0..4).map(move |keep| (effect, keep))) {
             let disk = old_store();
-            let seen = AtomicUsize::new(0);
+            let effect_count = AtomicUsize::new(0);
             disk.set_hook(Some(Arc::new(move |_| {
-                if seen.fetch_add(1, Ordering::Relaxed) + 1 == effect {
+                if effect_count.fetch_add(1, Ordering::Relaxed) + 1 == effect {
                     EffectOutcome::PowerOff
                 } else {
                     EffectOutcome::Continue

@@ -54,8 +54,8 @@ impl Store {
     ///
     /// Returns an error if the device fails.
     pub fn namespaces(&self) -> Result<Option<Namespaces>, StoreError> {
-        let found = self.inner.seen(self.inner.backend.get(Family::Meta, meta::NAMESPACES))?;
-        found.map(|bytes| self.inner.seen(decode("namespaces", &bytes))).transpose()
+        let found = self.inner.report_err(self.inner.backend.get(Family::Meta, meta::NAMESPACES))?;
+        found.map(|bytes| self.inner.report_err(decode("namespaces", &bytes))).transpose()
     }
 
     /// Durably records the chain's namespaces. The store must not be in use concurrently.

@@ -27,7 +27,7 @@ use crate::store::Inner;
 const CHUNK: usize = 1024;
 /// Minimum number of consecutive transactions that are removed with one range deletion. Many short range
 /// deletions would slow down reads.
-const RANGE_FROM: usize = 16;
+const MIN_RANGE_DELETE_LEN: usize = 16;
 
 /// The transactions this node has accepted and not yet seen committed.
 #[derive(Clone)]
@@ -100,7 +100,7 @@ impl QueueStore {
             }
             // Use the same batch, so that the transactions never survive a crash without the checked height.
             batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(checked.0));
-            let room = inner.jobs.room().await;
+            let slot = inner.jobs.slot().await;
             let (sender, receiver) = oneshot::channel();
             let done: Done = Box::new(move |result| {
                 // The caller may have dropped the receiver.
@@ -111,7 +111,7 @@ impl QueueStore {
                 let next = inner.sequence.0.lock().unwrap_or_else(PoisonError::into_inner);
                 batch.put(Family::Meta, meta::QUEUE_NEXT, number_key(*next));
                 let sync = !planted(Mutation::AcceptBeforeSync);
-                inner.jobs.push(Job { kind: Kind::Queue, batch, sync, done, room });
+                inner.jobs.push(Job { kind: Kind::Queue, batch, sync, done, slot });
             }
             receiver.await.unwrap_or_else(|_| Err(StoreError::Io("the storage thread has ended".into())))?;
             Ok(numbers)
@@ -140,12 +140,12 @@ impl QueueStore {
         loop {
             let range = (from.as_ref().map(|key: &bytes::Bytes| &key[..]), Bound::Unbounded);
             let chunk = self.inner.backend.scan(Family::Queue, range, Direction::Forward, CHUNK);
-            let chunk = self.inner.seen(chunk)?;
+            let chunk = self.inner.report_err(chunk)?;
             let Some((last, _)) = chunk.last() else { return Ok(found) };
             from = Bound::Excluded(last.clone());
             for (key, value) in chunk {
-                let number = self.inner.seen(key_number("queue entry", &key))?;
-                found.push((number, self.inner.seen(decode("queued transaction", &value))?));
+                let number = self.inner.report_err(key_number("queue entry", &key))?;
+                found.push((number, self.inner.report_err(decode("queued transaction", &value))?));
             }
         }
     }
@@ -157,8 +157,8 @@ impl QueueStore {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn checked(&self) -> Result<Option<Height>, StoreError> {
-        let found = self.inner.seen(self.inner.backend.get(Family::Meta, meta::QUEUE_CHECKED))?;
-        self.inner.seen(found.map(|bytes| key_number("checked height", &bytes).map(Height)).transpose())
+        let found = self.inner.report_err(self.inner.backend.get(Family::Meta, meta::QUEUE_CHECKED))?;
+        self.inner.report_err(found.map(|bytes| key_number("checked height", &bytes).map(Height)).transpose())
     }
 
     /// Returns the height above which the sequencer still has to scan blocks for queued transactions, or
@@ -169,7 +169,7 @@ impl QueueStore {
     /// Returns an error if the device fails or the data is corrupt.
     pub fn needed(&self) -> Result<Option<Height>, StoreError> {
         let all = (Bound::Unbounded, Bound::Unbounded);
-        let queued = self.inner.seen(self.inner.backend.scan(Family::Queue, all, Direction::Forward, 1))?;
+        let queued = self.inner.report_err(self.inner.backend.scan(Family::Queue, all, Direction::Forward, 1))?;
         match queued.is_empty() {
             true => Ok(None),
             false => Ok(Some(self.checked()?.unwrap_or_default())),
@@ -212,7 +212,7 @@ impl QueueStore {
                 .filter(|header| header.hash == hash)
                 .map(|_| first))
         };
-        self.inner.seen(read())
+        self.inner.report_err(read())
     }
 
     /// Removes transactions in the background, without syncing.
@@ -221,7 +221,7 @@ impl QueueStore {
     pub fn remove(&self, numbers: &[u64]) {
         let mut batch = Batch::default();
         for run in numbers.chunk_by(|one, next| one + 1 == *next) {
-            if run.len() >= RANGE_FROM {
+            if run.len() >= MIN_RANGE_DELETE_LEN {
                 batch.delete_range(Family::Queue, number_key(run[0]), number_key(run[run.len() - 1] + 1));
             } else {
                 run.iter().for_each(|number| batch.delete(Family::Queue, number_key(*number)));

@@ -85,11 +85,11 @@ impl Reader {
     ///
     /// Returns an error if the device fails.
     pub fn has_belonged(&self) -> Result<bool, StoreError> {
-        if self.inner.is_named_by(&self.membership()) {
+        if self.inner.is_member_of(&self.membership()) {
             return Ok(true);
         }
         let noted = self.inner.backend.get(Family::Meta, meta::BELONGED);
-        Ok(self.inner.seen(noted)?.is_some())
+        Ok(self.inner.report_err(noted)?.is_some())
     }
 
     /// Looks up a member in the applied membership.
@@ -116,7 +116,7 @@ impl Reader {
     pub fn is_sole_voter(&self) -> bool {
         let chain = self.chain();
         chain.membership.membership().voter_ids().next().is_some()
-            && !self.inner.others_vote_in(&chain.membership)
+            && !self.inner.has_other_voters(&chain.membership)
     }
 
     /// Returns the height above which only this member can have signed blocks, as the sole voter and leader.
@@ -247,7 +247,7 @@ impl Reader {
     /// Returns an error if the device fails or the data is corrupt.
     pub fn missing(&self) -> Result<Option<(Height, Hash)>, StoreError> {
         let Some((_, height)) = self.chain().missing.last().copied() else { return Ok(None) };
-        self.inner.seen(chain::wanted_hash(&*self.inner.backend, height)).map(|hash| Some((height, hash)))
+        self.inner.report_err(chain::wanted_hash(&*self.inner.backend, height)).map(|hash| Some((height, hash)))
     }
 
     /// Returns the inclusive ranges of committed heights whose bodies are missing, in ascending order.
@@ -271,7 +271,7 @@ impl Reader {
         if let Some(block) = self.chain().recent.get(height) {
             return Ok(Some(block.header().clone()));
         }
-        let found = self.inner.seen(chain::header(&*self.inner.backend, height))?;
+        let found = self.inner.report_err(chain::header(&*self.inner.backend, height))?;
         Ok(found.map(|record| record.header))
     }
 
@@ -284,7 +284,7 @@ impl Reader {
         if let Some(block) = self.chain().recent.get(height) {
             return Ok(Some(block.hash()));
         }
-        let found = self.inner.seen(chain::header(&*self.inner.backend, height))?;
+        let found = self.inner.report_err(chain::header(&*self.inner.backend, height))?;
         Ok(found.map(|record| record.hash))
     }
 
@@ -298,7 +298,7 @@ impl Reader {
         if let Some(block) = self.chain().recent.get(height) {
             return Ok(Some(block.clone()));
         }
-        self.inner.seen(chain::block(&*self.inner.backend, height))
+        self.inner.report_err(chain::block(&*self.inner.backend, height))
     }
 
     /// Returns the highest height in `heights` whose block has transactions.
@@ -310,7 +310,7 @@ impl Reader {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn last_with_txs(&self, heights: RangeInclusive<Height>) -> Result<Option<Height>, StoreError> {
-        self.inner.seen(chain::last_with_txs(&*self.inner.backend, heights))
+        self.inner.report_err(chain::last_with_txs(&*self.inner.backend, heights))
     }
 
     /// Returns whether blocking work on this store should run on a dedicated thread or inline.
@@ -325,9 +325,9 @@ impl Reader {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn signature(&self, height: Height) -> Result<Option<Bytes>, StoreError> {
-        let found = self.inner.seen(self.inner.backend.get(Family::Signatures, &number_key(height.0)))?;
+        let found = self.inner.report_err(self.inner.backend.get(Family::Signatures, &number_key(height.0)))?;
         let Some(bytes) = found else { return Ok(None) };
-        let record: SignatureRecord = self.inner.seen(decode("signature", &bytes))?;
+        let record: SignatureRecord = self.inner.report_err(decode("signature", &bytes))?;
         // A signature that was stored before its header may belong to a different header.
         let fits = self.hash(height)?.is_some_and(|hash| hash == record.hash);
         Ok(fits.then_some(record.signature))
@@ -351,7 +351,7 @@ impl Reader {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn height_of(&self, hash: &Hash) -> Result<Option<Height>, StoreError> {
-        let found = self.inner.seen(chain::place(&*self.inner.backend, *hash))?;
+        let found = self.inner.report_err(chain::place(&*self.inner.backend, *hash))?;
         Ok(found.map(|place| place.height))
     }
 
@@ -361,7 +361,7 @@ impl Reader {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn da_height(&self, lane: Lane, height: Height) -> Result<Option<DaHeight>, StoreError> {
-        let record = self.inner.seen(self.inner.range_with(lane, height))?;
+        let record = self.inner.report_err(self.inner.range_with(lane, height))?;
         Ok(record.map(|record| record.da_height))
     }
 
@@ -371,7 +371,7 @@ impl Reader {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn range_begins(&self, lane: Lane, height: Height) -> Result<Option<Height>, StoreError> {
-        let record = self.inner.seen(self.inner.range_with(lane, height))?;
+        let record = self.inner.report_err(self.inner.range_with(lane, height))?;
         Ok(record.map(|record| record.from))
     }
 

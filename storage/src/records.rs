@@ -120,7 +120,7 @@ pub(crate) fn range_key(lane: Lane, last: Height) -> Bytes {
 
 /// The store's ID and the genesis of its chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Identified {
+pub(crate) struct IdentityRecord {
     pub(crate) storage: Uuid,
     pub(crate) genesis: Genesis,
 }

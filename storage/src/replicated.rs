@@ -40,7 +40,7 @@ impl Replicated {
             membership,
             command_version,
             pause,
-            // Local state: who signed the stored blocks, missing bodies, and the block cache.
+            // Local state: the signing history, missing bodies and the block cache.
             others_sign: _,
             missing: _,
             recent: _,

@@ -23,7 +23,7 @@ use crate::memory::is_empty;
 const MIB: usize = 1 << 20;
 /// Minimum size in bytes of a block body stored in a blob file. Blob files keep compaction from rewriting
 /// large bodies.
-const BLOB_FROM: u64 = 4 * 1024;
+const MIN_BLOB_BYTES: u64 = 4 * 1024;
 
 /// The name of a marker file that exists while the database is being created.
 const UNFINISHED: &str = "UNFINISHED";
@@ -39,7 +39,7 @@ pub struct Rocks {
     /// in progress.
     in_use: RwLock<()>,
     /// Serializes `close` and `reopen`.
-    turn: Mutex<()>,
+    lifecycle_lock: Mutex<()>,
     /// Whether the backend is closed permanently.
     closed: AtomicBool,
     path: PathBuf,
@@ -68,7 +68,7 @@ impl Rocks {
         Ok(Self {
             db,
             in_use: RwLock::default(),
-            turn: Mutex::default(),
+            lifecycle_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
             generation: AtomicU64::default(),
@@ -115,14 +115,14 @@ impl Rocks {
     /// Borrows the database for one call.
     fn db(&self) -> Result<InUse<'_>, StoreError> {
         let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
-        let db_here = db.as_ref().ok_or_else(|| self.gone())?.clone();
+        let db_here = db.as_ref().ok_or_else(|| self.unavailable_error())?.clone();
         // This never blocks: `in_use` is write-locked only after `db` has been emptied.
-        let until_here = self.in_use.read().unwrap_or_else(PoisonError::into_inner);
-        Ok(InUse { db: db_here, _until_here: until_here })
+        let in_use_lock = self.in_use.read().unwrap_or_else(PoisonError::into_inner);
+        Ok(InUse { db: db_here, _in_use_lock: in_use_lock })
     }
 
     /// Returns the error for a call made while `db` is `None`.
-    fn gone(&self) -> StoreError {
+    fn unavailable_error(&self) -> StoreError {
         match self.closed.load(Ordering::Relaxed) {
             true => StoreError::closed(),
             false => StoreError::reopening(),
@@ -131,7 +131,7 @@ impl Rocks {
 
     /// Closes the database after the calls in progress have finished. The directory lock is released on
     /// return.
-    fn let_go(&self) {
+    fn close_db(&self) {
         let before = self.db.write().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(db) = before {
             drop(self.in_use.write().unwrap_or_else(PoisonError::into_inner));
@@ -144,7 +144,7 @@ impl Rocks {
 struct InUse<'a> {
     // Declared first so that it is dropped before the lock guard. `close_db` then holds the last reference.
     db: Arc<DB>,
-    _until_here: RwLockReadGuard<'a, ()>,
+    _in_use_lock: RwLockReadGuard<'a, ()>,
 }
 
 impl Deref for InUse<'_> {
@@ -201,7 +201,7 @@ fn family_options(family: Family, cache: &Cache) -> Options {
         Family::Bodies => {
             options.set_write_buffer_size(16 * MIB);
             options.set_enable_blob_files(true);
-            options.set_min_blob_size(BLOB_FROM);
+            options.set_min_blob_size(MIN_BLOB_BYTES);
             options.set_blob_compression_type(DBCompressionType::Lz4);
             options.set_enable_blob_gc(true);
         }
@@ -329,11 +329,11 @@ impl Backend for Rocks {
     /// RocksDB flushes and syncs the memtables that it recovers from the write-ahead log. All visible data is
     /// therefore durable afterwards, even if the last sync failed.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
         if self.closed.load(Ordering::Relaxed) {
-            return Err(self.gone());
+            return Err(self.unavailable_error());
         }
-        self.let_go();
+        self.close_db();
         fail_point!("storage.reopening");
         if !Self::exists(&self.path) {
             return Err(StoreError::missing(&self.path));
@@ -351,9 +351,9 @@ impl Backend for Rocks {
     }
 
     fn close(&self) {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.closed.store(true, Ordering::Relaxed);
-        self.let_go();
+        self.close_db();
     }
 }
 
@@ -365,7 +365,7 @@ struct Frozen<'a> {
 }
 
 /// Number of keys that a view visits between checks for a pending close.
-const KEYS_AT_A_TIME: usize = 256;
+const CLOSE_CHECK_INTERVAL_KEYS: usize = 256;
 
 impl View for Frozen<'_> {
     fn each(
@@ -389,10 +389,10 @@ impl View for Frozen<'_> {
                 return Ok(());
             }
             visited += 1;
-            if visited % KEYS_AT_A_TIME == 0
+            if visited % CLOSE_CHECK_INTERVAL_KEYS == 0
                 && self.rocks.db.read().unwrap_or_else(PoisonError::into_inner).is_none()
             {
-                return Err(self.rocks.gone());
+                return Err(self.rocks.unavailable_error());
             }
             keys.next();
         }
@@ -432,28 +432,28 @@ mod tests {
     use super::*;
 
     /// Serializes the tests, because fail points are global to the process.
-    static TURN: Mutex<()> = Mutex::new(());
+    static TEST_LOCK: Mutex<()> = Mutex::new(());
 
     /// Reads on another thread until the database is unavailable, and returns the resulting error.
     fn refused_elsewhere(rocks: &Arc<Rocks>) -> Result<StoreError, RecvTimeoutError> {
-        let (tell, told) = channel();
+        let (sender, receiver) = channel();
         let rocks = rocks.clone();
         std::thread::spawn(move || {
             loop {
                 match rocks.get(Family::Meta, b"key") {
                     Ok(_) => std::thread::yield_now(),
-                    Err(refused) => return tell.send(refused),
+                    Err(refused) => return sender.send(refused),
                 }
             }
         });
-        told.recv_timeout(Duration::from_secs(10))
+        receiver.recv_timeout(Duration::from_secs(10))
     }
 
     /// One call hangs on the device while an unrelated failure triggers a reopen. New reads must fail instead
     /// of blocking.
     #[test]
     fn nobody_waits_for_a_store_that_waits_for_its_device() {
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = TEST_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let directory = tempfile::tempdir().expect("a directory");
         let rocks = Arc::new(Rocks::open(directory.path()).expect("it opens"));
         let hangs = rocks.db().expect("it is open");
@@ -471,7 +471,7 @@ mod tests {
     /// replay.
     #[test]
     fn nobody_waits_for_a_store_that_is_being_opened_again() {
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = TEST_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let directory = tempfile::tempdir().expect("a directory");
         let rocks = Arc::new(Rocks::open(directory.path()).expect("it opens"));
         let mut batch = Batch::default();

@@ -91,7 +91,7 @@ pub enum SnapshotError {
 
 /// The state of the snapshot being created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Making {
+enum CreationState {
     /// No snapshot is in progress.
     #[default]
     Idle,
@@ -120,14 +120,14 @@ pub struct Snapshots {
     genesis: Hash,
     keep: usize,
     chunk: usize,
-    making: Arc<Mutex<Making>>,
+    creation: Arc<Mutex<CreationState>>,
     /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
 }
 
 impl std::fmt::Debug for Snapshots {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Snapshots").field("making", &*self.making()).finish_non_exhaustive()
+        f.debug_struct("Snapshots").field("making", &*self.creation()).finish_non_exhaustive()
     }
 }
 
@@ -140,13 +140,13 @@ impl Snapshots {
     /// Returns an error if the existing snapshots cannot be listed or read.
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
         let newest = Arc::default();
-        let (keep, making) = (keep.max(1), Arc::default());
-        let snapshots = Self { files, genesis, keep, chunk: CHUNK, making, newest };
+        let (keep, creation) = (keep.max(1), Arc::default());
+        let snapshots = Self { files, genesis, keep, chunk: CHUNK, creation, newest };
         for height in snapshots.files.heights()? {
             let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
             match snapshots.files.read(height, NEXT)? {
                 Some(_) => snapshots.newest.store(height.0, Ordering::Relaxed),
-                None if is_written => *snapshots.making() = Making::Written(height),
+                None if is_written => *snapshots.creation() = CreationState::Written(height),
                 None => {}
             }
         }
@@ -161,8 +161,8 @@ impl Snapshots {
         self
     }
 
-    fn making(&self) -> MutexGuard<'_, Making> {
-        self.making.lock().unwrap_or_else(PoisonError::into_inner)
+    fn creation(&self) -> MutexGuard<'_, CreationState> {
+        self.creation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the height of the newest complete snapshot, if any.
@@ -189,9 +189,9 @@ impl Snapshots {
     /// Returns the height of the snapshot that is being written or is waiting for its block to become final.
     #[must_use]
     pub fn pending(&self) -> Option<Height> {
-        match *self.making() {
-            Making::Idle => None,
-            Making::Writing(height) | Making::Written(height) => Some(height),
+        match *self.creation() {
+            CreationState::Idle => None,
+            CreationState::Writing(height) | CreationState::Written(height) => Some(height),
         }
     }
 
@@ -214,35 +214,35 @@ impl Snapshots {
         let height = if planted(Mutation::SnapshotMisnamed) { at.height.next() } else { at.height };
         let at = EnginePosition { height, ..at };
         {
-            let mut making = self.making();
-            if let Making::Writing(pending) | Making::Written(pending) = *making {
+            let mut creation = self.creation();
+            if let CreationState::Writing(pending) | CreationState::Written(pending) = *creation {
                 return Err(SnapshotError::Pending(pending));
             }
-            *making = Making::Writing(height);
+            *creation = CreationState::Writing(height);
         }
         let snapshots = self.clone();
-        let write = move |held: &mut dyn FnMut()| {
-            let made = snapshots.write(store.as_ref(), &export, &at, held);
-            *snapshots.making() = if made.is_ok() { Making::Written(height) } else { Making::Idle };
+        let write = move |view_ready: &mut dyn FnMut()| {
+            let made = snapshots.write(store.as_ref(), &export, &at, view_ready);
+            *snapshots.creation() = if made.is_ok() { CreationState::Written(height) } else { CreationState::Idle };
             written(made);
         };
         match completion {
             Completion::Inline => write(&mut || {}),
             Completion::Thread => {
-                let (held, is_held) = std::sync::mpsc::channel();
+                let (view_ready, is_view_ready) = std::sync::mpsc::channel();
                 let thread = std::thread::Builder::new().name("snapshot".into());
                 let spawned = thread.spawn(move || {
                     write(&mut || {
                         // The send cannot fail, because the caller is still waiting on the receiver.
-                        let _ = held.send(());
+                        let _ = view_ready.send(());
                     });
                 });
                 if let Err(error) = spawned {
-                    *self.making() = Making::Idle;
+                    *self.creation() = CreationState::Idle;
                     return Err(error.into());
                 }
                 // If the thread ends without signalling, it has passed its error to `written`.
-                let _ = is_held.recv();
+                let _ = is_view_ready.recv();
             }
         }
         Ok(height)
@@ -253,7 +253,7 @@ impl Snapshots {
         store: &dyn Backend,
         export: &StateExport,
         at: &EnginePosition,
-        held: &mut dyn FnMut(),
+        view_ready: &mut dyn FnMut(),
     ) -> Result<Manifest, SnapshotError> {
         let height = at.height;
         self.files.remove(height)?;
@@ -268,7 +268,7 @@ impl Snapshots {
         };
         let mut failed = None;
         store.freeze(&mut |view| {
-            held();
+            view_ready();
             for range in &export.ranges {
                 view.each(range.family, range.bounds(), &mut |key, value| match chunks.push(
                     range.family,
@@ -322,13 +322,13 @@ impl Snapshots {
     /// Returns `Wrong` and removes the snapshot if the chain commits to a different state. Also returns an
     /// error if the files or the store cannot be accessed.
     pub fn complete(&self, reader: &Reader, signer: &Signer) -> Result<Option<Manifest>, SnapshotError> {
-        let Making::Written(height) = *self.making() else { return Ok(None) };
+        let CreationState::Written(height) = *self.creation() else { return Ok(None) };
         if reader.da_progress().included < height {
             return Ok(None);
         }
         let Some(next) = reader.signed_header(height.next(), signer)? else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else {
-            *self.making() = Making::Idle;
+            *self.creation() = CreationState::Idle;
             return Ok(None);
         };
         if !manifest.precedes(&next.header) {
@@ -337,7 +337,7 @@ impl Snapshots {
             return Err(SnapshotError::Wrong { height, reason });
         }
         self.files.write(height, NEXT, &codec::encode(&next))?;
-        *self.making() = Making::Idle;
+        *self.creation() = CreationState::Idle;
         self.newest.fetch_max(height.0, Ordering::Relaxed);
         self.remove_old()?;
         Ok(Some(manifest))
@@ -455,9 +455,9 @@ impl Snapshots {
     ///
     /// Returns an error if the folder cannot be removed.
     pub fn remove(&self, height: Height) -> io::Result<()> {
-        let mut making = self.making();
-        if *making == Making::Written(height) {
-            *making = Making::Idle;
+        let mut creation = self.creation();
+        if *creation == CreationState::Written(height) {
+            *creation = CreationState::Idle;
         }
         self.files.remove(height)
     }

@@ -70,7 +70,7 @@ impl Staging {
         }
         let mut batch = Batch::default();
         clear_staged(&mut batch);
-        self.inner.seen(self.backend().write(batch))?;
+        self.inner.report_err(self.backend().write(batch))?;
         Ok(Arc::new(Staged { inner: self.inner.clone(), generation: self.backend().generation() }))
     }
 
@@ -85,8 +85,8 @@ impl Staging {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         batch.put(Family::Meta, meta::REPLACING_STATE, vec![]);
         clear_engine(self.backend(), &mut batch)?;
-        self.inner.seen(self.backend().write(batch))?;
-        self.inner.states.fetch_add(1, Ordering::Relaxed);
+        self.inner.report_err(self.backend().write(batch))?;
+        self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         Ok(Replacement { generation, after: Bytes::copy_from_slice(&PREFIX) })
     }
 
@@ -123,10 +123,10 @@ impl Staging {
             clear_staged(&mut batch);
             batch.delete(Family::Meta, meta::REPLACING_STATE);
         }
-        self.inner.seen(self.backend().write(batch))?;
+        self.inner.report_err(self.backend().write(batch))?;
         if last.is_none() {
             // A new generation makes the engine reload its position.
-            self.inner.states.fetch_add(1, Ordering::Relaxed);
+            self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         }
         Ok(last.map(|after| Replacement { generation, after }))
     }
@@ -139,8 +139,8 @@ impl Staging {
     pub fn clear_engine(&self) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         abandon(self.backend(), &mut batch)?;
-        self.inner.seen(self.backend().write(batch))?;
-        self.inner.states.fetch_add(1, Ordering::Relaxed);
+        self.inner.report_err(self.backend().write(batch))?;
+        self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 }
@@ -209,7 +209,7 @@ struct Staged {
 
 impl Backend for Staged {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.inner.seen(self.inner.backend.get(Family::Bodies, &staged_key(family, key)))
+        self.inner.report_err(self.inner.backend.get(Family::Bodies, &staged_key(family, key)))
     }
 
     fn scan(
@@ -229,7 +229,7 @@ impl Backend for Staged {
             to => to,
         };
         let range = (from.as_ref().map(|key: &Bytes| &key[..]), to.as_ref().map(|key: &Bytes| &key[..]));
-        let found = self.inner.seen(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
+        let found = self.inner.report_err(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
         Ok(found.into_iter().map(|(key, value)| (key.slice(PREFIX.len() + 1..), value)).collect())
     }
 
@@ -244,11 +244,11 @@ impl Backend for Staged {
             }
         };
         let operations = batch.operations.into_iter().map(staged).collect();
-        self.inner.seen(self.inner.backend.write(Batch { operations, only_in: Some(self.generation) }))
+        self.inner.report_err(self.inner.backend.write(Batch { operations, only_in: Some(self.generation) }))
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        self.inner.seen(self.inner.backend.sync())
+        self.inner.report_err(self.inner.backend.sync())
     }
 
     fn freeze(&self, _: &mut ReadView<'_>) -> Result<(), StoreError> {
@@ -340,7 +340,7 @@ mod tests {
     fn a_crash_leaves_the_old_state_the_new_one_or_none() {
         let (old, none) = (owned(&OLD), owned(&OLD[2..3]));
         let new = owned(&[&NEW[..], &OLD[2..3]].concat());
-        let mut seen = std::collections::BTreeSet::new();
+        let mut outcomes = std::collections::BTreeSet::new();
         for kept in 0..8 {
             let (disk, store) = store();
             set(&*store.backend(), &OLD);
@@ -351,8 +351,8 @@ mod tests {
             let store = Store::in_memory(&disk, options("staged")).expect("it opens again");
             let found = all(&*store.backend());
             let which = [&old, &none, &new].iter().position(|state| **state == found);
-            seen.insert(which.unwrap_or_else(|| panic!("{kept} batches kept leave half a state: {found:?}")));
+            outcomes.insert(which.unwrap_or_else(|| panic!("{kept} batches kept leave half a state: {found:?}")));
         }
-        assert_eq!(seen.len(), 3, "each of them was seen");
+        assert_eq!(outcomes.len(), 3, "each of them was seen");
     }
 }

@@ -31,9 +31,9 @@ pub struct Stats {
 
 /// A sum of durations, in nanoseconds.
 #[derive(Debug, Default)]
-pub(crate) struct Spent(AtomicU64);
+pub(crate) struct TotalTime(AtomicU64);
 
-impl Spent {
+impl TotalTime {
     /// Runs `work` and adds its duration to the total.
     pub(crate) fn on<T>(&self, work: impl FnOnce() -> T) -> T {
         let began = Instant::now();
@@ -54,9 +54,9 @@ pub(crate) struct Counters {
     pub(crate) jobs: AtomicU64,
     pub(crate) queue_length: AtomicU64,
     pub(crate) last_fsync_nanos: AtomicU64,
-    pub(crate) append: Spent,
-    pub(crate) append_sync: Spent,
-    pub(crate) apply: Spent,
+    pub(crate) append: TotalTime,
+    pub(crate) append_sync: TotalTime,
+    pub(crate) apply: TotalTime,
     pub(crate) busy_since: Mutex<Option<Instant>>,
 }
 

@@ -27,7 +27,7 @@ use crate::migrate::{self, FORMAT, STEPS, Step};
 use crate::queue::{QueueStore, Sequence};
 use crate::raft_types::{LogId, StoredMembership};
 use crate::reader::Reader;
-use crate::records::{Identified, RangeRecord, VoteRecord, decode, key_number, meta, number_key, range_key};
+use crate::records::{IdentityRecord, RangeRecord, VoteRecord, decode, key_number, meta, number_key, range_key};
 use crate::rocks::{Rocks, is_lock_error};
 use crate::staging::{self, Staging};
 use crate::state_machine::StateMachine;
@@ -144,9 +144,9 @@ pub(crate) struct Inner {
     pub(crate) genesis: Genesis,
     pub(crate) identity: Identity,
     /// Serializes changes to the chain.
-    pub(crate) turn: Mutex<()>,
+    pub(crate) chain_lock: Mutex<()>,
     /// Serializes changes that await the disk, such as snapshot installation and backfill.
-    pub(crate) repair: tokio::sync::Mutex<()>,
+    pub(crate) maintenance_lock: tokio::sync::Mutex<()>,
     /// The newest log entry version that this node can apply.
     pub(crate) known: AtomicU8,
     /// The cluster this store belongs to.
@@ -155,7 +155,7 @@ pub(crate) struct Inner {
     /// afterwards.
     pub(crate) taken_over: AtomicBool,
     /// Incremented whenever the engine's state is cleared or replaced.
-    pub(crate) states: AtomicU64,
+    pub(crate) engine_generation: AtomicU64,
     path: Option<PathBuf>,
 }
 
@@ -164,7 +164,7 @@ impl Inner {
     ///
     /// Errors caused by a reopen are not recorded. The original failure is already known, and the reopen may
     /// have succeeded by now.
-    pub(crate) fn seen<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(crate) fn report_err<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result
             && !error.is_reopening()
         {
@@ -174,9 +174,9 @@ impl Inner {
     }
 
     /// Checks that a reopened database is still this store, and not a different volume or an older copy.
-    fn expect_own(&self, read: &ReadMeta<'_>) -> Result<(), StoreError> {
+    fn verify_identity(&self, read: &ReadMeta<'_>) -> Result<(), StoreError> {
         let found =
-            read(meta::IDENTITY)?.map(|bytes| decode::<Identified>("identity", &bytes)).transpose()?;
+            read(meta::IDENTITY)?.map(|bytes| decode::<IdentityRecord>("identity", &bytes)).transpose()?;
         let boot = read(meta::BOOT)?.map(|bytes| key_number("boot counter", &bytes)).transpose()?;
         let is_own = found.is_some_and(|found| found.storage == self.identity.storage);
         match is_own && boot.is_some_and(|boot| boot >= self.identity.boot) {
@@ -196,12 +196,12 @@ impl Inner {
     }
 
     /// Returns `true` if this node is a member in `membership`.
-    pub(crate) fn is_named_by(&self, membership: &StoredMembership) -> bool {
+    pub(crate) fn is_member_of(&self, membership: &StoredMembership) -> bool {
         membership.membership().get_node(&MemberId::of(self.identity.storage)).is_some()
     }
 
     /// Returns `true` if `membership` has a voter other than this node.
-    pub(crate) fn others_vote_in(&self, membership: &StoredMembership) -> bool {
+    pub(crate) fn has_other_voters(&self, membership: &StoredMembership) -> bool {
         let own = MemberId::of(self.identity.storage);
         membership.membership().voter_ids().any(|voter| voter != own)
     }
@@ -214,8 +214,8 @@ impl Inner {
     }
 
     /// Adds the `BELONGED` marker to `batch` if this node is a member in `membership`.
-    pub(crate) fn note_belonging(&self, membership: &StoredMembership, batch: &mut Batch) {
-        if self.is_named_by(membership) {
+    pub(crate) fn mark_if_member(&self, membership: &StoredMembership, batch: &mut Batch) {
+        if self.is_member_of(membership) {
             batch.put(Family::Meta, meta::BELONGED, vec![]);
         }
     }
@@ -257,7 +257,7 @@ impl Store {
         }
         Rocks::begin(path).map_err(failed)?;
         let backend = open_rocks(path)?;
-        identify(&backend, &options, storage)?;
+        write_identity(&backend, &options, storage)?;
         Rocks::finish(path).map_err(failed)?;
         Self::start(Arc::new(backend), options, true, STEPS, COMMAND_VERSION)
     }
@@ -286,7 +286,7 @@ impl Store {
         if migrate::format(&backend)?.is_some() {
             return Err(OpenError::AlreadyInitialised(options.path));
         }
-        identify(&backend, &options, storage)?;
+        write_identity(&backend, &options, storage)?;
         Self::start(Arc::new(backend), options, false, STEPS, COMMAND_VERSION)
     }
 
@@ -316,7 +316,7 @@ impl Store {
         steps: &[Step],
         known: u8,
     ) -> Result<Self, OpenError> {
-        let identified = admit(&*backend, &options, steps)?;
+        let identified = migrate_and_verify(&*backend, &options, steps)?;
         let genesis = identified.genesis;
         staging::recover(&*backend)?;
         let chain = Chain::load(&*backend, &genesis)?;
@@ -334,8 +334,8 @@ impl Store {
         };
         let path = on_disk.then_some(options.path);
         let chain = RwLock::new(chain);
-        let turn = Mutex::default();
-        let repair = tokio::sync::Mutex::default();
+        let chain_lock = Mutex::default();
+        let maintenance_lock = tokio::sync::Mutex::default();
         let cluster = Mutex::new(read_cluster(&*backend)?);
         let known = AtomicU8::new(known);
         let inner = Inner {
@@ -346,12 +346,12 @@ impl Store {
             sequence,
             genesis,
             identity,
-            turn,
-            repair,
+            chain_lock,
+            maintenance_lock,
             known,
             cluster,
             taken_over: AtomicBool::default(),
-            states: AtomicU64::default(),
+            engine_generation: AtomicU64::default(),
             path,
         };
         Ok(Self { inner: Arc::new(inner) })
@@ -412,7 +412,7 @@ impl Store {
     /// Returns an error if the device fails.
     pub fn was_given(&self) -> Result<bool, StoreError> {
         let made = self.inner.backend.get(Family::Meta, meta::MADE_CLUSTER);
-        Ok(self.inner.seen(made)?.is_none() && self.cluster().is_some())
+        Ok(self.inner.report_err(made)?.is_none() && self.cluster().is_some())
     }
 
     async fn enter_cluster(&self, cluster: Uuid, mut batch: Batch) -> Result<(), StoreError> {
@@ -500,7 +500,7 @@ impl Store {
     /// marks this store as failed.
     #[must_use]
     pub fn backend(&self) -> Arc<dyn Backend> {
-        Arc::new(Reporting(self.inner.clone()))
+        Arc::new(ReportingBackend(self.inner.clone()))
     }
 
     /// Returns the staging area, where a state snapshot is assembled before it replaces the engine's state.
@@ -556,17 +556,17 @@ impl Store {
 
     fn reopen_now(&self) -> Result<(), OpenError> {
         let inner = &self.inner;
-        let _turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         // Make concurrent writes fail before they reach the device.
         inner.jobs.report(&StoreError::reopening());
-        inner.backend.reopen(&|read| inner.expect_own(read))?;
+        inner.backend.reopen(&|read| inner.verify_identity(read))?;
         staging::recover(&*inner.backend)?;
         let chain = Chain::load(&*inner.backend, &inner.genesis)?;
         chain.expect_known(self.known_command_version())?;
         inner.log.reload(&*inner.backend)?;
         *inner.cluster.lock().unwrap_or_else(PoisonError::into_inner) = read_cluster(&*inner.backend)?;
         *inner.chain.write().unwrap_or_else(PoisonError::into_inner) = chain;
-        inner.jobs.forgive();
+        inner.jobs.clear_failure();
         Ok(())
     }
 
@@ -593,15 +593,15 @@ impl Store {
 
 /// The backend handed to code outside this crate. It marks the store as failed on any error, which triggers a
 /// reopen.
-struct Reporting(Arc<Inner>);
+struct ReportingBackend(Arc<Inner>);
 
-impl Backend for Reporting {
+impl Backend for ReportingBackend {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.0.seen(self.0.backend.get(family, key))
+        self.0.report_err(self.0.backend.get(family, key))
     }
 
     fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {
-        self.0.seen(self.0.backend.get_many(family, keys))
+        self.0.report_err(self.0.backend.get_many(family, keys))
     }
 
     fn scan(
@@ -611,35 +611,35 @@ impl Backend for Reporting {
         direction: Direction,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        self.0.seen(self.0.backend.scan(family, range, direction, limit))
+        self.0.report_err(self.0.backend.scan(family, range, direction, limit))
     }
 
     fn write(&self, mut batch: Batch) -> Result<(), StoreError> {
         if let Some(generation) = batch.only_in {
-            if generation & !DEVICE != self.generation() & !DEVICE {
+            if generation & !REOPEN_MASK != self.generation() & !REOPEN_MASK {
                 return Err(StoreError::reopened());
             }
-            batch.only_in = Some(generation & DEVICE);
+            batch.only_in = Some(generation & REOPEN_MASK);
         }
-        self.0.seen(self.0.backend.write(batch))
+        self.0.report_err(self.0.backend.write(batch))
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        self.0.seen(self.0.backend.sync())
+        self.0.report_err(self.0.backend.sync())
     }
 
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
-        self.0.seen(self.0.backend.freeze(read))
+        self.0.report_err(self.0.backend.freeze(read))
     }
 
     /// Also changes when a snapshot replaces the engine's state.
     fn generation(&self) -> u64 {
-        self.0.states.load(Ordering::Relaxed) << DEVICE.count_ones() | self.0.backend.generation() & DEVICE
+        self.0.engine_generation.load(Ordering::Relaxed) << REOPEN_MASK.count_ones() | self.0.backend.generation() & REOPEN_MASK
     }
 }
 
 /// Mask for the low half of a generation, which counts reopens of the backend.
-const DEVICE: u64 = u32::MAX as u64;
+const REOPEN_MASK: u64 = u32::MAX as u64;
 
 fn open_rocks(path: &Path) -> Result<Rocks, OpenError> {
     Rocks::open(path)
@@ -647,20 +647,20 @@ fn open_rocks(path: &Path) -> Result<Rocks, OpenError> {
 }
 
 /// Writes the identity of a new store.
-fn identify(backend: &dyn Backend, options: &OpenOptions, storage: Uuid) -> Result<(), OpenError> {
+fn write_identity(backend: &dyn Backend, options: &OpenOptions, storage: Uuid) -> Result<(), OpenError> {
     let mut batch = Batch::default();
     migrate::set_format(&mut batch, FORMAT);
     batch.put(
         Family::Meta,
         meta::IDENTITY,
-        encode(&Identified { storage, genesis: options.genesis.clone() }),
+        encode(&IdentityRecord { storage, genesis: options.genesis.clone() }),
     );
     backend.write(batch)?;
     Ok(backend.sync()?)
 }
 
 /// Migrates the store to the current format and checks that it belongs to the configured chain.
-fn admit(backend: &dyn Backend, options: &OpenOptions, steps: &[Step]) -> Result<Identified, OpenError> {
+fn migrate_and_verify(backend: &dyn Backend, options: &OpenOptions, steps: &[Step]) -> Result<IdentityRecord, OpenError> {
     let format = migrate::format(backend)?.ok_or_else(|| OpenError::NotInitialised(options.path.clone()))?;
     if format > FORMAT {
         return Err(OpenError::NewerFormat { found: format, known: FORMAT });
@@ -669,7 +669,7 @@ fn admit(backend: &dyn Backend, options: &OpenOptions, steps: &[Step]) -> Result
     let bytes = backend
         .get(Family::Meta, meta::IDENTITY)?
         .ok_or_else(|| OpenError::Damaged("the store has no identity".into()))?;
-    let found: Identified = decode("identity", &bytes)?;
+    let found: IdentityRecord = decode("identity", &bytes)?;
     let wanted = &options.genesis;
     if found.genesis.hash() != wanted.hash() || options.chain_id != found.genesis.chain_id {
         let name =

@@ -77,11 +77,11 @@ impl Writer {
         hash: Hash,
         member: Member,
         cluster: Uuid,
-        seen: Term,
+        guard_term: Term,
     ) -> Result<(), TakeOverError> {
         let inner = &*self.inner;
-        let _repair = inner.repair.lock().await;
-        let batch = self.take_over_batch(height, hash, member, cluster, seen)?;
+        let _maintenance = inner.maintenance_lock.lock().await;
+        let batch = self.take_over_batch(height, hash, member, cluster, guard_term)?;
         Ok(inner.jobs.run(Kind::Other, batch, true).await?)
     }
 
@@ -91,10 +91,10 @@ impl Writer {
         hash: Hash,
         member: Member,
         cluster: Uuid,
-        seen: Term,
+        guard_term: Term,
     ) -> Result<Batch, TakeOverError> {
         let inner = &*self.inner;
-        let _turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let here = inner.chain.read().unwrap_or_else(PoisonError::into_inner).clone();
         {
             let log = inner.log.lock();
@@ -156,10 +156,10 @@ impl Writer {
         batch.put(Family::Meta, meta::APPLIED, encode(&applied));
         batch.put(Family::Meta, meta::PURGED, encode(&LogIdRecord::from(first)));
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
-        if seen > Term(0) {
+        if guard_term > Term(0) {
             // Store the vote of an unelected candidate in that term, so that the next election uses a higher
             // term.
-            let vote = VoteRecord { term: seen.0, voted_for: id, committed: false };
+            let vote = VoteRecord { term: guard_term.0, voted_for: id, committed: false };
             batch.put(Family::Meta, meta::VOTE, encode(&vote));
         }
         Ok(batch)

@@ -21,7 +21,7 @@ pub const WINDOW: u64 = 256;
 
 /// Exclusive upper bound of block timestamps. ev-node reads them as signed 64-bit integers, so larger values
 /// would be negative.
-const END_OF_TIME: u64 = 1 << 63;
+const TIMESTAMP_LIMIT: u64 = 1 << 63;
 
 /// The outcome of applying a block entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,11 +48,11 @@ pub const fn in_window(tip: Height, height: Height) -> bool {
 pub fn block(
     genesis: &Genesis,
     tip: &Tip,
-    standing: Option<Tip>,
+    existing: Option<Tip>,
     log_term: Term,
     entry: &BlockEntry,
 ) -> Decision {
-    decide(genesis, tip, standing, log_term, entry, TimeRule::Rises)
+    decide(genesis, tip, existing, log_term, entry, TimeRule::Increasing)
 }
 
 /// Refuses a new block that would move the forced-inclusion position backwards, which would include forced
@@ -71,17 +71,17 @@ pub fn forced(decision: Decision, before: ForcedPosition, after: ForcedPosition)
 pub fn followed(
     genesis: &Genesis,
     tip: &Tip,
-    standing: Option<Tip>,
+    existing: Option<Tip>,
     log_term: Term,
     entry: &BlockEntry,
 ) -> Decision {
-    decide(genesis, tip, standing, log_term, entry, TimeRule::MayRest)
+    decide(genesis, tip, existing, log_term, entry, TimeRule::NonDecreasing)
 }
 
 /// Like [`followed`], but checks only the header. Used by light nodes.
 #[must_use]
 pub fn followed_header(genesis: &Genesis, tip: &Tip, header: &Header, hash: Hash) -> Decision {
-    match refusal_of_header(genesis, tip, header, TimeRule::MayRest) {
+    match refusal_of_header(genesis, tip, header, TimeRule::NonDecreasing) {
         None => Decision::Commit(Tip { height: header.height, hash, time: header.time, term: Term(0) }),
         Some(refusal) => Decision::Refuse(refusal),
     }
@@ -90,14 +90,14 @@ pub fn followed_header(genesis: &Genesis, tip: &Tip, header: &Header, hash: Hash
 /// The rule for a block's timestamp relative to its parent's.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TimeRule {
-    Rises,
-    MayRest,
+    Increasing,
+    NonDecreasing,
 }
 
 fn decide(
     genesis: &Genesis,
     tip: &Tip,
-    standing: Option<Tip>,
+    existing: Option<Tip>,
     log_term: Term,
     entry: &BlockEntry,
     rule: TimeRule,
@@ -109,7 +109,7 @@ fn decide(
             time: entry.block.header().time,
             term: log_term,
         }),
-        Some(refusal) => standing.map_or(Decision::Refuse(refusal), Decision::Standing),
+        Some(refusal) => existing.map_or(Decision::Refuse(refusal), Decision::Standing),
     }
 }
 
@@ -132,16 +132,16 @@ fn refusal_of_header(genesis: &Genesis, tip: &Tip, header: &Header, rule: TimeRu
     let next = if first { genesis.initial_height } else { tip.height.next() };
     let parent: &[u8] = if first { &[] } else { &tip.hash.0 };
     // Block producers also refuse equal timestamps (hazard E8).
-    let may_rest = rule == TimeRule::MayRest || planted(Mutation::EqualTime);
-    let rests = may_rest && header.time == tip.time;
-    let time_rises = if first { header.time == genesis.start_time } else { rests || header.time > tip.time };
+    let allow_equal_time = rule == TimeRule::NonDecreasing || planted(Mutation::EqualTime);
+    let is_allowed_equal = allow_equal_time && header.time == tip.time;
+    let time_is_valid = if first { header.time == genesis.start_time } else { is_allowed_equal || header.time > tip.time };
     if header.chain_id != genesis.chain_id {
         Some(Refusal::Chain)
     } else if header.height != next {
         Some(Refusal::Height)
     } else if header.last_header_hash != parent && !planted(Mutation::FreeParent) {
         Some(Refusal::Parent)
-    } else if !time_rises || header.time.0 >= END_OF_TIME {
+    } else if !time_is_valid || header.time.0 >= TIMESTAMP_LIMIT {
         Some(Refusal::Time)
     } else {
         None
@@ -182,9 +182,9 @@ pub fn agrees_with_above(block: &Block, above: &Block) -> bool {
 /// signature for a height below the window always gets the verdict `Recorded`. The store still discards it if
 /// it does not match the stored header.
 #[must_use]
-pub fn signature(tip: &Tip, standing: Option<Tip>, signature: &HeaderSignature) -> Verdict {
+pub fn signature(tip: &Tip, existing: Option<Tip>, signature: &HeaderSignature) -> Verdict {
     let committed = if in_window(tip.height, signature.height) {
-        standing.is_some_and(|place| place.height == signature.height)
+        existing.is_some_and(|place| place.height == signature.height)
     } else {
         signature.height > Height(0) && signature.height < tip.height
     };

@@ -158,10 +158,10 @@ impl Writer {
     fn apply(&self, entries: &[Entry], with_bodies: bool) -> Result<Vec<Verdict>, StoreError> {
         let Some(last) = entries.last() else { return Ok(vec![]) };
         let inner = &*self.inner;
-        let turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let outcome =
             self.draft_and_write(entries, with_bodies).inspect_err(|error| inner.jobs.report(error))?;
-        drop(turn);
+        drop(chain_lock);
         let (verdicts, tip) = outcome;
         let refused = entries.iter().zip(&verdicts).filter_map(|(entry, verdict)| match verdict {
             Verdict::Refused(refusal, _) => Some((LogIndex(entry.log_id.index), *refusal)),
@@ -196,7 +196,7 @@ impl Writer {
         };
         // Only check cluster members: openraft's test suite applies entries that are not consecutive.
         if inner.cluster.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
-            follows(applied.log, entries)?;
+            check_consecutive(applied.log, entries)?;
         }
         let mut draft = Draft {
             inner,
@@ -257,9 +257,9 @@ impl Writer {
         record: &FollowRecord,
     ) -> Result<Vec<Verdict>, StoreError> {
         let inner = &*self.inner;
-        let turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let outcome = self.draft_followed(commands, record).inspect_err(|error| inner.jobs.report(error))?;
-        drop(turn);
+        drop(chain_lock);
         let (verdicts, tip) = outcome;
         let blocks = verdicts.iter().filter_map(|verdict| match verdict {
             Verdict::Committed(tip) => Some((LogIndex(0), *tip)),
@@ -338,7 +338,7 @@ impl Writer {
 
     fn make_head(&self) -> Result<Head, StoreError> {
         let inner = &*self.inner;
-        let _turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let (applied, membership, horizon, command_version, pause) = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             let horizon = chain.missing.last().map_or(inner.genesis.initial_height, |(_, last)| last.next());
@@ -388,7 +388,7 @@ impl Writer {
     /// Returns an error if the snapshot is invalid or the store fails.
     pub async fn install_head(&self, head: Head) -> Result<(), HeadError> {
         let inner = &*self.inner;
-        let _repair = inner.repair.lock().await;
+        let _maintenance = inner.maintenance_lock.lock().await;
         // Wait for queued jobs, such as a truncation, so that they precede the snapshot in the write-ahead
         // log.
         if !planted(Mutation::SnapshotOvertakes) {
@@ -400,7 +400,7 @@ impl Writer {
 
     fn write_head(&self, head: &Head) -> Result<(), HeadError> {
         let inner = &*self.inner;
-        let _turn = inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let (tip, mut missing) = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.tip(), chain.missing.clone())
@@ -429,7 +429,7 @@ impl Writer {
         batch.put(Family::Meta, meta::MISSING, encode(&missing));
         batch.put(Family::Meta, meta::APPLIED, encode(&applied));
         batch.put(Family::Meta, meta::MEMBERSHIP, encode(&head.membership));
-        inner.note_belonging(&membership, &mut batch);
+        inner.mark_if_member(&membership, &mut batch);
         // The snapshot comes from another voter, which may have signed any block in it.
         let others_sign = OthersSign { up_to: head.tip.height, on: true };
         batch.put(Family::Meta, meta::OTHERS_SIGN, encode(&others_sign));
@@ -467,7 +467,7 @@ impl Writer {
     /// Returns an error if a block is not the next missing block or the store fails.
     pub async fn backfill(&self, blocks: &[Backfill]) -> Result<Option<(Height, Hash)>, BackfillError> {
         let inner = &*self.inner;
-        let _repair = inner.repair.lock().await;
+        let _maintenance = inner.maintenance_lock.lock().await;
         let mut missing = inner.chain.read().unwrap_or_else(PoisonError::into_inner).missing.clone();
         let mut batch = Batch::default();
         let mut above: Option<Arc<Block>> = None;
@@ -492,7 +492,7 @@ impl Writer {
     /// Returns an error if the device fails.
     pub async fn prune(&self, up_to: Height) -> Result<Height, StoreError> {
         let inner = &*self.inner;
-        let _repair = inner.repair.lock().await;
+        let _maintenance = inner.maintenance_lock.lock().await;
         let logged = inner.log.lock().lowest_block();
         let (pruned, tip, mut missing) = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
@@ -526,7 +526,7 @@ impl Writer {
     /// Returns an error if the signature is for a different header or the store fails.
     pub async fn note_signature(&self, signature: &HeaderSignature) -> Result<(), BackfillError> {
         let inner = &*self.inner;
-        let _repair = inner.repair.lock().await;
+        let _maintenance = inner.maintenance_lock.lock().await;
         let HeaderSignature { height, hash, .. } = *signature;
         let record = chain::header(&*inner.backend, height)?;
         let wanted = record.map_or_else(Hash::default, |record| record.hash);
@@ -566,7 +566,7 @@ impl Writer {
             return Err(BackfillError::Contradiction(height));
         }
         if height == from {
-            self.check_joint(block)?;
+            self.check_link_below(block)?;
         } else {
             missing.push((from, height.previous()));
         }
@@ -590,7 +590,7 @@ impl Writer {
     }
 
     /// Checks that the lowest block of a gap is a child of the stored block below the gap.
-    fn check_joint(&self, block: &Block) -> Result<(), BackfillError> {
+    fn check_link_below(&self, block: &Block) -> Result<(), BackfillError> {
         if block.height() == self.inner.genesis.initial_height {
             return Ok(());
         }
@@ -612,7 +612,7 @@ impl Writer {
 
 /// Checks that the entries directly follow the last applied entry, without gaps or repeats. Otherwise this
 /// member's verdicts could diverge from those of the other members.
-fn follows(applied: Option<LogIdRecord>, entries: &[Entry]) -> Result<(), StoreError> {
+fn check_consecutive(applied: Option<LogIdRecord>, entries: &[Entry]) -> Result<(), StoreError> {
     let mut wanted = applied.map(|applied| applied.index + 1);
     for entry in entries {
         let found = entry.log_id.index;
@@ -663,11 +663,11 @@ impl Draft<'_> {
             }
             EntryPayload::Membership(membership) => {
                 let membership = StoredMembership::new(Some(entry.log_id), membership.clone());
-                self.inner.note_belonging(&membership, &mut self.batch);
+                self.inner.mark_if_member(&membership, &mut self.batch);
                 let chain = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
                 let before = self.membership.take().unwrap_or_else(|| chain().membership.clone());
-                if self.inner.others_vote_in(&before) {
-                    let on = self.inner.others_vote_in(&membership) || !self.inner.led_in(term);
+                if self.inner.has_other_voters(&before) {
+                    let on = self.inner.has_other_voters(&membership) || !self.inner.led_in(term);
                     self.others_sign = OthersSign { up_to: self.applied.tip.height, on };
                 }
                 self.membership = Some(membership);
@@ -747,9 +747,9 @@ impl Draft<'_> {
 
     fn block(&mut self, term: Term, entry: &BlockEntry) -> Result<Verdict, StoreError> {
         let is_new = entry.block.height() > self.applied.tip.height;
-        let standing = if is_new { None } else { self.standing(entry.block.hash())? };
+        let existing = if is_new { None } else { self.existing(entry.block.hash())? };
         let decide = if self.equal_times { verdict::followed } else { verdict::block };
-        let decision = decide(&self.inner.genesis, &self.applied.tip, standing, term, entry);
+        let decision = decide(&self.inner.genesis, &self.applied.tip, existing, term, entry);
         let decision = if self.command_version >= FORCED_VERSION {
             verdict::forced(decision, self.applied.forced, entry.forced)
         } else {
@@ -782,10 +782,10 @@ impl Draft<'_> {
     }
 
     fn signature(&mut self, signature: &HeaderSignature) -> Result<Verdict, StoreError> {
-        let standing = self.standing(signature.hash)?;
-        let verdict = verdict::signature(&self.applied.tip, standing, signature);
+        let existing = self.existing(signature.hash)?;
+        let verdict = verdict::signature(&self.applied.tip, existing, signature);
         let height = signature.height;
-        if verdict == Verdict::Recorded && (standing.is_some() || self.may_fit(height, signature.hash)?) {
+        if verdict == Verdict::Recorded && (existing.is_some() || self.may_match_header(height, signature.hash)?) {
             put_signature(&mut self.batch, height, signature.hash, signature.signature.clone());
         }
         Ok(verdict)
@@ -793,7 +793,7 @@ impl Draft<'_> {
 
     /// Returns `false` if a header with a different hash is known at `height`. Used for heights below the
     /// verdict window.
-    fn may_fit(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
+    fn may_match_header(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         if let Some(found) = self.headers.get(&height) {
             return Ok(*found == hash);
         }
@@ -802,7 +802,7 @@ impl Draft<'_> {
     }
 
     /// Returns the position of the committed block with this hash, if the block is inside the verdict window.
-    fn standing(&self, hash: Hash) -> Result<Option<Tip>, StoreError> {
+    fn existing(&self, hash: Hash) -> Result<Option<Tip>, StoreError> {
         let place = match self.places.get(&hash) {
             Some(place) => Some(*place),
             None => chain::place(&*self.inner.backend, hash)?,

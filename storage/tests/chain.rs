@@ -20,7 +20,7 @@ fn entries(chain: &[Arc<Block>]) -> Vec<Entry> {
 }
 
 /// Creates a store with a chain of `count` blocks.
-fn grown(count: u64) -> (Disk, Store, Vec<Arc<Block>>) {
+fn store_with_blocks(count: u64) -> (Disk, Store, Vec<Arc<Block>>) {
     let disk = Disk::new();
     let store = create(&disk);
     let chain = blocks(count);
@@ -34,7 +34,7 @@ fn filling(block: &Arc<Block>) -> Backfill {
 
 #[test]
 fn a_block_entry_brings_the_signature_of_the_block_before() {
-    let (_, store, chain) = grown(1);
+    let (_, store, chain) = store_with_blocks(1);
     let reader = store.reader();
     let signer = Signer { address: Bytes::from_static(b"address"), pub_key: Bytes::from_static(b"key") };
     assert_eq!(reader.signature(Height(1)).unwrap(), None);
@@ -54,7 +54,7 @@ fn a_block_entry_brings_the_signature_of_the_block_before() {
 
 #[test]
 fn a_standalone_signature_is_recorded_for_a_committed_block() {
-    let (_, store, chain) = grown(2);
+    let (_, store, chain) = store_with_blocks(2);
     let writer = store.writer(nobody());
     let record = |index, signature| normal(1, index, Command::Signature(signature));
     let mut wrong = signature(&chain[1]);
@@ -68,7 +68,7 @@ fn a_standalone_signature_is_recorded_for_a_committed_block() {
 
 #[test]
 fn a_late_signature_below_the_window_must_match_its_header() {
-    let (_, store, chain) = grown(WINDOW + 2);
+    let (_, store, chain) = store_with_blocks(WINDOW + 2);
     let writer = store.writer(nobody());
     let mut wrong = signature(&chain[0]);
     wrong.hash = Hash([8; 32]);
@@ -81,7 +81,7 @@ fn a_late_signature_below_the_window_must_match_its_header() {
 
 #[test]
 fn a_range_answers_for_every_height_in_it() {
-    let (_, store, _) = grown(6);
+    let (_, store, _) = store_with_blocks(6);
     let (writer, reader) = (store.writer(nobody()), store.reader());
     let range = |index, lane, from, to, at| {
         let range = Submitted { lane, from: Height(from), to: Height(to), da_height: DaHeight(at) };
@@ -118,7 +118,7 @@ fn da_progress_begins_below_the_first_height() {
 #[test]
 fn everybody_is_told_what_a_batch_came_to() {
     let store = create(&Disk::new());
-    let (notify, heard) = listener();
+    let (notify, events) = listener();
     let writer = store.writer(notify);
     let chain = blocks(2);
     let log = [
@@ -128,17 +128,17 @@ fn everybody_is_told_what_a_batch_came_to() {
         normal(1, 4, Command::Included(Height(2))),
     ];
     writer.import(&log).unwrap();
-    let event = heard.lock().unwrap().pop().unwrap();
+    let event = events.lock().unwrap().pop().unwrap();
     assert_eq!(event.tip, tip_of(&chain[1], 1));
     assert_eq!((event.index, event.term), (LogIndex(4), Term(1)));
     assert_eq!(event.refused, [(LogIndex(4), Refusal::OutOfOrder)]);
     assert_eq!(store.reader().applied(), Some((LogIndex(4), Term(1))));
-    assert!(heard.lock().unwrap().is_empty());
+    assert!(events.lock().unwrap().is_empty());
 }
 
 #[test]
 fn the_state_is_the_same_after_a_restart() {
-    let (disk, store, chain) = grown(5);
+    let (disk, store, chain) = store_with_blocks(5);
     let member = Member { name: "one".into(), ..Member::default() };
     let membership = Membership::from(std::collections::BTreeMap::from([(MemberId(1), member)]));
     let change = Entry { log_id: log_id(2, 6), payload: Payload::Membership(membership.clone()) };
@@ -157,7 +157,7 @@ fn the_state_is_the_same_after_a_restart() {
 
 #[tokio::test]
 async fn a_member_continues_from_a_snapshot_and_backfills_downwards() {
-    let (_, leader, chain) = grown(10);
+    let (_, leader, chain) = store_with_blocks(10);
     let head = leader.writer(nobody()).build_head().unwrap();
     let sent: Head = Head::decode(&head.encode()).unwrap();
 
@@ -229,7 +229,7 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
 
 #[test]
 fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
-    let (_, _, chain) = grown(3);
+    let (_, _, chain) = store_with_blocks(3);
     let disk = Disk::new();
     let store = create(&disk);
     let own = MemberId::of(store.identity().storage);
@@ -256,7 +256,7 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
 /// the guard could sign those heights again (A15).
 #[tokio::test]
 async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
-    let (_, _, chain) = grown(3);
+    let (_, _, chain) = store_with_blocks(3);
     let store = create(&Disk::new());
     let own = MemberId::of(store.identity().storage);
     store.log().save_vote(&Vote::new_committed(1, own)).await.unwrap();
@@ -273,7 +273,7 @@ async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
 
 #[tokio::test]
 async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
-    let (_, _, chain) = grown(3);
+    let (_, _, chain) = store_with_blocks(3);
     let disk = Disk::new();
     let store = create(&disk);
     store.writer(nobody()).import(&entries(&chain)).unwrap();
@@ -287,7 +287,7 @@ async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
 
 #[tokio::test]
 async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
-    let (_, leader, chain) = grown(5);
+    let (_, leader, chain) = store_with_blocks(5);
     let head = leader.writer(nobody()).build_head().unwrap();
     let store = create(&Disk::new());
     let (writer, reader) = (store.writer(nobody()), store.reader());
@@ -316,7 +316,7 @@ async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
 
 #[tokio::test]
 async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
-    let (_, leader, chain) = grown(4);
+    let (_, leader, chain) = store_with_blocks(4);
     let head = leader.writer(nobody()).build_head().unwrap();
     let store = create(&Disk::new());
     let writer = store.writer(nobody());
@@ -330,7 +330,7 @@ async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
 
 #[tokio::test]
 async fn verdicts_agree_between_full_and_snapshot_based_members() {
-    let (_, leader, chain) = grown(WINDOW + 10);
+    let (_, leader, chain) = store_with_blocks(WINDOW + 10);
     let old = leader.writer(nobody());
     let head = old.build_head().unwrap();
     let store = create(&Disk::new());
@@ -355,9 +355,9 @@ async fn verdicts_agree_between_full_and_snapshot_based_members() {
 
 #[tokio::test]
 async fn an_unacceptable_snapshot_changes_nothing() {
-    let (_, store, chain) = grown(3);
+    let (_, store, chain) = store_with_blocks(3);
     let writer = store.writer(nobody());
-    let (_, behind, _) = grown(2);
+    let (_, behind, _) = store_with_blocks(2);
     let error = writer.install_head(behind.writer(nobody()).build_head().unwrap()).await.unwrap_err();
     assert!(matches!(error, HeadError::Contradiction(_)), "{error}");
 
@@ -372,7 +372,7 @@ async fn an_unacceptable_snapshot_changes_nothing() {
 
 #[tokio::test]
 async fn openrafts_snapshot_carries_the_head() {
-    let (_, leader, chain) = grown(4);
+    let (_, leader, chain) = store_with_blocks(4);
     let mut machine = leader.state_machine(nobody());
     let snapshot = machine.build_snapshot().await.unwrap();
     assert_eq!(snapshot.meta.last_log_id, Some(log_id(1, 4)));
@@ -380,9 +380,9 @@ async fn openrafts_snapshot_carries_the_head() {
 
     let follower = create(&Disk::new());
     let mut machine = follower.state_machine(nobody());
-    let mut lies = snapshot.meta.clone();
-    lies.last_log_id = Some(log_id(1, 5));
-    assert!(machine.install_snapshot(&lies, snapshot.snapshot.clone()).await.is_err());
+    let mut wrong_meta = snapshot.meta.clone();
+    wrong_meta.last_log_id = Some(log_id(1, 5));
+    assert!(machine.install_snapshot(&wrong_meta, snapshot.snapshot.clone()).await.is_err());
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
     machine.install_snapshot(&snapshot.meta, snapshot.snapshot.clone()).await.unwrap();
     assert_eq!(follower.reader().tip(), tip_of(&chain[3], 1));
@@ -392,7 +392,7 @@ async fn openrafts_snapshot_carries_the_head() {
 /// A member with blocks 1 to 3 installs a snapshot at height 10 and then prunes up to height 6.
 #[tokio::test]
 async fn pruned_bodies_are_gone_and_nobody_fetches_them() {
-    let (_, leader, chain) = grown(10);
+    let (_, leader, chain) = store_with_blocks(10);
     let head = leader.writer(nobody()).build_head().unwrap();
     let disk = Disk::new();
     let store = create(&disk);

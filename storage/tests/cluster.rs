@@ -152,7 +152,7 @@ async fn a_pause_survives_restarts_and_snapshots_until_it_is_lifted() {
 
 /// Returns entries that set every snapshot field to a non-default value. Different values of `mark` produce
 /// different field values.
-fn eventful(term: u64, mark: u64) -> Vec<Entry> {
+fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
     let chain = blocks(3);
     let forced = |block| ForcedPosition { da_height: DaHeight(10 * mark + block), tx_index: mark };
     let carried = (1..).zip(&chain).map(|(number, block)| {
@@ -189,14 +189,14 @@ fn expect_nothing_empty(state: &Replicated) {
 #[tokio::test]
 async fn a_snapshot_carries_all_state_that_follows_from_the_log() {
     let leader = create(&Disk::new());
-    leader.writer(nobody()).commit(&eventful(2, 3)).unwrap();
+    leader.writer(nobody()).commit(&non_default_entries(2, 3)).unwrap();
     let state = leader.reader().replicated();
     expect_nothing_empty(&state);
     let head = leader.writer(nobody()).build_head().unwrap();
     let sent = Head::decode(&head.encode()).unwrap();
 
     // Install into an empty store and into a store with other values. None of the old values may remain.
-    for before in [vec![], eventful(1, 4)] {
+    for before in [vec![], non_default_entries(1, 4)] {
         let disk = Disk::new();
         let follower = create(&disk);
         follower.writer(nobody()).commit(&before).unwrap();

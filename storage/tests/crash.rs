@@ -63,14 +63,14 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 #[derive(Clone, Debug)]
-struct Life {
+struct Boot {
     ops: Vec<Op>,
     power_off_at: usize,
     keep: usize,
 }
 
-fn life() -> impl Strategy<Value = Life> {
-    (prop::collection::vec(op(), 1..25), 1usize..60, 0usize..6).prop_map(|(ops, power_off_at, keep)| Life {
+fn boot_plan() -> impl Strategy<Value = Boot> {
+    (prop::collection::vec(op(), 1..25), 1usize..60, 0usize..6).prop_map(|(ops, power_off_at, keep)| Boot {
         ops,
         power_off_at,
         keep,
@@ -286,9 +286,9 @@ async fn check(node: &mut Node, model: &mut Model) {
 }
 
 fn power_off_at(effect: usize) -> Hook {
-    let seen = AtomicUsize::new(0);
+    let effect_count = AtomicUsize::new(0);
     Arc::new(move |_: Effect| {
-        if seen.fetch_add(1, Ordering::Relaxed) + 1 == effect {
+        if effect_count.fetch_add(1, Ordering::Relaxed) + 1 == effect {
             EffectOutcome::PowerOff
         } else {
             EffectOutcome::Continue
@@ -296,7 +296,7 @@ fn power_off_at(effect: usize) -> Hook {
     })
 }
 
-async fn live(lives: Vec<Life>) {
+async fn run_boots(boots: Vec<Boot>) {
     let disk = Disk::new();
     let mut model = Model { term: 1, ..Model::default() };
     // openraft's logs start at index zero.
@@ -305,7 +305,7 @@ async fn live(lives: Vec<Life>) {
     model.tips.insert(0, Tip::default());
     model.ever.push(first.clone());
     model.log.insert(0, first);
-    for (life, boot) in lives.into_iter().zip(2..) {
+    for (boot_plan, boot) in boots.into_iter().zip(2..) {
         let mut node = Node::on(reopen(&disk));
         assert_eq!(node.store.identity().boot, boot);
         check(&mut node, &mut model).await;
@@ -316,8 +316,8 @@ async fn live(lives: Vec<Life>) {
 
         // Start a new term, so that new entries differ from those of the previous boot.
         model.term += 1;
-        disk.set_hook(Some(power_off_at(life.power_off_at)));
-        for op in &life.ops {
+        disk.set_hook(Some(power_off_at(boot_plan.power_off_at)));
+        for op in &boot_plan.ops {
             let outcome = run(&mut node, &mut model, op).await;
             if disk.powered_off() {
                 break;
@@ -325,7 +325,7 @@ async fn live(lives: Vec<Life>) {
             outcome.unwrap();
         }
         disk.set_hook(None);
-        disk.crash(Keep::Prefix(life.keep));
+        disk.crash(Keep::Prefix(boot_plan.keep));
     }
     let mut node = Node::on(reopen(&disk));
     check(&mut node, &mut model).await;
@@ -335,9 +335,9 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn promises_hold_through_any_number_of_crashes(lives in prop::collection::vec(life(), 1..6)) {
+    fn promises_hold_through_any_number_of_crashes(boots in prop::collection::vec(boot_plan(), 1..6)) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        runtime.block_on(live(lives));
+        runtime.block_on(run_boots(boots));
     }
 }
 

@@ -236,8 +236,8 @@ async fn an_error_sticks_until_the_store_is_opened_again() {
             _ => EffectOutcome::Continue,
         })));
         let mut log = store.log();
-        let told = append(&mut log, vec![blank(1, 0)]).await.unwrap_err();
-        assert_eq!(told.to_string(), error.to_string());
+        let returned = append(&mut log, vec![blank(1, 0)]).await.unwrap_err();
+        assert_eq!(returned.to_string(), error.to_string());
         disk.set_hook(None);
         assert_eq!(store.trouble(), Some(error.clone()));
         assert!(append(&mut log, vec![blank(1, 1)]).await.is_err());
@@ -263,19 +263,19 @@ async fn an_error_sticks_until_the_store_is_opened_again() {
 }
 
 /// A store with a storage thread, on a disk that blocks in every sync until the test releases it.
-struct Slow {
+struct SlowStore {
     disk: Disk,
     store: Store,
     syncing: Receiver<()>,
-    go_on: Sender<()>,
+    resume: Sender<()>,
 }
 
-impl Slow {
+impl SlowStore {
     fn new() -> Self {
         let disk = Disk::new();
         let store = Store::create_in_memory(&disk, options(Completion::Thread), STORAGE).unwrap();
         let (began, syncing) = channel();
-        let (go_on, wait) = channel();
+        let (resume, wait) = channel();
         let wait = Mutex::new(wait);
         let hook: Hook = Arc::new(move |effect| {
             if effect == Effect::BeforeSync {
@@ -285,11 +285,11 @@ impl Slow {
             EffectOutcome::Continue
         });
         disk.set_hook(Some(hook));
-        Self { disk, store, syncing, go_on }
+        Self { disk, store, syncing, resume }
     }
 
-    fn let_go(&self) {
-        self.go_on.send(()).unwrap();
+    fn release_sync(&self) {
+        self.resume.send(()).unwrap();
     }
 }
 
@@ -310,7 +310,7 @@ async fn start_append(
 
 #[tokio::test]
 async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
-    let slow = Slow::new();
+    let slow = SlowStore::new();
     let mut log = slow.store.log();
     let done = Arc::new(Mutex::new(vec![]));
     let mut waiting = vec![start_append(&mut log, 0, &done).await];
@@ -322,21 +322,21 @@ async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 21, "readable before it is written");
     let queue = slow.store.queue().append(vec![Tx(Bytes::from_static(b"accepted"))], Height(0));
     waiting.push(tokio::spawn(async move { assert_eq!(queue.await.unwrap(), [0]) }));
-    let (mut voter, told) = (log.clone(), done.clone());
+    let (mut voter, completions) = (log.clone(), done.clone());
     waiting.push(tokio::spawn(async move {
         voter.save_vote(&Vote::new(5, MemberId(1))).await.unwrap();
-        told.lock().unwrap().push("vote".to_owned());
+        completions.lock().unwrap().push("vote".to_owned());
     }));
     while slow.store.stats().queue_length < 22 {
         yield_now().await;
     }
     assert!(slow.store.stats().busy_since.is_some());
 
-    slow.let_go();
+    slow.release_sync();
     slow.syncing.recv().unwrap();
     // The second group contains all queued jobs, with the vote last.
     assert_eq!(slow.store.stats().queue_length, 0);
-    slow.let_go();
+    slow.release_sync();
     for task in waiting {
         task.await.unwrap();
     }
@@ -351,7 +351,7 @@ async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
 
 #[tokio::test]
 async fn an_apply_waits_until_its_entry_is_in_the_write_ahead_log() {
-    let slow = Slow::new();
+    let slow = SlowStore::new();
     let mut log = slow.store.log();
     let chain = blocks(1);
     let done = Arc::new(Mutex::new(vec![]));
@@ -372,12 +372,12 @@ async fn an_apply_waits_until_its_entry_is_in_the_write_ahead_log() {
     }
     assert!(!applied.load(Ordering::Relaxed), "it must not get ahead of its entry");
 
-    slow.let_go();
+    slow.release_sync();
     slow.syncing.recv().unwrap();
     // The entry is written but not synced, which is enough for a leader to apply it.
     apply.await.unwrap();
     assert_eq!(slow.store.reader().tip(), tip_of(&chain[0], 1));
-    slow.let_go();
+    slow.release_sync();
     flushed.await.unwrap().unwrap();
     first.await.unwrap();
     slow.disk.set_hook(None);
@@ -420,8 +420,8 @@ async fn a_store_in_trouble_takes_no_entries_that_nobody_could_read() {
     let mut log = store.log();
     let _ = append(&mut log, vec![blank(1, 0)]).await.unwrap_err();
     let (sender, _) = baton_storage::TypeConfig::oneshot();
-    let told = log.append(vec![blank(1, 1)], IOFlushed::signal(sender)).await;
-    assert_eq!(told.unwrap_err().to_string(), StoreError::Full("disk".into()).to_string());
+    let returned = log.append(vec![blank(1, 1)], IOFlushed::signal(sender)).await;
+    assert_eq!(returned.unwrap_err().to_string(), StoreError::Full("disk".into()).to_string());
     assert_eq!(log.try_get_log_entries(1..).await.unwrap(), []);
 }
 
@@ -453,20 +453,20 @@ async fn a_failed_store_can_be_reopened_in_place_with_durable_data() {
 /// The log position that a member reports to other members must survive a power loss (hazard A11).
 #[tokio::test]
 async fn only_what_is_synced_counts_as_durable() {
-    let slow = Slow::new();
+    let slow = SlowStore::new();
     let (mut log, reader) = (slow.store.log(), slow.store.reader());
     let done = Arc::new(Mutex::new(vec![]));
     let durable = || reader.durable_log().map(|(_, index)| index.0);
     let first = start_append(&mut log, 0, &done).await;
     slow.syncing.recv().unwrap();
     assert_eq!((reader.last_log().map(|(_, index)| index.0), durable()), (Some(0), None));
-    slow.let_go();
+    slow.release_sync();
     first.await.unwrap();
     assert_eq!(durable(), Some(0));
     let second = start_append(&mut log, 1, &done).await;
     slow.syncing.recv().unwrap();
     assert_eq!((reader.last_log().map(|(_, index)| index.0), durable()), (Some(1), Some(0)));
-    slow.let_go();
+    slow.release_sync();
     second.await.unwrap();
     assert_eq!(durable(), Some(1));
     slow.disk.set_hook(None);

@@ -26,7 +26,7 @@ fn members(term: u64, index: u64, those: &[(MemberId, Member)]) -> Entry {
 
 /// Creates the store of one of three members. Its log has three blocks, and the last is not known to be
 /// committed.
-async fn left_over(disk: &Disk) -> Store {
+async fn surviving_member(disk: &Disk) -> Store {
     let store = create(disk);
     store.join_cluster(OLD).await.unwrap();
     let chain = blocks(3);
@@ -42,7 +42,7 @@ async fn left_over(disk: &Disk) -> Store {
 #[tokio::test]
 async fn the_survivor_votes_alone_in_a_new_cluster_and_keeps_its_log() {
     let disk = Disk::new();
-    let store = left_over(&disk).await;
+    let store = surviving_member(&disk).await;
     let chain = blocks(3);
     let rest = store.go_on_alone(NEW).await.unwrap();
     let others = vec![member("b", Uuid::from_u128(8 << 64)).1, member("c", Uuid::from_u128(9 << 64)).1];

@@ -133,8 +133,8 @@ fn a_position_of_forced_inclusion_never_goes_back() {
     for (before, after) in [(at(5, 2), at(5, 1)), (at(5, 2), at(4, 9)), (at(5, 0), at(0, 0))] {
         assert_eq!(verdict::forced(commit, before, after), Decision::Refuse(Refusal::OutOfOrder));
     }
-    let standing = Decision::Standing(tip_of(&entry.block, 2));
-    assert_eq!(verdict::forced(standing, at(5, 2), at(0, 0)), standing, "it stands, whatever is said now");
+    let existing = Decision::Standing(tip_of(&entry.block, 2));
+    assert_eq!(verdict::forced(existing, at(5, 2), at(0, 0)), existing, "it stands, whatever is said now");
 }
 
 #[test]
@@ -306,20 +306,20 @@ proptest! {
         let store = create(&Disk::new());
         let writer = store.writer(nobody());
         let reader = store.reader();
-        let mut standing: BTreeMap<Height, Tip> = BTreeMap::new();
+        let mut existing: BTreeMap<Height, Tip> = BTreeMap::new();
         for entry in log(&steps) {
             let before = reader.tip();
             let verdict = writer.import(std::slice::from_ref(&entry)).unwrap()[0];
             match verdict {
                 Verdict::Committed(tip) => {
-                    prop_assert_eq!(*standing.entry(tip.height).or_insert(tip), tip);
+                    prop_assert_eq!(*existing.entry(tip.height).or_insert(tip), tip);
                 }
                 Verdict::Refused(_, tip) => prop_assert_eq!(tip, before, "a refusal changes nothing and says the tip"),
                 Verdict::Recorded | Verdict::Internal => prop_assert_eq!(reader.tip(), before),
             }
         }
         let mut parent: Option<Header> = None;
-        for (height, place) in &standing {
+        for (height, place) in &existing {
             let header = reader.header(*height).unwrap().unwrap();
             prop_assert_eq!(header.hash(), place.hash);
             prop_assert_eq!(reader.height_of(&place.hash).unwrap(), Some(*height));

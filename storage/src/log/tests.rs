@@ -13,12 +13,12 @@ use crate::memory::{Disk, Memory};
 use crate::records::body_key;
 
 /// A backend that runs a callback just before the first block body is read.
-struct Meanwhile {
+struct InterceptingBackend {
     device: Arc<Memory>,
     act: Mutex<Option<Box<dyn FnOnce() + Send>>>,
 }
 
-impl Backend for Meanwhile {
+impl Backend for InterceptingBackend {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<bytes::Bytes>, StoreError> {
         if let Some(act) = self.act.lock().expect("one thread").take() {
             act();
@@ -91,8 +91,8 @@ fn what_is_cut_off_while_it_is_read_is_no_damage() {
         lose(&disk, 2, true);
     };
     let first = block_entry(1);
-    let meanwhile = Meanwhile { device, act: Mutex::new(Some(Box::new(truncate))) };
-    let read = log.read(&meanwhile, 0, 4, usize::MAX).expect("a truncation is no damage");
+    let backend_with_hook = InterceptingBackend { device, act: Mutex::new(Some(Box::new(truncate))) };
+    let read = log.read(&backend_with_hook, 0, 4, usize::MAX).expect("a truncation is no damage");
     assert_eq!(read, [entry(log_id(1, 0), EntryPayload::Blank), first]);
 }
 
@@ -101,8 +101,8 @@ fn a_body_that_is_gone_without_a_truncation_is_damage() {
     let device = written(3);
     let log = Log::load(&*device).expect("it loads");
     let disk = device.clone();
-    let meanwhile = Meanwhile { device, act: Mutex::new(Some(Box::new(move || lose(&disk, 2, false)))) };
-    let read = log.read(&meanwhile, 0, 4, usize::MAX);
+    let backend_with_hook = InterceptingBackend { device, act: Mutex::new(Some(Box::new(move || lose(&disk, 2, false)))) };
+    let read = log.read(&backend_with_hook, 0, 4, usize::MAX);
     assert!(matches!(read, Err(StoreError::Corrupt(_))), "{read:?}");
 }
 

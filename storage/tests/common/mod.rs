@@ -39,9 +39,9 @@ pub fn nobody() -> Notify {
 
 /// Returns a callback that records every applied event, and the list of recorded events.
 pub fn listener() -> (Notify, Arc<Mutex<Vec<AppliedEvent>>>) {
-    let heard = Arc::new(Mutex::new(vec![]));
-    let told = heard.clone();
-    (Box::new(move |event| told.lock().unwrap().push(event)), heard)
+    let events = Arc::new(Mutex::new(vec![]));
+    let recorded = events.clone();
+    (Box::new(move |event| recorded.lock().unwrap().push(event)), events)
 }
 
 pub fn create(disk: &Disk) -> Store {
