@@ -1,5 +1,6 @@
-//! What every input goes through, in the fuzz targets and in the tests (`tests/properties`):
-//! nothing panics, and whatever decodes is the same after encoding and decoding it again.
+//! The checks shared by the fuzz targets and the property tests (`tests/properties`).
+//!
+//! No input may cause a panic, and every decoded value must survive an encode and decode round trip.
 
 use std::fmt::Debug;
 
@@ -24,10 +25,10 @@ use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Some clock; validation must not panic whatever it says.
+/// An arbitrary current time for validation.
 const NOW: Timestamp = Timestamp(1_735_787_045_123_456_789);
 
-fn again<T: PartialEq + Debug>(
+fn round_trip<T: PartialEq + Debug>(
     bytes: &[u8],
     decode: impl Fn(&[u8]) -> Result<T, WireError>,
     encode: impl Fn(&T) -> Vec<u8>,
@@ -47,9 +48,9 @@ fn protobuf<T: Message + Default + PartialEq + Debug>(bytes: &[u8]) {
     }
 }
 
-/// ev-node's protobuf, frames and keys, and the rules that decoded values are held against.
+/// Exercises ev-node's protobuf messages, frames and keys, and validates the decoded values.
 pub fn wire(bytes: &[u8]) {
-    if let Some(header) = again(bytes, Header::decode, Header::encode) {
+    if let Some(header) = round_trip(bytes, Header::decode, Header::encode) {
         let _ = (header.hash(), header.signature_payloads(), header.validate(NOW));
         let _ = header.verify_after(&Header::default(), NOW);
         let _ = State::default().validate_next(&header);
@@ -59,24 +60,24 @@ pub fn wire(bytes: &[u8]) {
             &Default::default(),
         );
     }
-    if let Some(signed) = again(bytes, SignedHeader::decode, SignedHeader::encode) {
+    if let Some(signed) = round_trip(bytes, SignedHeader::decode, SignedHeader::encode) {
         let _ = signed.validate(NOW);
     }
-    if let Some(envelope) = again(bytes, DaHeaderEnvelope::decode, DaHeaderEnvelope::encode) {
+    if let Some(envelope) = round_trip(bytes, DaHeaderEnvelope::decode, DaHeaderEnvelope::encode) {
         let _ = (envelope.verify(false), envelope.verify(true));
     }
-    if let Some(data) = again(bytes, Data::decode, Data::encode) {
+    if let Some(data) = round_trip(bytes, Data::decode, Data::encode) {
         let _ =
             (data.hash(), data.commitment(), data.validate(NOW), data.verify_after(&Data::default(), NOW));
     }
-    if let Some(signed) = again(bytes, SignedData::decode, SignedData::encode) {
+    if let Some(signed) = round_trip(bytes, SignedData::decode, SignedData::encode) {
         let _ = signed.verify();
     }
-    again(bytes, P2pSignedHeader::decode, P2pSignedHeader::encode);
-    again(bytes, P2pData::decode, P2pData::encode);
-    again(bytes, State::decode, State::encode);
-    again(bytes, HeaderRequest::decode, HeaderRequest::encode);
-    again(bytes, HeaderResponse::decode, HeaderResponse::encode);
+    round_trip(bytes, P2pSignedHeader::decode, P2pSignedHeader::encode);
+    round_trip(bytes, P2pData::decode, P2pData::encode);
+    round_trip(bytes, State::decode, State::encode);
+    round_trip(bytes, HeaderRequest::decode, HeaderRequest::encode);
+    round_trip(bytes, HeaderResponse::decode, HeaderResponse::encode);
     if let Ok(Some(Framed { message, rest })) = split_frame(bytes) {
         assert!(message.len() + rest.len() < bytes.len());
     }
@@ -90,27 +91,28 @@ pub fn wire(bytes: &[u8]) {
     protobuf::<GetP2pStoreInfoResponse>(bytes);
 }
 
-/// What comes on a stream of the header exchange: frames with questions, or with answers whose
-/// items come after one another.
+/// Exercises a stream of the exchange protocol: request frames, or response frames with consecutive items.
 pub fn exchange(bytes: &[u8]) {
     let mut left = bytes;
     let (mut header, mut data) = (None::<P2pSignedHeader>, None::<P2pData>);
     while let Ok(Some(Framed { message, rest })) = split_frame(left) {
         assert!(rest.len() < left.len(), "a stream is read to its end");
         left = rest;
-        if let Some(request) = again(message, HeaderRequest::decode, HeaderRequest::encode) {
+        if let Some(request) = round_trip(message, HeaderRequest::decode, HeaderRequest::encode) {
             let frame = request.to_frame();
             let framed = split_frame(&frame).expect("it was framed here").expect("it is whole");
             assert_eq!((HeaderRequest::decode(framed.message), framed.rest.len()), (Ok(request), 0));
         }
-        let Some(response) = again(message, HeaderResponse::decode, HeaderResponse::encode) else { continue };
-        if let Some(item) = again(&response.body, P2pSignedHeader::decode, P2pSignedHeader::encode) {
+        let Some(response) = round_trip(message, HeaderResponse::decode, HeaderResponse::encode) else {
+            continue;
+        };
+        if let Some(item) = round_trip(&response.body, P2pSignedHeader::decode, P2pSignedHeader::encode) {
             let after = header.as_ref().map(|before| &before.signed.header);
             let _ = after.map(|before| item.signed.header.verify_after(before, NOW));
             let _ = item.signed.header.validate(NOW);
             header = Some(item);
         }
-        if let Some(item) = again(&response.body, P2pData::decode, P2pData::encode) {
+        if let Some(item) = round_trip(&response.body, P2pData::decode, P2pData::encode) {
             let _ = data.as_ref().map(|before| item.data.verify_after(&before.data, NOW));
             let _ = item.data.validate(NOW);
             data = Some(item);
@@ -118,12 +120,12 @@ pub fn exchange(bytes: &[u8]) {
     }
 }
 
-/// What is gossiped of one block: two bytes with the length of the header, the header, the data.
+/// Exercises the gossip of one block. The input is a two-byte header length, the header, and the data.
 pub fn gossip(bytes: &[u8]) {
     let Some((length, both)) = bytes.split_first_chunk::<2>() else { return };
     let (header, data) = both.split_at(both.len().min(u16::from_le_bytes(*length).into()));
-    let header = again(header, P2pSignedHeader::decode, P2pSignedHeader::encode);
-    let data = again(data, P2pData::decode, P2pData::encode);
+    let header = round_trip(header, P2pSignedHeader::decode, P2pSignedHeader::encode);
+    let data = round_trip(data, P2pData::decode, P2pData::encode);
     if let Some(header) = &header {
         let _ = (header.signed.validate(NOW), header.signed.verify_signature(), header.signed.header.hash());
     }
@@ -141,7 +143,7 @@ fn coded<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
     }
 }
 
-/// What the cluster and the store read.
+/// Exercises the codec for cluster messages and stored values.
 pub fn codec(bytes: &[u8]) {
     if let Ok(block) = codec::decode::<Block>(bytes) {
         assert_eq!(block.hash(), block.header().hash(), "a hash is computed, never read");
@@ -165,13 +167,13 @@ pub fn codec(bytes: &[u8]) {
 
 fn json<T: Serialize + DeserializeOwned + PartialEq + Debug>(text: &str) {
     let Ok(value) = serde_json::from_str::<T>(text) else { return };
-    // Times outside of what RFC 3339 can say have no JSON.
+    // Times outside the range of RFC 3339 cannot be serialised.
     if let Ok(written) = serde_json::to_string(&value) {
         assert_eq!(serde_json::from_str::<T>(&written).expect("what was written is read"), value);
     }
 }
 
-/// What people and RPC clients write.
+/// Exercises the text formats: the genesis file, namespaces and JSON RPC messages.
 pub fn text(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     if let Ok(genesis) = Genesis::from_json(text) {

@@ -1,8 +1,7 @@
-//! The chain's types, as ev-node has them (wire sections 1 and 2).
+//! Headers, block data and chain state, compatible with ev-node.
 //!
-//! The structs are what the node works with; `wire` turns them into ev-node's bytes and
-//! back. Hashes and signature payloads are always over the canonical re-encoding, never over
-//! received bytes (wire section 1.0).
+//! The `wire` module converts these types to and from ev-node's protobuf (see `docs/wire.md`). Hashes and
+//! signatures always cover the canonical re-encoding of a value, never the received bytes.
 
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
@@ -12,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::types::{Hash, Height, Timestamp, Tx};
 
-/// Protocol versions of block and application. 0/0 on chains that ev-node started.
+/// The protocol versions of block and application. Both are zero on chains that ev-node started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Version {
     /// Block version.
@@ -21,7 +20,7 @@ pub struct Version {
     pub app: u64,
 }
 
-/// Header fields 5, 7 and 9 of chains older than ev-node 1.0 (wire section 2.2).
+/// Header fields 5, 7 and 9, which exist only on chains older than ev-node 1.0.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LegacyHeaderFields {
     /// Field 5.
@@ -39,11 +38,11 @@ pub struct Header {
     pub height: Height,
     /// Nanoseconds since the Unix epoch.
     pub time: Timestamp,
-    /// Hash of the header before; empty for the first block.
+    /// The hash of the previous header. Empty for the first block.
     pub last_header_hash: Bytes,
     /// Commitment to the transactions (`Data::commitment`).
     pub data_hash: Bytes,
-    /// State root after the block *before* this one.
+    /// The state root *before* this block is executed.
     pub app_hash: Bytes,
     /// Address of the proposer: SHA-256 of its raw public key.
     pub proposer_address: Bytes,
@@ -54,7 +53,7 @@ pub struct Header {
     pub legacy: Option<LegacyHeaderFields>,
 }
 
-/// Who signed.
+/// The identity of a signer: its address and public key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Signer {
     /// SHA-256 of the raw public key.
@@ -69,29 +68,31 @@ pub struct SignedHeader {
     pub header: Header,
     /// Signature over the canonical header encoding.
     pub signature: Bytes,
-    /// Who signed.
     pub signer: Signer,
 }
 
-/// What a block's data says about its header.
+/// The header fields that tie a block's data to its header.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Metadata {
-    /// The header's chain.
+    /// The header's chain id.
     pub chain_id: String,
     /// The header's height.
     pub height: Height,
     /// The header's time.
     pub time: Timestamp,
-    /// `Data::hash` of the block before; empty for the first block.
+    /// The `Data::hash` of the previous block. Empty for the first block.
     pub last_data_hash: Bytes,
 }
 
 /// A block's transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Data {
-    /// Present in every honest block.
+    /// Present in every valid block.
     pub metadata: Option<Metadata>,
-    /// The transactions in order. Decoded ones share one buffer: copy one that is kept without its block.
+    /// The transactions in order.
+    ///
+    /// Decoded transactions share one buffer. Copy a transaction that outlives its block, or it keeps the
+    /// whole buffer alive.
     #[serde(deserialize_with = "in_one_buffer")]
     pub txs: Vec<Tx>,
 }
@@ -108,17 +109,16 @@ fn in_one_buffer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Tx>, 
     Ok(txs.iter().map(|tx| Tx(all.split_to(tx.0.len()))).collect())
 }
 
-/// Data with the proposer's signature; the blob in the data namespace.
+/// Block data with the proposer's signature. This is the blob format of the DA data namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SignedData {
     pub data: Data,
     /// Signature over the canonical encoding of the data, metadata included.
     pub signature: Bytes,
-    /// Who signed.
     pub signer: Signer,
 }
 
-/// A signed header with a signature over it; the blob in the header namespace.
+/// A signed header with a second, outer signature. This is the blob format of the DA header namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DaHeaderEnvelope {
     pub signed: SignedHeader,
@@ -126,19 +126,19 @@ pub struct DaHeaderEnvelope {
     pub envelope_signature: Bytes,
 }
 
-/// A signed header as gossip and exchange carry it.
+/// A signed header as sent in gossip and in the exchange protocol.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct P2pSignedHeader {
     pub signed: SignedHeader,
-    /// Where on DA it may be found; zero is "no hint". Always written.
+    /// The DA height that may hold the header, or zero if unknown. Encoded even if zero.
     pub da_height_hint: u64,
 }
 
-/// Data as gossip and exchange carry it.
+/// Block data as sent in gossip and in the exchange protocol.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct P2pData {
     pub data: Data,
-    /// Where on DA it may be found; zero is "no hint". Always written.
+    /// The DA height that may hold the data, or zero if unknown. Encoded even if zero.
     pub da_height_hint: u64,
 }
 
@@ -151,7 +151,7 @@ pub struct State {
     pub initial_height: Height,
     /// Height of the last block.
     pub last_block_height: Height,
-    /// Time of the last block; `None` is Go's zero time (year 1).
+    /// Time of the last block. `None` represents Go's zero time (year 1).
     pub last_block_time: Option<Timestamp>,
     pub da_height: u64,
     /// State root after the last block.
@@ -162,9 +162,9 @@ pub struct State {
     pub next_proposer_address: Bytes,
 }
 
-/// A header and its data, with the header's hash computed once. Shared, never cloned.
+/// A header and its data, with the header hash cached. Blocks are shared through `Arc` instead of cloned.
 ///
-/// Stored and sent without the hash: it is computed anew when a block is read.
+/// The hash is not serialised. It is recomputed when a block is decoded.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 #[serde(from = "BlockBody")]
 pub struct Block {
@@ -195,14 +195,14 @@ impl From<BlockBody> for Block {
 }
 
 impl Block {
-    /// Puts a block together and computes its hash.
+    /// Creates a block and computes its hash.
     #[must_use]
     pub fn new(header: Header, data: Data) -> Self {
         let hash = header.hash();
         Self { header, data, hash, commitment: OnceLock::new() }
     }
 
-    /// As `new`, and sets the header's `data_hash` to the commitment of the data.
+    /// Creates a block, and sets the header's `data_hash` to the commitment of `data`.
     #[must_use]
     pub fn committing(header: Header, data: Data) -> Self {
         let commitment = data.commitment();
@@ -210,13 +210,14 @@ impl Block {
         Self { commitment: commitment.into(), ..block }
     }
 
-    /// `Data::commitment`, computed once. The header may name another one.
+    /// Returns the cached `Data::commitment`. In an invalid block it may differ from the header's
+    /// `data_hash`.
     #[must_use]
     pub fn commitment(&self) -> Hash {
         *self.commitment.get_or_init(|| self.data.commitment())
     }
 
-    /// Shares a new block.
+    /// Creates a block in an `Arc`.
     #[must_use]
     pub fn shared(header: Header, data: Data) -> Arc<Self> {
         Arc::new(Self::new(header, data))
@@ -232,25 +233,23 @@ impl Block {
         &self.data
     }
 
-    /// The header's hash: the identity of the block.
+    /// Returns the header hash, which identifies the block.
     #[must_use]
     pub const fn hash(&self) -> Hash {
         self.hash
     }
 
-    /// The header's height.
     #[must_use]
     pub const fn height(&self) -> Height {
         self.header.height
     }
 
-    /// The transactions.
     #[must_use]
     pub fn txs(&self) -> &[Tx] {
         &self.data.txs
     }
 
-    /// Bytes of all transactions together.
+    /// Returns the total size of the transactions in bytes.
     #[must_use]
     pub fn tx_bytes(&self) -> usize {
         self.data.txs.iter().map(|tx| tx.0.len()).sum()

@@ -1,8 +1,8 @@
-//! What members of a cluster tell each other, and what operators ask of them.
+//! Messages between the members of a cluster, and operator commands for the cluster.
 //!
-//! Members exchange their conditions every heartbeat interval, forward transactions to the leader
-//! and fetch blocks from each other. Operators change the membership and hand leadership over.
-//! All of it goes through the `Raft` actor, which owns the transport.
+//! Members exchange their `Condition` every heartbeat interval, forward transactions to the leader, and fetch
+//! blocks from each other. Operators change the membership and hand off leadership. All traffic between
+//! members goes through the `Raft` actor, which owns the transport.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,248 +16,262 @@ use crate::chain::Block;
 use crate::sequencer::Receipt;
 use crate::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tx};
 
-/// How a member is, as it says itself; a hint that repeats every heartbeat interval.
+/// A member's self-reported status. It is advisory, and is resent every heartbeat interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
-    /// Who says it.
+    /// The reporting member.
     pub member: MemberId,
-    /// The life of its storage.
+    /// The boot counter of the member's store, which increases with every start.
     pub boot: u64,
-    /// The term it is in.
+    /// The member's current term.
     pub term: Term,
-    /// Empty: it may produce. Otherwise every reason why not, at most eight of 200 bytes.
+    /// The reasons why the member cannot produce blocks, or empty if it can. At most eight, of up to 200
+    /// bytes each.
     pub reasons: Vec<String>,
-    /// It has no engine and no key, and never produces.
+    /// Whether the member is a witness, which never produces blocks.
     pub witness: bool,
-    /// It is shutting down and will not stand.
+    /// Whether the member is shutting down and will not become a candidate.
     pub closing: bool,
-    /// It leads and has stopped its heartbeats, so that others elect (hazard E3).
+    /// Whether the member is a leader that has paused its heartbeats to trigger an election (hazard E3).
     pub silent: bool,
-    /// It holds a grant.
+    /// Whether the member holds a grant.
     pub producing: bool,
-    /// Its last applied block.
+    /// The height of the last applied block.
     pub tip: Height,
-    /// Its last executed block.
+    /// The height of the last executed block.
     pub executed: Height,
-    /// The last index in its log that is on its disk for good.
+    /// The index of the last durable log entry.
     pub last_log: LogIndex,
-    /// The term of that entry: votes compare it before the index.
+    /// The term of the entry at `last_log`. Elections compare the term before the index.
     pub last_log_term: Term,
-    /// From here to its tip it has every body.
+    /// The lowest height from which the member has all block bodies up to its tip.
     pub first_body: Height,
-    /// The newest version of log entries it can apply.
+    /// The newest command version (format of log entries) that the member can apply.
     pub command_version: u8,
-    /// A hash over the settings in which members must agree (hazard D11).
+    /// A hash of the settings that must be equal on all members (hazard D11).
     pub config: Hash,
-    /// Where its RPC is reached, `host:port`; for clients, in every not-leader answer.
+    /// The `host:port` of the member's RPC server. Not-leader replies pass it on to clients.
     pub rpc: String,
-    /// Where its transaction intake is reached, `host:port`; empty when it has none.
+    /// The `host:port` of the member's transaction intake, or empty if it has none.
     pub intake: String,
 }
 
 impl Condition {
-    /// Whether it may produce.
+    /// Returns whether the member can produce blocks.
     #[must_use]
     pub fn is_eligible(&self) -> bool {
         self.reasons.is_empty() && !self.witness && !self.closing
     }
 }
 
-/// Tell the other members how this one is. The supervisor asks Raft.
+/// Send this node's condition to the other members. Sent by the supervisor to Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct TellCondition(pub Condition);
 
-/// Another member told how it is. Raft tells the supervisor.
+/// Another member reported its condition. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct MemberTold {
-    /// What it told.
     pub condition: Condition,
-    /// Raft here has taken something from it as from a leader within the longest election
-    /// time-out. Whom the stored vote names may have come back and lead nothing any more.
+    /// Whether this node accepted a leader's message from that member within the maximum election timeout.
+    ///
+    /// The stored vote is not enough to identify the leader, because the member it names may have restarted
+    /// as a follower.
     pub leads: bool,
 }
 
-/// How far the DA layers of the voters are, this one's own among them. The supervisor of a leader whose
-/// blocks do not come to DA asks Raft, which asks the other members.
+/// Collect the DA head height that each voter sees, including this node.
 ///
-/// Whoever is not in the answer has a DA layer that does not answer in time, is not reached, or is of a
-/// version that does not know the question.
+/// Sent to Raft by the supervisor of a leader whose blocks do not reach DA. Raft queries the other members. A
+/// voter is missing from the reply if it is unreachable, its DA node does not reply in time, or its version
+/// does not support the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaHeight>")]
 pub struct AskDa;
 
-/// The effective membership is another. Raft tells the supervisor.
+/// The effective membership changed. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct MembersChanged {
     pub own: MemberId,
-    /// The index of the entry that says so: the config version (compare-and-set).
+    /// The config version: the log index of the membership entry. Changes use it for compare-and-set.
     pub version: LogIndex,
-    /// A joint configuration: a change is on its way.
+    /// Whether this is a joint configuration, which means that a change is in progress.
     pub joint: bool,
     pub voters: Vec<(MemberId, Member)>,
     pub learners: Vec<(MemberId, Member)>,
 }
 
-/// Whether the others take this node for a member is another. Raft tells the sequencer, because what a node
-/// accepts that is none nobody takes, and the supervisor.
+/// Another member started or stopped denying that this node belongs to the cluster.
+///
+/// Sent by Raft to the supervisor and the sequencer. The sequencer needs it because no leader takes the
+/// transactions that a non-member has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct StandingChanged {
-    /// The name of a member that says this node is none; `None`: it is one, as far as is known.
+    /// The name of a member that denies this node's membership. `None` if no denial is known.
     pub stranger_to: Option<String>,
 }
 
-/// May this node stand for election when no leader is heard? The supervisor tells Raft.
+/// Allow or forbid this node to start an election when it has no leader. Sent by the supervisor to Raft.
 ///
-/// Honoured by election time-outs only; a transfer to this node or [`Stand`] overrides it.
+/// The setting applies only to election timeouts. A leadership transfer to this node or [`Stand`] overrides
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Campaign {
-    /// Whether it may.
     pub allowed: bool,
 }
 
-/// Stand for election now, with a pre-vote. The supervisor asks Raft (caretaker).
+/// Start an election now, beginning with a pre-vote.
+///
+/// Sent by the supervisor to Raft to make this node a caretaker: a leader that cannot produce blocks, and
+/// leads only until an eligible member can take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Stand;
 
-/// Keep sending heartbeats, or stop (E3: a leader that cannot commit must not hold its followers).
+/// Enable or disable the leader's heartbeats.
+///
+/// A leader that cannot commit disables them, so that its followers elect a new leader (hazard E3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Heartbeats {
-    /// Whether they are sent.
     pub enabled: bool,
 }
 
-/// Give leadership to another voter.
+/// Transfer leadership to another voter, and reply once a leader of a later term is known.
 ///
-/// Replies when a leader of a later term is known here. Admission must be closed before: there is
-/// no way back after openraft's transfer. Without a new leader within two of the longest election
-/// time-outs the Raft instance is rebuilt in place and `NoSuccessor` is the answer.
+/// The caller must stop new proposals first, because openraft cannot cancel a transfer. If no new leader
+/// appears within twice the maximum election timeout, the Raft instance is rebuilt in place and the reply is
+/// `NoSuccessor`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(Term, MemberId), TransferError>")]
 pub struct TransferLeadership {
-    /// The term this node leads.
+    /// The term in which this node leads.
     pub term: Term,
-    /// To whom.
+    /// The voter that should take over.
     pub to: MemberId,
 }
 
-/// Why leadership was not handed over.
+/// The reason why a leadership transfer failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// This node does not lead that term. Nothing was done.
+    /// This node is not the leader of that term. Nothing changed.
     #[error("this node does not lead term {0}")]
     NotLeader(Term),
-    /// The target is no voter, or does not answer. Nothing was done.
+    /// The target is not a voter or is unreachable. Nothing changed.
     #[error("the target cannot lead: {0}")]
     Target(String),
-    /// The target has not matched the last log index. Nothing was done.
+    /// The target has not replicated the whole log. Nothing changed.
     #[error("the target has the log up to entry {matched}, the last one is {last}")]
     Behind {
-        /// The last index here.
+        /// The leader's last log index.
         last: LogIndex,
-        /// What the target has.
+        /// The last index that the target has replicated.
         matched: LogIndex,
     },
-    /// Nobody took over in time; this node rebuilt its Raft instance and follows.
+    /// No member took over in time. This node rebuilt its Raft instance and is now a follower.
     #[error("no new leader within {0} ms; raft was restarted in place")]
     NoSuccessor(u64),
-    /// Raft does not run.
+    /// Raft is not running.
     #[error("raft is not running: {0}")]
     Stopped(String),
 }
 
-/// Hand transactions to the leader's sequencer. The sequencer asks Raft, on a node that does not
-/// lead. After a time-out they may be queued there; sending them again is safe.
+/// Forward transactions to the leader's sequencer.
+///
+/// Sent by the sequencer to Raft on a node that is not the leader. After a timeout the leader may have queued
+/// the transactions. Sending them again is safe.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Receipt>, ForwardError>")]
 pub struct ForwardTxs {
-    /// They are for this leader: it has taken what this node accepted before them. Another one,
-    /// which may lead by now without the sequencer knowing, must not get them first (B7).
+    /// The intended leader, which has received all transactions that this node accepted earlier.
+    ///
+    /// Leadership may have changed without the sequencer knowing. A different leader must not receive these
+    /// transactions before the earlier ones (hazard B7).
     pub leader: MemberId,
-    /// The transactions.
     pub txs: Vec<Tx>,
-    /// None of them is in a block at or below this height: the sender has looked. The leader
-    /// refuses when its replay window does not reach down to it (P3).
+    /// The height up to which the sender has checked that no block contains these transactions.
+    ///
+    /// The leader refuses the request if its replay window does not reach back to this height (P3).
     pub checked: Height,
 }
 
-/// Why the leader did not take them.
+/// The reason why the leader did not accept forwarded transactions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ForwardError {
-    /// Nobody is known to lead, or it does not answer. They stay here and are sent again.
+    /// The leader is unknown or does not reply. The sender keeps the transactions and retries.
     #[error("no leader accepts transactions: {0}")]
     NoLeader(String),
-    /// The leader's queue is full. They stay here and are sent again later.
+    /// The leader's queue is full. The sender keeps the transactions and retries later.
     #[error("the leader's queue is full")]
     Full,
-    /// They were checked below the leader's replay window: follow the chain further, then again.
+    /// The sender's duplicate check ends below the leader's replay window. The sender must catch up, then
+    /// retry.
     #[error(
         "searched for duplicates up to block {checked}, but the leader's replay window begins at {window}"
     )]
     TooOld {
-        /// What the sender said.
+        /// The height up to which the sender checked.
         checked: Height,
         /// The first height in the window.
         window: Height,
     },
-    /// The leader will never take one of them.
+    /// The leader permanently rejects one of the transactions.
     #[error("refused by the leader: {0}")]
     Refused(String),
 }
 
-/// Another member forwards transactions. Raft hands them to the sequencer of the leader. They are
-/// durable in the leader's queue when this is answered.
+/// Queue transactions that another member forwarded, and reply once they are durable.
+///
+/// Sent by Raft to the sequencer on the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Receipt>, ForwardError>")]
 pub struct ForwardedTxs {
-    /// Who forwards.
+    /// The forwarding member.
     pub from: MemberId,
-    /// The transactions.
     pub txs: Vec<Tx>,
-    /// As in [`ForwardTxs`].
+    /// See `checked` in [`ForwardTxs`].
     pub checked: Height,
 }
 
-/// A block with what is known about it, to fill a gap with.
+/// A block fetched from another member to fill a gap in the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchedBlock {
     pub block: Arc<Block>,
-    /// The signature of its header.
+    /// The header signature, if known.
     pub signature: Option<Bytes>,
-    /// Where on DA its header and its data are.
+    /// The DA heights of the header and of the data, if known.
     pub da: Option<(DaHeight, DaHeight)>,
 }
 
-/// Fetch blocks from another member, downwards from a height. The syncer asks Raft, when bodies
-/// are missing here after a snapshot.
+/// Fetch blocks from another member, in descending order of height.
+///
+/// Sent by the syncer to Raft when block bodies are missing after a snapshot was installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<FetchedBlock>, FetchError>")]
 pub struct FetchBlocks {
-    /// The highest wanted height.
+    /// The highest requested height.
     pub from: Height,
-    /// Its header hash.
+    /// The header hash of the block at `from`.
     pub hash: Hash,
-    /// At most so many bytes; one block in any case.
+    /// Maximum size of the reply in bytes. The reply contains at least one block, even if it is larger.
     pub max_bytes: usize,
-    /// The lowest wanted height.
+    /// The lowest requested height.
     pub down_to: Height,
-    /// How often it was asked in vain: somebody else is asked first then.
+    /// The number of failed attempts so far. Each attempt starts with a different member.
     pub attempt: u32,
 }
 
-/// Why no blocks came.
+/// The reason why no blocks were fetched.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum FetchError {
-    /// No member that answers has the block. Try again.
+    /// No reachable member has the block. Try again.
     #[error("no member can serve block {0} now")]
     Nobody(Height),
-    /// The member asked does not have it.
+    /// The queried member does not have the block.
     #[error("this member has no body of block {0}")]
     Missing(Height),
 }
@@ -265,20 +279,22 @@ pub enum FetchError {
 /// A change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberChange {
-    /// Add a learner. Its storage UUID is asked of it.
+    /// Add a learner. The leader requests the storage UUID from the new node.
     Add {
         name: String,
-        /// Its advertised address.
+        /// The node's advertised address.
         address: String,
     },
-    /// Make learners voters, all in one joint change. Those who vote already do not matter.
+    /// Promote learners to voters in one joint change. Members that are already voters are ignored.
     Promote(Vec<String>),
-    /// Make a voter a learner.
+    /// Demote a voter to a learner.
     Demote(String),
     /// Remove a learner or a voter.
     Remove(String),
-    /// Put a learner in a voter's place, in one joint change. Done already when the old one is no member and the new
-    /// one votes: whoever got no answer asks again.
+    /// Replace a voter with a learner in one joint change.
+    ///
+    /// The change counts as done if `old` is not a member and `new` is a voter, so it is safe to retry after
+    /// a lost reply.
     Replace {
         /// The voter to remove.
         old: String,
@@ -299,20 +315,21 @@ impl fmt::Display for MemberChange {
     }
 }
 
-/// Change the membership. The admin socket asks Raft; the leader's Raft does it.
+/// Change the membership. Sent by the admin socket to Raft. The leader carries out the change.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<LogIndex, ChangeError>")]
 pub struct ChangeMembers {
-    /// What to change.
     pub change: MemberChange,
-    /// The config version the operator has seen; `None` does not compare.
+    /// The config version that the operator expects. `None` skips the check.
     pub version: Option<LogIndex>,
-    /// Do it although it makes two voters, or a member is not level. Never overrides quorum.
+    /// Allows a change that results in two voters or involves a lagging member. The quorum check still
+    /// applies.
     pub force: bool,
 }
 
-/// What would a change of the membership do? The admin socket asks Raft; the leader's Raft checks it as
-/// [`ChangeMembers`], and changes nothing.
+/// Check a [`ChangeMembers`] request on the leader without applying it (a dry run).
+///
+/// Sent by the admin socket to Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<PlannedChange, ChangeError>")]
 pub struct PlanChange(pub ChangeMembers);
@@ -320,15 +337,15 @@ pub struct PlanChange(pub ChangeMembers);
 /// The membership before and after a change that would be accepted now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedChange {
-    /// The config version it would be based on.
+    /// The config version on which the change would be based.
     pub version: LogIndex,
-    /// The members now.
+    /// The current members.
     pub before: MemberNames,
-    /// The members afterwards; the same when there is nothing to change.
+    /// The members after the change. Equal to `before` if the change has no effect.
     pub after: MemberNames,
 }
 
-/// Members by name.
+/// The names of a cluster's members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberNames {
     /// Voters, sorted.
@@ -337,28 +354,29 @@ pub struct MemberNames {
     pub learners: Vec<String>,
 }
 
-/// Why the membership, or an operator's pause, was not changed. Nothing was changed, unless it is
-/// unconfirmed.
+/// The reason why a membership change, pause or resume failed.
+///
+/// Nothing was changed, except possibly in the `Unconfirmed` case.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
-    /// Ask the leader.
+    /// This node is not the leader. Send the request to the leader.
     #[error("this node does not lead; {}", leader_words(.0.as_ref()))]
     NotLeader(Option<LeaderHint>),
-    /// Somebody else changed it meanwhile: look at the status again.
+    /// The membership changed in the meantime. Check the status again.
     #[error("the config version is {current}, not {expected}: look at `baton cluster status` again")]
     Version {
-        /// What it is.
+        /// The current config version.
         current: LogIndex,
-        /// What the operator has seen.
+        /// The config version that the operator expected.
         expected: LogIndex,
     },
-    /// A change is on its way.
+    /// Another change is in progress.
     #[error("another change of the membership is in progress")]
     InProgress,
-    /// It would lose quorum, or is against another rule.
+    /// The change would lose the quorum or violate another rule.
     #[error("refused: {0}")]
     Refused(String),
-    /// Raft failed or has no quorum; the outcome may be unknown: look at the status.
+    /// Raft failed or has no quorum. The change may have taken effect, so check the status.
     #[error("the change was not confirmed: {0}")]
     Unconfirmed(String),
 }
@@ -367,127 +385,135 @@ fn leader_words(leader: Option<&LeaderHint>) -> String {
     leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("the leader is {}", leader.name))
 }
 
-/// Who leads; part of every not-leader answer.
+/// The identity and addresses of the leader, included in every not-leader reply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderHint {
     pub id: MemberId,
     pub name: String,
-    /// Its cluster address.
+    /// The leader's cluster address.
     pub address: String,
-    /// Its RPC address, when it told one.
+    /// The leader's RPC address, if it has reported one.
     pub rpc: String,
-    /// Its intake address, when it told one.
+    /// The leader's transaction intake address, if it has reported one.
     pub intake: String,
     pub term: Term,
 }
 
-/// Give leadership to a voter by name, or to the best one. The admin socket and a shutdown ask the
-/// supervisor. Answered when it is done or has been aborted.
+/// Hand off leadership to another voter, and reply once the hand-off has completed or been aborted.
+///
+/// Sent to the supervisor by the admin socket and during shutdown.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<HandedOff, HandOffError>")]
 pub struct HandOff {
-    /// To whom; `None`: the best eligible voter.
+    /// The name of the target. `None` selects the best eligible voter.
     pub to: Option<String>,
-    /// Why; for log, metric and audit record.
+    /// The reason for the hand-off, used in the log, the metric and the audit record.
     pub reason: String,
 }
 
-/// Leadership was handed over.
+/// The result of a successful hand-off.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandedOff {
-    /// Who leads now.
+    /// The name of the new leader.
     pub to: String,
     /// The new term.
     pub term: Term,
 }
 
-/// Why it was not. Up to the transfer it is aborted cleanly and this node goes on producing.
+/// The reason why a hand-off failed.
+///
+/// If the hand-off fails before the Raft transfer starts, this node continues to produce blocks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum HandOffError {
-    /// This node does not lead.
+    /// This node is not the leader.
     #[error("this node does not lead; {}", leader_words(.0.as_ref()))]
     NotLeader(Option<LeaderHint>),
-    /// No voter is fit to take over: each with its reason.
+    /// No voter can take over. The text gives the reason for each voter.
     #[error("no member can take over: {0}")]
     NoTarget(String),
-    /// Another hand-off is on its way.
+    /// Another hand-off is in progress.
     #[error("another hand-off is in progress")]
     InProgress,
-    /// Aborted before the transfer; this node goes on.
+    /// The hand-off was aborted before the transfer. This node remains the leader.
     #[error("aborted: {0}")]
     Aborted(String),
-    /// After the transfer nobody took over in time.
+    /// The transfer started, but no member took over in time.
     #[error("the transfer did not succeed: {0}")]
     Failed(String),
 }
 
-/// Stop producing on whoever leads this cluster, until [`Resume`]; leadership is not touched.
+/// Pause block production in the cluster until [`Resume`]. Leadership does not change.
 ///
-/// The admin socket asks Raft, which puts it into the log, or asks the leader to: it holds through
-/// restarts and changes of leader. Answered with its entry once that is applied on the leader; at
-/// most the block that is on its way comes after it.
+/// Sent by the admin socket to Raft on any member. The leader records the pause in the log, so it survives
+/// restarts and leader changes. The reply is the entry's log index, sent once the leader has applied the
+/// entry. Only a block that is already in flight can follow the entry.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<LogIndex, ChangeError>")]
 pub struct Pause {
     pub reason: String,
 }
 
-/// Produce again. As [`Pause`], on any member.
+/// Resume block production. Like [`Pause`], it can be sent on any member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<LogIndex, ChangeError>")]
 pub struct Resume;
 
-/// Post blocks to DA again that it does not hold any more. Only the leader carries it out.
+/// Post blocks again that the DA layer no longer holds. Only the leader accepts this request.
 ///
-/// Answered with the range that will be posted, once that is in the log: whoever leads goes on with it.
+/// The reply is the range that will be posted, sent once the range is recorded in the log. A later leader
+/// continues the repost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(Height, Height), ChangeError>")]
 pub struct Repost {
     /// The first height.
     pub from: Height,
-    /// The last height.
+    /// The last height, inclusive.
     pub to: Height,
 }
 
-/// May this node stop? The admin socket asks the supervisor before it stops the node (hazard F8).
+/// Check that this node can stop without halting the chain (hazard F8).
+///
+/// Sent by the admin socket to the supervisor before it stops the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(), StopRefused>")]
 pub struct PrepareStop {
-    /// It stops whatever that means for the others.
+    /// Allows the stop regardless of its effect on the cluster.
     pub force: bool,
 }
 
-/// Why this node is needed now.
+/// The reason why stopping this node would halt the chain.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StopRefused {
-    /// The others are no majority.
+    /// The remaining voters would not form a quorum.
     #[error(
         "without this node only {left} of {voters} voters would be connected and caught up, and {quorum} are required: \
          the chain would stop"
     )]
     NoQuorum {
-        /// Voters that are left, heard and level.
+        /// The number of remaining voters that are connected and caught up.
         left: usize,
-        /// All voters.
+        /// The total number of voters.
         voters: usize,
-        /// How many are needed.
+        /// The number of voters required for a quorum.
         quorum: usize,
     },
-    /// The others are a majority, and none of them may produce.
+    /// The remaining voters form a quorum, but none of them can produce blocks.
     #[error("no other member could produce blocks: {0}")]
     NobodyProduces(String),
 }
 
-/// Settings by name, as `baton config show` prints them. Secrets and addresses are not among them.
+/// A member's settings by name, as printed by `baton config show`, without secrets and addresses.
 pub type MemberSettings = BTreeMap<String, String>;
 
-/// Collect the settings of all members, by name of the member. The admin socket asks Raft, which asks the other members;
-/// one that does not answer in time is missing.
+/// Collect the settings of all members, keyed by member name.
+///
+/// Sent by the admin socket to Raft, which queries the other members. Members that do not reply in time are
+/// omitted.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "BTreeMap<String, MemberSettings>")]
 pub struct CompareSettings;
 
-/// Ask what this node knows of the cluster.
+/// Get this node's view of the cluster.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "ClusterView")]
 pub struct GetCluster;
@@ -495,62 +521,60 @@ pub struct GetCluster;
 /// The cluster as one member sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// The cluster's identity; `None` before this node belongs to one.
+    /// The cluster id. `None` until this node belongs to a cluster.
     pub cluster: Option<uuid::Uuid>,
-    /// The config version.
+    /// The config version: the log index of the membership entry.
     pub version: LogIndex,
-    /// A change is on its way.
+    /// Whether a membership change is in progress.
     pub joint: bool,
-    /// Who leads, when known.
+    /// The leader, if known.
     pub leader: Option<LeaderHint>,
-    /// The version of log entries in force.
+    /// The active command version (format of log entries).
     pub command_version: u8,
-    /// Every member, this one too.
+    /// All members, including this node.
     pub members: Vec<MemberView>,
-    /// What a node without a membership waits for before it belongs to a cluster.
+    /// The reason why this node has not formed or joined a cluster yet, if it has no membership.
     pub waits_for: Option<String>,
 }
 
-/// One member as another sees it.
+/// One member's entry in a `ClusterView`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
     pub id: MemberId,
-    /// What the membership says of it.
+    /// The member's record in the Raft membership.
     pub member: Member,
-    /// Whether it votes.
     pub voter: bool,
-    /// What it told last.
+    /// The last condition that the member reported.
     pub condition: Option<Condition>,
-    /// How long ago, milliseconds.
+    /// The age of `condition` in milliseconds.
     pub told_ms_ago: Option<u64>,
-    /// What the leader knows to be in its log. `None` on a node that does not lead.
+    /// The last log index that the member is known to have replicated. `None` unless this node is the leader.
     pub matched: Option<LogIndex>,
 }
 
-/// An operator asked for something, and this became of it. The admin socket tells the journal.
+/// An operator command finished. Sent by the admin socket to the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CommandAudited {
-    /// What was asked for.
+    /// The command that was requested.
     pub command: String,
-    /// Whose process asked.
+    /// The user id of the calling process.
     pub uid: u32,
-    /// Which process, where the system says it.
+    /// The id of the calling process, if the operating system reports it.
     pub pid: Option<i32>,
-    /// What became of it.
+    /// The result of the command.
     pub outcome: String,
 }
 
-/// The other end of a connection of the cluster transport was turned away. The transport tells
-/// the journal.
+/// The cluster transport refused a peer during the handshake. Sent by the transport to the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct HandshakeRefused {
     pub address: String,
-    /// The name it gave; empty before it gave one.
+    /// The name that the peer presented. Empty if the handshake failed before that.
     pub name: String,
-    /// In one word.
+    /// A one-word label for the cause.
     pub cause: String,
-    /// What was wrong.
+    /// A description of the cause.
     pub reason: String,
 }

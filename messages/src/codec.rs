@@ -1,31 +1,35 @@
-//! One versioned codec for everything the cluster and the store encode.
+//! The versioned binary codec for cluster messages and stored values.
 //!
-//! Changing an encoded type changes its golden bytes (`tests/golden.rs`), the format version
-//! here and the changelog.
+//! If you change an encoded type, also update its golden bytes (`tests/golden`), `FORMAT_VERSION` and the
+//! changelog.
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use bincode::enc::write::SizeWriter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The format version that `encode` writes, the first byte of everything.
+/// The format version. `encode` writes it as the first byte of every value.
 pub const FORMAT_VERSION: u8 = 1;
 
-/// The largest value that is decoded, in bytes; a length in hostile input cannot make the
-/// decoder reserve more. A full block with its proof and signatures is far below.
+/// Maximum size of a decoded value, in bytes.
+///
+/// A length prefix in hostile input cannot make the decoder allocate more than this. A full block with its
+/// proof and signatures is well below the limit.
 pub const MAX_ENCODED: usize = 64 * 1024 * 1024;
 
-/// The most bytes of transactions in any block, whatever the settings, forced ones included: with what
-/// is around them, and with as many of them as a block may have, they are decoded by every member.
+/// Hard limit on the transaction bytes in a block, including forced transactions. No setting overrides it.
+///
+/// The limit leaves room for the encoding overhead of the maximum number of transactions, so every member can
+/// decode every block.
 pub const MAX_BLOCK_BYTES: usize = 48 * 1024 * 1024;
 
-/// Why bytes could not be read or a value not be written.
+/// An error from decoding a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// The format byte is of a newer or unknown version.
+    /// The first byte is an unknown format version, such as a newer one.
     #[error("format version {0} is not known to this version of baton")]
     Version(u8),
-    /// The bytes are not a value of the type.
+    /// The bytes are not a valid encoding of the type.
     #[error("malformed: {0}")]
     Malformed(String),
 }
@@ -34,14 +38,14 @@ const fn configuration<const LIMIT: usize>() -> Configuration<LittleEndian, Vari
     bincode::config::standard().with_limit::<LIMIT>()
 }
 
-/// Encodes a value: the format version byte, then bincode.
+/// Encodes a value as the format version byte followed by bincode.
 ///
 /// # Panics
 ///
-/// Never for the types of this crate: they serialise without failing.
+/// Panics if serialisation fails, which cannot happen for the types of this crate.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // Measuring first is cheaper than growing, which copies.
+    // Computing the size first is cheaper than growing the vector, which copies it.
     let mut size = SizeWriter::default();
     bincode::serde::encode_into_writer(value, &mut size, configuration::<MAX_ENCODED>())
         .expect("the types of this crate serialise");
@@ -52,30 +56,29 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     bytes
 }
 
-/// Decodes what `encode` wrote; trailing bytes are an error.
+/// Decodes a value written by `encode`.
 ///
 /// # Errors
 ///
-/// `CodecError` when the version is unknown or the bytes are not a `T`.
+/// Returns an error if the version is unknown, the bytes are not a `T`, or there are trailing bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     decode_within::<T, MAX_ENCODED>(bytes)
 }
 
-/// Decodes only what a value that `encode` wrote begins with, such as the first field of a struct.
+/// Decodes a prefix of a value written by `encode`, such as the first field of a struct.
 ///
 /// # Errors
 ///
-/// `CodecError` when the version is unknown or the bytes do not begin with a `T`.
+/// Returns an error if the version is unknown or the bytes do not begin with a `T`.
 pub fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     read::<T, MAX_ENCODED>(bytes).map(|(first, _)| first)
 }
 
-/// Decodes as `decode` does what strangers sent: a length in it cannot make the decoder reserve
-/// more than `LIMIT` bytes.
+/// Decodes untrusted input like `decode`, but allocates at most `LIMIT` bytes.
 ///
 /// # Errors
 ///
-/// `CodecError` when the version is unknown or the bytes are not a `T` of at most `LIMIT` bytes.
+/// Returns an error if the version is unknown or the bytes are not a `T` of at most `LIMIT` bytes.
 pub fn decode_within<T: DeserializeOwned, const LIMIT: usize>(bytes: &[u8]) -> Result<T, CodecError> {
     match read::<T, LIMIT>(bytes)? {
         (value, 0) => Ok(value),
@@ -83,7 +86,7 @@ pub fn decode_within<T: DeserializeOwned, const LIMIT: usize>(bytes: &[u8]) -> R
     }
 }
 
-/// A value, and how many bytes stand behind it.
+/// Decodes a value and returns it with the number of trailing bytes.
 fn read<T: DeserializeOwned, const LIMIT: usize>(bytes: &[u8]) -> Result<(T, usize), CodecError> {
     match bytes.split_first() {
         None => Err(CodecError::Malformed("no bytes".to_owned())),

@@ -1,7 +1,7 @@
-//! What the cluster agrees on: the entries of the Raft log and their verdicts.
+//! The entries of the Raft log, and the verdicts that result from applying them.
 //!
-//! The log is the block log. `apply` is a compare-and-set on the tip and its verdict is the
-//! reply (P1, hazard E1). A verdict depends on the log alone (P5).
+//! Blocks are stored as log entries. Applying a block is a compare-and-set on the tip, and the resulting
+//! verdict is the reply to the proposer (P1, hazard E1). A verdict depends only on the log (P5).
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::chain::Block;
 use crate::types::{DaHeight, Hash, Height, Term, Tip};
 
-/// Which of the two kinds of blob.
+/// The kind of a DA blob. Headers and data are posted independently, each in its own lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Lane {
@@ -42,125 +42,132 @@ pub struct HeaderSignature {
     pub signature: Bytes,
 }
 
-/// How far forced inclusion has been consumed (hazards E7, I8). Positions are ordered.
+/// The position of the next forced transaction to include (hazards E7, I8). Positions are ordered.
 ///
-/// Everything on DA below the height was taken; zero is the beginning of the chain, whatever
-/// height the genesis says.
+/// All forced transactions below `da_height` have been consumed. A zero height means the start of the chain,
+/// regardless of the DA start height in the genesis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ForcedPosition {
     /// The first DA height of the epoch being consumed.
     pub da_height: DaHeight,
-    /// Transactions of it already taken.
+    /// The number of transactions already consumed from that epoch.
     pub tx_index: u64,
 }
 
-/// A block to agree on.
+/// A log entry that proposes a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockEntry {
-    /// The term of the grant it was built under; apply refuses it in any other.
+    /// The term of the proposer's grant. The entry is refused if it was appended in a different term.
     pub term: Term,
-    /// The block. Its body is written once, by the append (P4).
+    /// The block. Its body is written to disk only once, when the entry is appended (P4).
     pub block: Arc<Block>,
-    /// The signature of the block before, when it is known.
+    /// The signature of the previous block, if known.
     pub tail: Option<HeaderSignature>,
     /// The forced-inclusion position after this block.
     pub forced: ForcedPosition,
 }
 
-/// A contiguous range of heights whose blobs the DA layer has taken.
+/// A contiguous range of blocks whose blobs the DA layer has accepted.
+///
+/// A range whose heights are already recorded carries a `DaNote` instead, encoded in `da_height`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submitted {
-    /// Headers or data.
     pub lane: Lane,
-    /// First height. Empty blocks have no data blob; a data range spans them.
+    /// The first height. A data range also covers empty blocks, although they have no data blob.
     pub from: Height,
-    /// Last height.
+    /// The last height, inclusive.
     pub to: Height,
-    /// Where the blobs are.
+    /// The DA height that holds the blobs.
     pub da_height: DaHeight,
 }
 
-/// What a range says whose heights are recorded already. No verdict depends on it, and nothing of the applied state:
-/// every version takes such a range without a word, so notes need no new version of entries. Versions that do not know
-/// them keep none.
+/// Extra information about DA posting, carried by a `Submitted` range whose heights are already recorded.
+///
+/// Notes affect neither verdicts nor the applied state. Every version of Baton accepts an already recorded
+/// range, so notes need no new command version. Versions that predate notes ignore them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DaNote {
-    /// A submission of what follows the range begins, with DA at this height. It is over with the next range of the
-    /// lane; until then whoever leads next waits for it (hazard D1).
+    /// The leader starts to submit the blocks after the range. The value is the current DA height.
+    ///
+    /// The lane's next range ends the submission. Until then, a new leader waits for the submission's outcome
+    /// (hazard D1).
     Submitting(DaHeight),
-    /// The same of the range itself, which DA has lost.
+    /// Like `Submitting`, but the leader resubmits the range itself, because the DA layer lost it.
     SubmittingAgain(DaHeight),
-    /// DA does not hold the range, although it took it: it is to be posted again.
+    /// The DA layer accepted the range but does not hold it. The range must be posted again.
     Lost,
-    /// The range is on DA again, at this height.
+    /// The range was posted again and is now at this DA height.
     Moved(DaHeight),
 }
 
 impl Submitted {
-    /// No DA layer comes to such heights: they mark notes.
-    const NOTE: u64 = 1 << 63;
-    /// With `NOTE`: of a range that is posted again.
-    const AGAIN: u64 = 1 << 62;
+    /// The bit in `da_height` that marks a note. Real DA heights never reach it.
+    const NOTE_BIT: u64 = 1 << 63;
+    /// The bit in `da_height` that, together with `NOTE_BIT`, marks a resubmission.
+    const RESUBMIT_BIT: u64 = 1 << 62;
 
-    /// A range that carries a note. Its heights must be recorded.
+    /// Creates a range that carries `note`. The heights must already be recorded.
     #[must_use]
     pub const fn noting(lane: Lane, (from, to): (Height, Height), note: DaNote) -> Self {
         let da_height = match note {
-            DaNote::Submitting(at) => DaHeight(at.0 | Self::NOTE),
-            DaNote::SubmittingAgain(at) => DaHeight(at.0 | Self::NOTE | Self::AGAIN),
+            DaNote::Submitting(at) => DaHeight(at.0 | Self::NOTE_BIT),
+            DaNote::SubmittingAgain(at) => DaHeight(at.0 | Self::NOTE_BIT | Self::RESUBMIT_BIT),
             DaNote::Lost => DaHeight(u64::MAX),
             DaNote::Moved(at) => at,
         };
         Self { lane, from, to, da_height }
     }
 
-    /// What it says, when its heights are recorded already.
+    /// Decodes the note. The result is meaningful only if the range's heights are already recorded.
     #[must_use]
     pub const fn note(&self) -> DaNote {
         match self.da_height.0 {
             u64::MAX => DaNote::Lost,
-            marked if marked >= Self::NOTE | Self::AGAIN => {
-                DaNote::SubmittingAgain(DaHeight(marked & !(Self::NOTE | Self::AGAIN)))
+            marked if marked >= Self::NOTE_BIT | Self::RESUBMIT_BIT => {
+                DaNote::SubmittingAgain(DaHeight(marked & !(Self::NOTE_BIT | Self::RESUBMIT_BIT)))
             }
-            marked if marked >= Self::NOTE => DaNote::Submitting(DaHeight(marked & !Self::NOTE)),
+            marked if marked >= Self::NOTE_BIT => DaNote::Submitting(DaHeight(marked & !Self::NOTE_BIT)),
             _ => DaNote::Moved(self.da_height),
         }
     }
 }
 
-/// The newest version of log entries that this version of baton can apply.
+/// The newest command version (format of log entries) that this build can apply.
 ///
-/// A new kind of entry, or a new meaning of an old one, gets the next number and is proposed only
-/// once [`Command::Activate`] of that number is applied (hazard A25).
+/// A new kind of entry, or a new meaning for an existing kind, gets the next number. Such entries are
+/// proposed only after [`Command::Activate`] with that number has been applied (hazard A25).
 pub const COMMAND_VERSION: u8 = 3;
 
-/// The version in force on every chain from its beginning.
+/// The command version with which every chain starts.
 pub const FIRST_COMMAND_VERSION: u8 = 1;
 
-/// From this version on the log may hold [`Command::Pause`].
+/// The first command version that allows [`Command::Pause`].
 pub const PAUSE_VERSION: u8 = 2;
 
-/// From this version on blocks move the position of forced inclusion, and none moves it back.
+/// The first command version in which blocks advance the forced-inclusion position, and cannot move it
+/// backwards.
 pub const FORCED_VERSION: u8 = 3;
 
-/// Most bytes of the reason in [`Command::Pause`].
+/// Maximum length of the reason in [`Command::Pause`], in bytes.
 pub const MAX_PAUSE_REASON: usize = 256;
 
-/// One entry of the log.
+/// An entry of the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     Block(BlockEntry),
-    /// A signature on its own, when no block follows soon.
+    /// A header signature, logged separately because no block follows soon enough to carry it.
     Signature(HeaderSignature),
-    /// The DA layer took a range.
+    /// The DA layer accepted a range of blocks.
     Submitted(Submitted),
-    /// Everything up to this height is on DA, header and data; it may be made final.
+    /// Headers and data up to this height are on DA, so these blocks may be finalised.
     Included(Height),
-    /// From here on entries up to this version may come: every voter can apply them. Whoever
-    /// cannot stops here and says which version is needed.
+    /// Enables entries up to this command version, once every voter supports it.
+    ///
+    /// A node that does not support the version stops at this entry and reports the version it needs.
     Activate(u8),
-    /// An operator stops production on whoever leads, and says why; `None` lets it go on. From
-    /// version 2 on.
+    /// Pauses block production on any leader, with the operator's reason. `None` resumes production.
+    ///
+    /// Requires command version 2.
     Pause(Option<String>),
 }
 
@@ -185,36 +192,35 @@ impl fmt::Display for Command {
     }
 }
 
-/// Why apply refused an entry.
+/// The reason why an entry was refused when it was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The block does not stand on the tip.
+    /// The block's height does not follow the tip.
     Height,
-    /// The parent's hash is another.
+    /// The block's parent hash is not the hash of the tip.
     Parent,
-    /// The time does not rise strictly.
+    /// The block's time is not later than its parent's.
     Time,
-    /// The entry's term is not the term of its grant.
+    /// The entry's term differs from the term of its grant.
     Term,
     /// The block belongs to another chain.
     Chain,
-    /// The block contradicts itself: its data are not what its header says.
+    /// The block's data does not match its header.
     Data,
-    /// A signature, range, inclusion or position of forced inclusion that does not continue what
-    /// is recorded.
+    /// A signature, DA range, included height or forced-inclusion position does not follow the recorded one.
     OutOfOrder,
 }
 
-/// What apply decided. The same on every member, for ever.
+/// The result of applying an entry. It is the same on every member and never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
-    /// The block stands at its height: just applied, or it stood there already.
+    /// The block is in the chain, either through this entry or through an earlier one.
     Committed(Tip),
-    /// The block does not; the tip says what does.
+    /// The entry was refused. The second field is the current tip.
     Refused(Refusal, Tip),
-    /// A record other than a block was taken, or was known.
+    /// An entry other than a block was recorded, or was already known.
     Recorded,
-    /// An entry of Raft's own.
+    /// The entry is internal to Raft.
     Internal,
 }
 
@@ -229,14 +235,14 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// What the chain agrees on besides blocks; part of the applied state and of snapshots.
+/// The DA progress recorded in the log. It is part of the applied state and of snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DaProgress {
     /// Headers up to this height are on DA.
     pub headers: Height,
-    /// Data up to this height is on DA, empty blocks counted as they come.
+    /// Data up to this height is on DA. Empty blocks have no data blob, and count as posted.
     pub data: Height,
-    /// Up to here both are, and it was recorded: may be made final.
+    /// The last height recorded by `Command::Included`. Blocks up to this height may be finalised.
     pub included: Height,
     /// The highest DA height of any recorded range.
     pub da_height: DaHeight,

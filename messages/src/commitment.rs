@@ -1,4 +1,7 @@
-//! Celestia's share commitment of a blob (wire section 5.4).
+//! Celestia's share commitment, which identifies a blob on the DA layer.
+//!
+//! A blob is split into 512-byte shares. Runs of shares are hashed into namespaced Merkle trees (NMTs). The
+//! commitment is the Merkle root over the roots of those trees.
 
 use sha2::{Digest, Sha256};
 
@@ -7,20 +10,19 @@ use crate::types::Hash;
 
 const SHARE: usize = 512;
 const NAMESPACE: usize = 29;
-/// What the first share holds of the data: namespace, info byte and length come before.
-const FIRST: usize = SHARE - NAMESPACE - 1 - 4;
-/// What every further share holds.
-const NEXT: usize = SHARE - NAMESPACE - 1;
-/// More shares than this many times the width make the subtrees wider.
+/// Data bytes in the first share, after the namespace, the info byte and the 4-byte length.
+const FIRST_SHARE_CAPACITY: usize = SHARE - NAMESPACE - 1 - 4;
+/// Data bytes in each following share.
+const NEXT_SHARE_CAPACITY: usize = SHARE - NAMESPACE - 1;
+/// Target maximum number of subtree roots. Larger blobs use wider subtrees.
 const SUBTREE_ROOT_THRESHOLD: usize = 64;
 
-/// A node of the namespaced Merkle tree: the least and the greatest namespace below it, and a
-/// digest.
+/// A node of a namespaced Merkle tree: the minimum namespace, the maximum namespace and a digest.
 type NmtNode = [u8; 2 * NAMESPACE + 32];
 
-/// The share commitment of a version-0 blob, which names it on DA (wire section 5.4).
+/// Computes the share commitment of a version-0 blob.
 ///
-/// The DA layer takes blobs below 4 GiB only, so the length always fits its field.
+/// The DA layer accepts only blobs below 4 GiB, so the length always fits into its 32-bit field.
 #[must_use]
 pub fn blob_commitment(namespace: &Namespace, data: &[u8]) -> Hash {
     let shares = shares(namespace, data);
@@ -28,7 +30,7 @@ pub fn blob_commitment(namespace: &Namespace, data: &[u8]) -> Hash {
     let mut roots = Vec::with_capacity(shares.len().div_ceil(width));
     let mut rest = shares.as_slice();
     while !rest.is_empty() {
-        // Full runs first, then descending powers of two.
+        // Subtrees of full width come first. The remainder is split into descending powers of two.
         let run = width.min(1 << rest.len().ilog2());
         let (leaves, tail) = rest.split_at(run);
         roots.push(nmt_root(namespace, leaves));
@@ -39,10 +41,10 @@ pub fn blob_commitment(namespace: &Namespace, data: &[u8]) -> Hash {
 
 fn shares(namespace: &Namespace, data: &[u8]) -> Vec<[u8; SHARE]> {
     let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
-    let (first, rest) = data.split_at(data.len().min(FIRST));
-    let mut shares = Vec::with_capacity(1 + rest.len().div_ceil(NEXT));
+    let (first, rest) = data.split_at(data.len().min(FIRST_SHARE_CAPACITY));
+    let mut shares = Vec::with_capacity(1 + rest.len().div_ceil(NEXT_SHARE_CAPACITY));
     shares.push(share(namespace, 1, &length.to_be_bytes(), first));
-    shares.extend(rest.chunks(NEXT).map(|chunk| share(namespace, 0, &[], chunk)));
+    shares.extend(rest.chunks(NEXT_SHARE_CAPACITY).map(|chunk| share(namespace, 0, &[], chunk)));
     shares
 }
 
@@ -75,7 +77,7 @@ fn nmt_root(namespace: &Namespace, leaves: &[[u8; SHARE]]) -> NmtNode {
     nmt_node(namespace, digest)
 }
 
-/// All leaves of a blob have one namespace, so the least and the greatest are the same.
+/// Builds a tree node. All shares of a blob have the same namespace, so minimum and maximum are equal.
 fn nmt_node(namespace: &Namespace, digest: Sha256) -> NmtNode {
     let mut node = [0; 2 * NAMESPACE + 32];
     node[..NAMESPACE].copy_from_slice(&namespace.0);
@@ -84,7 +86,7 @@ fn nmt_node(namespace: &Namespace, digest: Sha256) -> NmtNode {
     node
 }
 
-/// The Merkle root of RFC 6962.
+/// Computes the Merkle root as defined in RFC 6962.
 fn merkle_root(leaves: &[NmtNode]) -> Hash {
     if let [leaf] = leaves {
         return Hash(Sha256::new_with_prefix([0]).chain_update(leaf).finalize().into());
@@ -95,7 +97,7 @@ fn merkle_root(leaves: &[NmtNode]) -> Hash {
     Hash(digest.finalize().into())
 }
 
-/// The largest power of two below the count.
+/// Returns the largest power of two that is less than `count`.
 const fn split(count: usize) -> usize {
     1 << (count - 1).ilog2()
 }

@@ -1,7 +1,6 @@
-//! The conversation with the data availability layer.
+//! Messages to and from the adapter for the data availability (DA) layer.
 //!
-//! The DA submitter (and later the retriever) ask the adapter; the adapter speaks Celestia's
-//! JSON-RPC (wire section 5).
+//! The DA submitter and the DA retriever send requests to the adapter, which calls Celestia's JSON-RPC API.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,13 +13,12 @@ use bytes::Bytes;
 pub use crate::commitment::blob_commitment;
 use crate::types::{DaHeight, Grant, Hash, Height, Timestamp};
 
-/// A version-0 Celestia namespace, 29 bytes (wire section 4.1).
+/// A version-0 Celestia namespace of 29 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Namespace(pub [u8; 29]);
 
 impl Namespace {
-    /// The namespace that a configured name stands for. The name is always hashed, also when it
-    /// looks like hex (wire section 4.1).
+    /// Derives the namespace from a configured name. The name is always hashed, even if it looks like hex.
     #[must_use]
     pub fn of(name: &str) -> Self {
         let mut bytes = [0; 29];
@@ -28,13 +26,13 @@ impl Namespace {
         Self(bytes)
     }
 
-    /// Standard base64, as the DA layer's JSON has it.
+    /// Encodes the namespace as standard base64, as used in the DA layer's JSON.
     #[must_use]
     pub fn to_base64(self) -> String {
         STANDARD.encode(self.0)
     }
 
-    /// Reads what `to_base64` writes; `None` when it is not base64 of 29 bytes.
+    /// Parses the output of `to_base64`. Returns `None` unless `text` is the base64 encoding of 29 bytes.
     #[must_use]
     pub fn from_base64(text: &str) -> Option<Self> {
         STANDARD.decode(text).ok()?.try_into().ok().map(Self)
@@ -42,41 +40,42 @@ impl Namespace {
 }
 
 impl fmt::Display for Namespace {
-    /// `0x` and 58 lower-case hex digits, as ev-node prints it.
+    /// Formats the namespace like ev-node: `0x` and 58 lower-case hex digits.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "0x{}", hex::encode(self.0))
     }
 }
 
-/// A blob as it lies on DA.
+/// A blob on the DA layer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blob {
     pub namespace: Namespace,
-    /// What. Never empty.
+    /// The payload, which is never empty.
     pub data: Bytes,
 }
 
 impl Blob {
-    /// The blob's share commitment (wire section 5.4).
+    /// Computes the blob's share commitment.
     #[must_use]
     pub fn commitment(&self) -> Hash {
         blob_commitment(&self.namespace, &self.data)
     }
 }
 
-/// Put blobs on DA, all or none. Replies when they are in a DA block.
+/// Submit blobs to the DA layer atomically, and reply once they are in a DA block.
 ///
-/// After a timeout they may be there: look before submitting again (hazard D4).
+/// After a timeout the blobs may still be included. Search the DA layer before submitting them again (hazard
+/// D4).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<DaHeight, DaError>")]
 pub struct SubmitBlobs {
-    /// The term in which the caller may produce; older ones are refused by the adapter.
+    /// The caller's grant. The adapter refuses grants from older terms.
     pub grant: Grant,
-    /// The blobs; one namespace or several.
+    /// The blobs, which may belong to different namespaces.
     pub blobs: Vec<Blob>,
 }
 
-/// All blobs of some namespaces at a DA height, in their order. Empty when there are none.
+/// Get all blobs of the given namespaces at a DA height, in DA order. The reply is empty if there are none.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Vec<Blob>, DaError>")]
 pub struct GetBlobs {
@@ -84,20 +83,21 @@ pub struct GetBlobs {
     pub namespaces: Vec<Namespace>,
 }
 
-/// The newest DA block.
+/// Get the newest DA block.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<DaHead, DaError>")]
 pub struct GetDaHead;
 
-/// Wait for the DA layer to announce a block with or without blobs of a namespace.
+/// Wait until the DA layer announces a block on the subscription for a namespace.
 ///
-/// Replies with its height and time. An older block may be announced than was asked about: look at
-/// the height. `Other` when this DA layer announces nothing: ask for the head from time to time.
+/// The reply is the block's height and time. The block may have no blobs in the namespace. It may also be
+/// older than the caller expects, so check the height. The error `Other` means that this DA layer has no
+/// subscriptions, and the caller must poll `GetDaHead` instead.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<DaHead, DaError>")]
 pub struct AwaitDaBlock {
     pub namespace: Namespace,
-    /// How long to wait.
+    /// The maximum time to wait.
     pub within: Duration,
 }
 
@@ -108,49 +108,49 @@ pub struct DaHead {
     pub time: Timestamp,
 }
 
-/// What the DA layer answered instead (wire section 5.3).
+/// An error from the DA layer or its adapter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DaError {
-    /// A blob or the whole submission is over the limit. Split it.
+    /// A blob or the whole submission exceeds the size limit. Split the submission.
     #[error("too big for the DA layer: {0}")]
     TooBig(String),
-    /// The DA layer's pool has it already; wait for its inclusion.
+    /// The submission is already in the DA layer's mempool. Wait for its inclusion.
     #[error("already in the DA layer's pool: {0}")]
     AlreadyInMempool(String),
-    /// It did not get into a block in time. It still may.
+    /// The submission was not included in time. It may still be included later.
     #[error("not included in time: {0}")]
     NotIncluded(String),
-    /// The account's sequence is off. Try again.
+    /// The account's sequence number is wrong. Try again.
     #[error("wrong account sequence: {0}")]
     AccountSequence(String),
     /// The height does not exist yet.
     #[error("the DA height is from the future: {0}")]
     FromTheFuture(String),
-    /// The DA node has thrown the block away.
+    /// The DA node has pruned the block.
     #[error(
         "the DA node has deleted this block ({0}): use a DA node that keeps all blocks or, if the chain starts later, set \
          da.start_height"
     )]
     Pruned(String),
-    /// Not reachable, or no answer in time.
+    /// The DA node is unreachable or did not reply in time.
     #[error("the DA layer is not available: {0}")]
     Unavailable(String),
-    /// The same, and the request did not leave this node.
+    /// The DA node is unavailable, and the request was never sent.
     #[error("the DA layer is not available: {0}")]
     NotSent(String),
-    /// Refused before it was in any pool.
+    /// The submission was rejected before it entered a mempool.
     #[error("the DA layer refused: {0}")]
     Rejected(String),
-    /// The grant is of a term that is over.
+    /// The grant is from an earlier term.
     #[error("the grant is of the earlier term {0}")]
     StaleGrant(u64),
-    /// Something else; the DA layer's words.
+    /// Any other error, with the DA layer's message.
     #[error("the DA layer refused: {0}")]
     Other(String),
 }
 
 impl DaError {
-    /// The value of the `reason` label of the failure metric; ev-node's words where it has one.
+    /// Returns the `reason` label for the failure metric. Labels match ev-node's where ev-node has one.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -162,49 +162,52 @@ impl DaError {
             Self::Pruned(_) => "pruned",
             Self::Unavailable(_) | Self::NotSent(_) => "timeout",
             Self::StaleGrant(_) => "stale_grant",
-            Self::Rejected(words) | Self::Other(words) => refusal(words),
+            Self::Rejected(message) | Self::Other(message) => refusal_label(message),
         }
     }
 
-    /// How many bytes the DA layer takes, where the refusal of more says it.
+    /// Returns the DA layer's size limit in bytes, if this is a `TooBig` error whose message states the
+    /// limit.
     #[must_use]
     pub fn limit(&self) -> Option<usize> {
-        // celestia-app's, its pool's, gRPC's.
-        const BEFORE: [&str; 3] = ["MaxTxSize of ", "Max size is ", " vs. "];
+        // The text that precedes the limit in errors from celestia-app, its mempool and gRPC, respectively.
+        const LIMIT_PREFIXES: [&str; 3] = ["MaxTxSize of ", "Max size is ", " vs. "];
         let Self::TooBig(text) = self else { return None };
-        let rest = BEFORE.iter().find_map(|words| Some(text.split_once(words)?.1))?;
+        let rest = LIMIT_PREFIXES.iter().find_map(|prefix| Some(text.split_once(prefix)?.1))?;
         let digits = rest.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(rest.len());
         rest[..digits].parse().ok().filter(|limit| *limit > 0)
     }
 }
 
-/// What a DA node that refuses says about this node's account, or its token.
-fn refusal(words: &str) -> &'static str {
+/// Maps a DA node's error message about funds, fees or the auth token to a metric label.
+fn refusal_label(message: &str) -> &'static str {
     const KINDS: [(&str, &str); 4] = [
         ("insufficient fee", "insufficient_fee"),
         ("insufficient funds", "insufficient_funds"),
         ("missing permission", "unauthorized"),
         ("unauthorized", "unauthorized"),
     ];
-    if words.starts_with("401") || words.starts_with("403") {
+    if message.starts_with("401") || message.starts_with("403") {
         return "unauthorized";
     }
-    // An account that has never received anything does not exist on Celestia.
-    if words.contains("account") && words.contains("not found") {
+    // On Celestia, an account does not exist until it has received funds.
+    if message.contains("account") && message.contains("not found") {
         return "insufficient_funds";
     }
-    KINDS.iter().find(|(part, _)| words.contains(part)).map_or("unknown", |(_, reason)| reason)
+    KINDS.iter().find(|(part, _)| message.contains(part)).map_or("unknown", |(_, reason)| reason)
 }
 
-/// The DA submitter tells the supervisor how it stands; health and metrics read it there.
+/// The state of DA posting changed. Sent by the DA submitter to the supervisor, for health checks and
+/// metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct DaStateChanged {
-    /// `None` is fine; otherwise what the DA layer says.
+    /// The DA layer's current error. `None` if posting works.
     pub trouble: Option<String>,
     /// The last height whose header and data are on DA.
     pub included: Height,
-    /// Most bytes of transactions in a block that fits into a blob, once DA has refused a larger one.
+    /// Maximum transaction bytes for a block to fit into a blob. Known only after DA has refused a larger
+    /// blob.
     pub max_block_bytes: Option<usize>,
 }
 

@@ -1,9 +1,9 @@
-//! The conversation with the execution engine.
+//! Messages to and from the adapter for the execution engine.
 //!
-//! Modelled on ev-node's core execution interface. Executor, syncer, sequencer, reaper and
-//! RPC ask; the engine's adapter answers. Identity of what was executed is the block hash,
-//! never a time (hazard E6). A timeout says nothing about the effect: ask again, execution
-//! of a height is idempotent.
+//! The requests are modelled on ev-node's execution interface. They come from the executor, syncer,
+//! sequencer, reaper and RPC server. An executed block is identified by its hash, never by its time (hazard
+//! E6). After a timeout a request may or may not have taken effect. Retrying is safe, because executing a
+//! height is idempotent.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use crate::chain::Block;
 use crate::types::{Hash, Height, Place, StateRoot, Timestamp, Tx};
 
-/// Prepare the state before the first block, or say what it was. Idempotent.
+/// Initialise the genesis state and return its root. A repeated request returns the same root.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<StateRoot, EngineError>")]
 pub struct InitChain {
@@ -24,186 +24,189 @@ pub struct InitChain {
     pub chain_id: String,
 }
 
-/// List what waits in the engine's own pool. Nothing is consumed.
+/// List the transactions in the engine's own mempool, without removing them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Tx>, EngineError>")]
 pub struct PendingTxs {
-    /// At most this many bytes.
+    /// Maximum total size of the listed transactions, in bytes.
     pub max_bytes: usize,
-    /// What was listed before and is in the chain already: it waits for nothing, and is listed no more.
+    /// Previously listed transactions that are already in the chain. The engine must stop listing them.
     pub in_chain: Vec<(Hash, Place)>,
 }
 
-/// What to do with a transaction before it enters a block.
+/// The engine's decision about a transaction that is a candidate for the next block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FilterStatus {
-    /// It may go into the block.
+    /// Include the transaction.
     Ok,
-    /// It never may; forget it.
+    /// Drop the transaction, because it can never be included.
     Remove,
-    /// Not into this block, and nothing behind it either.
+    /// Leave this transaction and all following ones for a later block.
     Postpone,
-    /// Not into this block, but what is behind it may be: it waits for something else, such as an earlier nonce.
+    /// Skip the transaction, because it depends on something else, such as an earlier nonce. Following
+    /// transactions may be included.
     Hold,
-    /// The block is full; it goes into the next one, and what is behind it may go into this one.
+    /// Leave the transaction for the next block, because it does not fit. Following transactions may be
+    /// included.
     Later,
-    /// It may go into the block, before those with a higher number. `Ok` has the number of its place in the request.
+    /// Include the transaction, sorted by this key in ascending order. The key of an `Ok` transaction is its
+    /// index in the request.
     At(u32),
 }
 
-/// Classify transactions for the next block (P10). One status for each, in order.
+/// Classify transactions for the next block (P10). The reply has one status per transaction, in order.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Vec<FilterStatus>, EngineError>")]
 pub struct FilterTxs {
-    /// The transactions.
     pub txs: Vec<Tx>,
-    /// The most bytes the block takes.
+    /// The block's size limit in bytes.
     pub max_bytes: usize,
-    /// The first so many were forced through DA.
+    /// The number of forced transactions (posted directly to DA) at the start of `txs`.
     pub forced: usize,
 }
 
-/// What a transaction did.
+/// The result of executing a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum TxResult {
-    /// It took effect; the engine's answer.
+    /// The transaction took effect. Contains the engine's output.
     Applied(Bytes),
-    /// It was invalid and did nothing; the reason.
+    /// The transaction was invalid and had no effect. Contains the reason.
     Skipped(String),
 }
 
-/// What executing a block gave.
+/// The result of executing a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
     /// The block's height.
     pub height: Height,
     /// The block's header hash.
     pub hash: Hash,
-    /// The state root after it.
+    /// The state root after the block.
     pub root: StateRoot,
-    /// Per transaction, in order. Empty when the height had been executed in an earlier
-    /// life of the process and the engine keeps no results.
+    /// One result per transaction, in order.
+    ///
+    /// Empty if the block was executed before a restart and the engine does not store results.
     pub results: Arc<Vec<TxResult>>,
 }
 
 /// Execute a *committed* block (P5).
 ///
-/// The height must follow the last executed one, or be it: then the block must be the same and
-/// the recorded answer is given again. Durable when the store's WAL is: a crash may take back
-/// the last executions, never more than the log can replay.
+/// The block must be either the successor of the last executed block or that same block. In the second case
+/// the engine returns the recorded result. The execution becomes durable with the store's write-ahead log. A
+/// crash may undo the latest executions, but only those that can be replayed from the Raft log.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Executed, EngineError>")]
 pub struct ExecuteBlock {
     pub block: Arc<Block>,
 }
 
-/// A block is included on DA and cannot be undone. Idempotent; heights never fall.
+/// Mark a block as final, because it is included on DA. Idempotent. The final height never decreases.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), EngineError>")]
 pub struct SetFinal {
     pub height: Height,
 }
 
-/// Limits the engine puts on blocks.
+/// Get the engine's block limits.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<ExecutionInfo, EngineError>")]
 pub struct GetExecutionInfo;
 
-/// Limits the engine puts on blocks.
+/// The engine's block limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExecutionInfo {
-    /// Most gas per block; zero is "no gas".
+    /// Maximum gas per block. Zero if the engine does not meter gas.
     pub max_gas: u64,
 }
 
-/// Ask how far the engine is.
+/// Get the engine's last executed block.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<EnginePosition, EngineError>")]
 pub struct GetPosition;
 
-/// How far the engine is.
+/// The engine's last executed block and its state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EnginePosition {
-    /// The last executed height; the height before the first block after `InitChain`.
+    /// The last executed height. Directly after `InitChain`, this is the initial height minus one.
     pub height: Height,
-    /// The hash of that block, when the engine knows it.
+    /// The hash of that block, if the engine knows it.
     pub hash: Option<Hash>,
-    /// The state root after it.
+    /// The state root after that block.
     pub root: StateRoot,
-    /// The last height made final.
+    /// The last finalised height.
     pub final_height: Height,
 }
 
-/// Go back to the state after a height.
+/// Roll the engine back to the state after a given block.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<EnginePosition, EngineError>")]
 pub struct Rollback {
-    /// The height to stand at afterwards.
+    /// The last executed height after the rollback.
     pub height: Height,
 }
 
-/// Forget what is only needed to roll back below a height.
+/// Discard the data that is needed only to roll back below a given height.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), EngineError>")]
 pub struct Prune {
-    /// Nothing will be rolled back below this height any more.
+    /// The lowest height that a future rollback may target.
     pub height: Height,
 }
 
-/// A committed block was executed. The engine tells the sequencer and the supervisor.
+/// A committed block was executed. Sent by the engine to the sequencer and the supervisor.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct BlockExecuted(pub Executed);
 
-/// The engine answers in time again, or has stopped doing so. Told to the supervisor.
+/// The engine became unresponsive or recovered. Sent to the supervisor.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct EngineHealthChanged {
-    /// `None` is healthy; otherwise what is wrong.
+    /// A description of the problem. `None` if the engine is healthy.
     pub trouble: Option<String>,
 }
 
-/// What an engine can refuse, and what to do next.
+/// An error from the engine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
-    /// Not reachable, timed out or failing in a way that may pass. Try again.
+    /// The engine is unreachable, timed out or had a transient failure. Try again.
     #[error("the engine is not available: {0}")]
     Unavailable(String),
-    /// The height does not follow the last executed one. Ask for the position.
+    /// The height does not follow the last executed height. Use `GetPosition` to resynchronise.
     #[error("height {asked} does not follow the engine's height {at}")]
     NotNext {
-        /// What was asked for.
+        /// The requested height.
         asked: Height,
-        /// Where the engine is.
+        /// The engine's last executed height.
         at: Height,
     },
-    /// Another block stands at that height in the engine. Roll it back to before it.
+    /// The engine executed a different block at this height. Roll the engine back to the previous height.
     #[error("the engine executed block {executed} at height {height}, not {asked}")]
     OtherBlock {
         height: Height,
-        /// What the engine has.
+        /// The hash of the block that the engine executed.
         executed: Hash,
-        /// What was asked for.
+        /// The hash of the requested block.
         asked: Hash,
     },
-    /// The block fails deterministically (P10). Production stops; a person is needed.
+    /// The block fails deterministically (P10). Production stops, and manual intervention is required.
     #[error("block {height} cannot be executed, transaction {index:?}: {reason}")]
     Poison {
         height: Height,
-        /// The transaction that fails, when known.
+        /// The index of the failing transaction, if known.
         index: Option<u32>,
-        /// What the engine says.
+        /// The engine's error message.
         reason: String,
     },
-    /// The engine cannot go back that far.
+    /// The engine no longer has the state needed for the rollback.
     #[error("cannot roll back to {asked}: the engine keeps states from {oldest}")]
     CannotRollBack {
-        /// What was asked for.
+        /// The requested height.
         asked: Height,
-        /// The oldest state kept.
+        /// The oldest height whose state the engine still has.
         oldest: Height,
     },
-    /// The engine's own state is damaged. Stop; do not restart.
+    /// The engine's state is corrupt. The node must stop and must not be restarted.
     #[error("the engine's state is damaged: {0}")]
     Corrupt(String),
 }

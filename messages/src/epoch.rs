@@ -1,25 +1,26 @@
-//! Forced-inclusion epochs over DA heights (wire section 4.6).
+//! Forced-inclusion epochs: fixed-size ranges of DA heights.
 
 use crate::command::ForcedPosition;
 use crate::genesis::Genesis;
 use crate::types::DaHeight;
 
-/// A run of DA heights whose forced transactions are taken together.
+/// A range of DA heights whose forced transactions are fetched together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Epoch {
-    /// Counted from one; zero for heights before the first epoch.
+    /// The epoch number, starting at one. Zero for heights before the first epoch.
     pub number: u64,
     /// The first DA height.
     pub start: DaHeight,
-    /// The last DA height; forced transactions are fetched when it is reached.
+    /// The last DA height. The epoch's forced transactions are fetched once the DA layer reaches it.
     pub end: DaHeight,
 }
 
 impl Epoch {
-    /// The epoch of a DA height, when the chain begins at `start` and epochs have `size` heights.
+    /// Returns the epoch that contains `height`, given epochs of `size` heights that begin at `start`.
     ///
-    /// A height before `start` gets number zero and the bounds of the first epoch. A size of zero, which
-    /// no valid genesis has, makes one epoch of one height, as in ev-node. Bounds saturate.
+    /// A height before `start` yields number zero and the bounds of the first epoch. A `size` of zero is
+    /// invalid in a genesis. As in ev-node, it yields a single epoch of one height. The bounds saturate on
+    /// overflow.
     #[must_use]
     pub const fn of(height: DaHeight, start: DaHeight, size: u64) -> Self {
         if size == 0 {
@@ -38,7 +39,7 @@ impl Epoch {
     }
 }
 
-/// Which DA heights belong together.
+/// The division of DA heights into epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Epochs {
     start: DaHeight,
@@ -46,38 +47,37 @@ pub struct Epochs {
 }
 
 impl Epochs {
-    /// Epochs of so many DA heights, from one on.
+    /// Creates epochs of `size` DA heights each, beginning at `start`.
     #[must_use]
     pub const fn new(start: DaHeight, size: u64) -> Self {
         Self { start, size }
     }
 
-    /// The epochs of a chain.
+    /// Returns the epochs that a genesis defines.
     #[must_use]
     pub const fn of(genesis: &Genesis) -> Self {
         Self { start: genesis.da_start_height, size: genesis.da_epoch_forced_inclusion }
     }
 
-    /// The first epoch.
+    /// Returns the first epoch.
     #[must_use]
     pub const fn first(&self) -> Epoch {
         self.at(self.start)
     }
 
-    /// The epoch of a DA height.
+    /// Returns the epoch that contains a DA height.
     #[must_use]
     pub const fn at(&self, height: DaHeight) -> Epoch {
         Epoch::of(height, self.start, self.size)
     }
 
-    /// DA heights in an epoch.
+    /// Returns the number of DA heights per epoch.
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Where forced inclusion stands when the log says so; the beginning of the chain when it says
-    /// nothing.
+    /// Returns the position recorded in the log, or the start of the first epoch if the log has none yet.
     #[must_use]
     pub fn position(&self, logged: ForcedPosition) -> ForcedPosition {
         let first = ForcedPosition { da_height: self.at(self.start).start, tx_index: 0 };

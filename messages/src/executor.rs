@@ -1,18 +1,20 @@
-//! What the executor is told and asked.
+//! Messages from the executor, the actor that builds and proposes blocks.
 
 use actix::Message;
 
 use crate::types::Term;
 
-/// Production paused or goes on. The executor tells the supervisor.
+/// Block production paused or resumed. Sent by the executor to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ProductionChanged {
     /// The term of the executor's grant.
     pub term: Term,
-    /// `None` produces; otherwise why it pauses.
+    /// The reason for the pause. `None` while the executor is producing.
     pub pause: Option<String>,
-    /// A block is due. Not so while it waits for transactions (lazy mode), for the DA layer or
-    /// for the genesis time: another leader would make none either.
+    /// Whether a block is due.
+    ///
+    /// False while the executor waits for transactions (lazy mode), for the DA layer or for the genesis time.
+    /// In these cases a different leader would not produce a block either.
     pub due: bool,
 }

@@ -1,7 +1,8 @@
-//! The conversation of a node that follows a chain: what was found outside goes to the syncer.
+//! Messages for nodes that follow the chain from DA or from peers, such as full and light nodes.
 //!
-//! The DA retriever and the peer-to-peer side offer headers and data as they find them, in any
-//! order, twice, or wrong. The syncer alone decides what enters the store.
+//! The DA retriever and the peer-to-peer actors offer headers and data to the syncer as they find them. These
+//! pieces may be out of order, duplicated or invalid. Only the syncer decides which ones enter the store. The
+//! observer actor collects the node's status.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,17 +13,17 @@ use crate::chain::{Data, SignedHeader};
 use crate::types::{DaHeight, Height};
 use crate::wire::validate::{Invalid, Payload};
 
-/// Where a piece came from: who is to blame when it is wrong.
+/// The source of a piece, used to attribute invalid pieces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// It lies on DA at this height.
+    /// The piece was read from DA at this height.
     Da(DaHeight),
-    /// This peer gave it.
+    /// The piece came from this peer.
     Peer(Arc<str>),
 }
 
 impl Origin {
-    /// Where on DA it is.
+    /// Returns the DA height if the piece was read from DA.
     #[must_use]
     pub const fn da(&self) -> Option<DaHeight> {
         match self {
@@ -41,199 +42,204 @@ impl fmt::Display for Origin {
     }
 }
 
-/// One half of a block.
+/// One half of a block: its header or its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// A signed header; nothing of it is checked yet.
+    /// A signed header that has not been validated yet.
     Header(Arc<SignedHeader>),
-    /// A header that is well-formed and bears its signer's signature in the current encoding, as
-    /// [`CheckHeaders`] has found. Whether that is the chain's proposer is not checked yet.
+    /// A header that passed [`CheckHeaders`]: it is well-formed, and its signature covers the current
+    /// encoding.
+    ///
+    /// The syncer still has to check that the signer is the chain's proposer.
     Checked(Arc<SignedHeader>),
-    /// A block's data, with metadata. From DA, its signature is the proposer's.
+    /// A block's data, with metadata. For data from DA, the proposer's signature has been verified.
     Data(Arc<Data>),
 }
 
-/// A piece and where it came from.
+/// A piece and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     pub piece: Piece,
-    /// Where it came from.
     pub origin: Origin,
 }
 
-/// How far DA has been read.
+/// The progress of reading the DA layer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DaRead {
-    /// Everything below was read and offered, this offer included.
+    /// The next DA height to read. All lower heights have been offered, in this offer or an earlier one.
     pub next: DaHeight,
-    /// The newest DA block known.
+    /// The newest known DA height.
     pub head: DaHeight,
-    /// Above this height headers without an envelope are not the proposer's; `None`: no envelope of
-    /// the proposer was seen.
+    /// The DA height above which headers without an envelope signature are rejected.
+    ///
+    /// `None` until an envelope signed by the proposer has been found.
     pub strict_from: Option<DaHeight>,
 }
 
-/// Check headers as far as that takes nothing but themselves: form, time and signature.
+/// Run the stateless checks on headers: structure, time and signature.
 ///
-/// The gatherer asks the checker, which has a thread of its own, so that what costs most goes on
-/// beside storing and executing. Replies with one verdict for each, in order: what the signature is
-/// over, or what is wrong.
+/// Sent by the peer sync actor to the checker. The checker has its own thread, so signature verification runs
+/// in parallel with storing and executing blocks. The reply has one result per header, in order: the payload
+/// that the signature covers, or the validation error.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<Result<Payload, Invalid>>")]
 pub struct CheckHeaders(pub Vec<Arc<SignedHeader>>);
 
-/// Offer pieces to the syncer.
+/// Offer pieces to the syncer, which replies once it has evaluated them.
 ///
-/// Replies when they are judged and, while it holds as much as it may and has work to do, when
-/// there is room again. After a timeout offer the same again.
+/// If the syncer's buffer is full and it has blocks to process, it delays the reply until there is room.
+/// After a timeout, send the same offer again.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Taken")]
 pub struct Offer {
-    /// In the order in which they were found.
+    /// The pieces, in the order in which they were found.
     pub candidates: Vec<Candidate>,
-    /// How far DA has been read with this; `None` when that is not from reading in order.
+    /// The DA progress including this offer. `None` unless the offer comes from reading DA sequentially.
     pub read: Option<DaRead>,
 }
 
-/// What became of offered pieces.
+/// The syncer's reply to an `Offer`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Taken {
-    /// One for each, in order.
+    /// One result per piece, in order.
     pub judged: Vec<Judged>,
-    /// Go on reading DA here instead of at `DaRead::next`: something that is needed now did not
-    /// find room when it was read.
+    /// The DA height at which to continue instead of `DaRead::next`.
+    ///
+    /// Set if the syncer now needs a piece that it dropped earlier for lack of room.
     pub reread: Option<DaHeight>,
-    /// The highest header of the proposer that was seen, from wherever it came.
+    /// The height of the proposer's highest known header, from any source.
     pub highest: Height,
 }
 
-/// What became of one piece.
+/// The syncer's decision about one piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Judged {
-    /// It is kept until its block can enter the store.
+    /// The piece is new, and is buffered until its block can be stored.
     New,
-    /// It is kept, and only the header of its height, which is not here, says whether it is right.
+    /// The data is buffered, but cannot be verified until the header of the same height arrives.
     Unproven,
-    /// It is here already.
+    /// The node already has the piece.
     Known,
-    /// It may be good, but there is no room for it now, or it cannot be judged yet.
+    /// The piece may be valid, but there is no room for it or it cannot be evaluated yet.
     Ignored,
-    /// Nobody honest makes it; why.
+    /// The piece is invalid for the given reason. No honest node produces such a piece.
     Invalid(String),
-    /// It contradicts another header of the same proposer; both are kept as evidence.
+    /// The header conflicts with another header from the same proposer. Both are stored as evidence.
     Fork,
 }
 
-/// Blocks may be on DA at this height: read it before its turn. A hint, from the header or data of
-/// a peer; wrong ones cost one request.
+/// Read this DA height ahead of order, because it may hold blocks.
+///
+/// The hint comes from a header or data that a peer sent. A wrong hint costs one DA request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct DaHint(pub DaHeight);
 
-/// The retriever reads DA, or cannot. Told to the observer when it changes.
+/// Reading from DA started to fail or recovered. Sent by the DA retriever to the observer.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct RetrievalChanged {
-    /// `None` works; otherwise what the DA layer says.
+    /// The DA layer's current error. `None` if reading works.
     pub trouble: Option<String>,
 }
 
-/// Two headers of the proposer cannot both be in one chain. The syncer tells the observer; both
-/// are in the store then.
+/// The proposer signed two conflicting headers. Sent by the syncer to the observer once both are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ForkFound {
     /// The height at which the chain forks.
     pub height: Height,
-    /// Hashes and places of both.
+    /// A description with the hashes and sources of both headers.
     pub reason: String,
 }
 
-/// The proposer has left out what was forced through DA. The syncer tells the observer; no further
-/// block is taken.
+/// The proposer omitted forced transactions. Sent by the syncer to the observer.
+///
+/// The syncer accepts no further blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ForcedLeftOut {
-    /// What, and what to do.
+    /// A description of the omission and of the remedy.
     pub reason: String,
 }
 
-/// What keeps a sequencer that catches up from producing. Told to the observer at every look.
+/// The reasons why a sequencer that is catching up cannot produce blocks yet.
+///
+/// Sent to the observer after every check.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ProductionWaits {
-    /// Every reason.
     pub reasons: Vec<String>,
 }
 
-/// Ask the syncer how following goes.
+/// Get the sync progress from the syncer.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "SyncView")]
 pub struct GetSyncView;
 
-/// How following goes.
+/// The sync progress of a following node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SyncView {
-    /// The highest header of the proposer that was seen.
+    /// The height of the proposer's highest known header.
     pub highest: Height,
-    /// Headers and data that wait for their turn or their other half.
+    /// The number of buffered pieces, which wait for earlier blocks or for their block's other half.
     pub pending: usize,
-    /// Their bytes.
+    /// The total size of the buffered pieces in bytes.
     pub pending_bytes: usize,
-    /// How far DA has been read; `None` where DA is not followed.
+    /// The progress of reading DA. `None` if this node does not follow DA.
     pub read: Option<DaRead>,
-    /// What is left when the node catches up.
+    /// The remaining work, while the node is catching up.
     pub catch_up: Option<CatchUpView>,
-    /// Pairs of headers that cannot both be in one chain.
+    /// The number of pairs of conflicting headers.
     pub evidence: usize,
 }
 
-/// A node that catches up.
+/// The progress of a node that is catching up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CatchUpView {
-    /// Blocks known to be missing.
+    /// The number of blocks known to be missing.
     pub blocks_left: u64,
-    /// DA blocks that are not read yet.
+    /// The number of DA blocks that have not been read yet.
     pub da_left: u64,
-    /// Blocks in a second lately, in thousandths.
+    /// The recent sync rate, in thousandths of a block per second.
     pub milliblocks_per_second: u64,
-    /// How long the rest takes at that rate; `None`: not known yet.
+    /// The estimated remaining time at that rate. `None` if there is no estimate yet.
     pub seconds_left: Option<u64>,
 }
 
-/// Ask the observer how a following node is.
+/// Get the health of a following node from the observer.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "ObserverView")]
 pub struct GetObserverView;
 
-/// How a following node is.
+/// The health of a following node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObserverView {
     /// The last executed height.
     pub executed: Height,
-    /// What is wrong; empty is healthy.
+    /// The node's current problems. Empty if the node is healthy.
     pub reasons: Vec<String>,
-    /// What the DA layer says instead of answering; following from peers goes on.
+    /// The DA layer's current error, if any. The node continues to sync from peers.
     pub da_trouble: Option<String>,
-    /// Where the chain forks, when it does.
+    /// A description of the fork, if one was detected.
     pub fork: Option<String>,
-    /// What the proposer has left out though it was forced through DA, when it did.
+    /// A description of the forced transactions that the proposer omitted, if any.
     pub left_out: Option<String>,
-    /// What keeps a sequencer that catches up from producing.
+    /// The reasons why a sequencer that is catching up cannot produce blocks yet.
     pub waits: Vec<String>,
 }
 
-/// A following node in one answer, part of `NodeStatus`.
+/// The part of `NodeStatus` that describes a following node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FollowView {
-    /// What it follows: `full`, `da`, `p2p`, `light`, or `catch-up` before it produces.
+    /// The sync mode: `full`, `da`, `p2p`, `light`, or `catch-up` for a sequencer that does not produce yet.
     pub mode: &'static str,
-    /// How it is; `None`: the observer does not answer.
+    /// The node's health. `None` if the observer does not reply.
     pub observer: Option<ObserverView>,
-    /// How following goes; `None`: the syncer does not answer.
+    /// The sync progress. `None` if the syncer does not reply.
     pub sync: Option<SyncView>,
-    /// Most blocks that a node that is ready lags behind; zero: none.
+    /// Maximum number of blocks by which a ready node may lag. Zero allows no lag.
     pub max_behind: u64,
-    /// Most seconds since the last block of a node that is ready; zero: not looked at.
+    /// Maximum age of a ready node's last block, in seconds. Zero disables the check.
     pub readiness_window: u64,
 }

@@ -1,51 +1,54 @@
-//! The conversation about forced transactions: what users have put on DA themselves, so that no
-//! sequencer can leave it out.
+//! Messages for forced inclusion. Users post forced transactions directly to DA, so that no sequencer can
+//! censor them.
 //!
-//! The executor asks the inbox what comes next. Nothing is taken by being shown: the position goes
-//! into the log with the block that holds the transactions, and only the log moves it (hazard E7).
+//! The executor requests the next forced transactions from the inbox actor. Reading does not consume them.
+//! The new position is committed with the block that contains the transactions, and only the log advances the
+//! position (hazard E7).
 
 use actix::Message;
 
 use crate::command::ForcedPosition;
 use crate::types::Tx;
 
-/// Show the forced transactions that come next, in the order of DA. Nothing is taken.
+/// Get the next forced transactions in DA order, without consuming them.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Forced")]
 pub struct NextForced {
-    /// The most bytes; a transaction that is larger is shown alone.
+    /// Maximum total size in bytes. A transaction that exceeds the limit is returned alone.
     pub max_bytes: usize,
 }
 
-/// Reply once no epoch that has ended is unread: [`Forced::behind`] is `None` then.
+/// Wait until the inbox has read every completed epoch, so that [`Forced::behind`] is `None`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AwaitForced;
 
-/// A forced transaction and the position once it is taken.
+/// A forced transaction and the position after it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForcedTx {
-    /// The transaction: the bytes of its blob.
+    /// The transaction, which is the content of one blob.
     pub tx: Tx,
     pub after: ForcedPosition,
 }
 
-/// The forced transactions that come next.
+/// The next forced transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Forced {
-    /// The position before the first of them.
+    /// The position before the first transaction.
     pub from: ForcedPosition,
     /// The transactions, in order.
     pub txs: Vec<ForcedTx>,
-    /// The position once all of them are taken: DA heights without any are passed too.
+    /// The position after all of `txs`. It also skips DA heights that have no forced transactions.
     pub end: ForcedPosition,
-    /// Epochs behind these may have ended, and were not read: why. A block may hold forced
-    /// transactions then, and nothing else; without any of them there is none.
+    /// Set to the reason if the inbox may have completed epochs left to read.
+    ///
+    /// While this is set, a block may contain only forced transactions. If there are none, no block is
+    /// produced.
     pub behind: Option<String>,
 }
 
 impl Forced {
-    /// The position after the first so many of the shown transactions.
+    /// Returns the position after the first `taken` transactions.
     #[must_use]
     pub fn after(&self, taken: usize) -> ForcedPosition {
         match taken.checked_sub(1) {

@@ -1,4 +1,4 @@
-//! The genesis file, as ev-node has it (wire section 7.3).
+//! Reading, writing and validation of `genesis.json`, in ev-node's format.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 
 use crate::types::{DaHeight, Hash, Height, Timestamp};
 
-/// What a chain begins with. Read from and written to `genesis.json`.
+/// The initial parameters of a chain, stored in `genesis.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Genesis {
-    /// The chain's name; never empty.
+    /// The chain's name, which is never empty.
     pub chain_id: String,
     /// The time of the first block, nanoseconds since the Unix epoch.
     pub start_time: Timestamp,
@@ -19,14 +19,15 @@ pub struct Genesis {
     pub initial_height: Height,
     /// SHA-256 of the proposer's raw public key.
     pub proposer_address: Bytes,
-    /// Where on DA the chain begins.
+    /// The DA height at which the chain begins.
     pub da_start_height: DaHeight,
     /// DA blocks per forced-inclusion epoch, at least one.
     pub da_epoch_forced_inclusion: u64,
 }
 
 impl Genesis {
-    /// Identifies the chain beyond its name: nodes with another genesis are refused.
+    /// Returns a hash of all fields. Nodes with a different hash are refused, even if their chain id is the
+    /// same.
     #[must_use]
     pub fn hash(&self) -> Hash {
         let mut bytes = Vec::new();
@@ -47,61 +48,61 @@ impl Genesis {
     }
 }
 
-/// What is wrong with a genesis.
+/// The reason why a genesis is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GenesisError {
-    /// Not the JSON of a genesis: broken, or a key missing or unknown.
+    /// The JSON is malformed, or a key is missing or unknown.
     #[error("the genesis cannot be read: {0}")]
     Malformed(String),
-    /// No content.
+    /// The file is empty.
     #[error("the genesis cannot be read: the file is empty")]
     Empty,
-    /// A value of another type.
+    /// A field's value has the wrong type or format.
     #[error("the genesis cannot be read: {name} is {value}: {rule}")]
     Field {
-        /// The key.
+        /// The field's key.
         name: String,
-        /// Its value, as JSON.
+        /// The field's value, as JSON.
         value: String,
-        /// What it must be.
+        /// The rule that the value violates.
         rule: Rule,
     },
-    /// No name.
+    /// The chain id is empty.
     #[error("chain_id is empty: give the chain a name")]
     NoChainId,
-    /// The start time does not fit.
+    /// The start time is out of range.
     #[error("start_time {0} is out of range: it must be after 1970 and before 2262")]
     StartTime(String),
-    /// Heights begin at one.
+    /// The initial height is zero.
     #[error("initial_height must be at least 1")]
     InitialHeight,
-    /// Nobody may propose.
+    /// The proposer address is empty.
     #[error("proposer_address is empty: give the base64 address of the proposer's key")]
     NoProposer,
-    /// Epochs must have a length.
+    /// The epoch length is zero.
     #[error("da_epoch_forced_inclusion must be at least 1")]
     Epoch,
 }
 
-/// What the value of a field must be.
+/// A format requirement for the value of a genesis field.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rule {
-    /// A string.
+    /// The value must be a string.
     #[error("it must be text")]
     Text,
     #[error("it must be a time like \"2025-01-02T03:04:05Z\", with its zone")]
     Time,
-    /// A time in place of a number: this one.
+    /// The value is a number but must be a time string. Contains the equivalent string.
     #[error("write it as {0:?}")]
     TimeNot(String),
     #[error("it must be a whole number from zero, without quotes")]
     Number,
-    /// Bytes.
+    /// The value must be a base64 string.
     #[error("it must be base64")]
     Base64,
 }
 
-/// `genesis.json` as it is written.
+/// The JSON representation of `genesis.json`.
 #[serde_with::serde_as]
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -109,7 +110,7 @@ struct GenesisFile {
     chain_id: String,
     start_time: jiff::Timestamp,
     initial_height: u64,
-    /// ev-node writes null where it has no key.
+    /// ev-node writes `null` here if it has no signing key.
     #[serde_as(as = "Option<serde_with::base64::Base64>")]
     proposer_address: Option<Vec<u8>>,
     #[serde(default)]
@@ -118,12 +119,12 @@ struct GenesisFile {
     da_epoch_forced_inclusion: u64,
 }
 
-/// ev-node's default; files older than forced inclusion do not have the key.
+/// Returns ev-node's default epoch length, for files that predate forced inclusion.
 const fn default_epoch() -> u64 {
     50
 }
 
-/// Reads the file as it should be. Only when that fails it is looked at field by field, for the name of the one at fault.
+/// Parses the file. If parsing fails, checks each field so that the error can name the invalid one.
 fn read(text: &str) -> Result<GenesisFile, GenesisError> {
     let error = match serde_json::from_str(text) {
         Ok(file) => return Ok(file),
@@ -141,7 +142,8 @@ fn read(text: &str) -> Result<GenesisFile, GenesisError> {
             return Err(GenesisError::Field { name: name.clone(), value: value.to_string(), rule });
         }
     }
-    // Go's JSON knows no letter case. Of two spellings of one key nobody knows which is meant.
+    // Go matches JSON keys case-insensitively, so retry with lower-case keys. Two keys that differ only in
+    // case are ambiguous and remain an error.
     if lowercase == fields || lowercase.len() != count {
         return Err(error);
     }
@@ -149,13 +151,13 @@ fn read(text: &str) -> Result<GenesisFile, GenesisError> {
         .map_err(|error| GenesisError::Malformed(error.to_string()))
 }
 
-/// What a field must be, when its value is something else.
+/// Returns the rule that a field's value violates, if any.
 fn broken_rule(name: &str, value: &Value) -> Option<Rule> {
     let is_time = |text: &str| text.parse::<jiff::Timestamp>().is_ok();
     let (holds, rule) = match name {
         "chain_id" => (value.is_string(), Rule::Text),
         "start_time" => match value.as_i64() {
-            Some(number) => return Some(Rule::TimeNot(instant(number))),
+            Some(number) => return Some(Rule::TimeNot(format_unix_time(number))),
             None => (value.as_str().is_some_and(is_time), Rule::Time),
         },
         "initial_height" | "da_start_height" | "da_epoch_forced_inclusion" => (value.is_u64(), Rule::Number),
@@ -168,20 +170,23 @@ fn broken_rule(name: &str, value: &Value) -> Option<Rule> {
     (!holds).then_some(rule)
 }
 
-/// The time that a number stands for: nanoseconds, or seconds where those would be in 1970.
-fn instant(number: i64) -> String {
+/// Formats a Unix timestamp as a time string. Small numbers are read as seconds, all others as nanoseconds.
+fn format_unix_time(number: i64) -> String {
     let seconds = jiff::Timestamp::from_second(number).ok().filter(|_| number.unsigned_abs() < 1 << 40);
     let time = seconds.unwrap_or_else(|| jiff::Timestamp::from_nanosecond(number.into()).unwrap_or_default());
     time.to_string()
 }
 
 impl Genesis {
-    /// Reads `genesis.json` and validates it. A missing `da_epoch_forced_inclusion` is 50 and a
-    /// missing `da_start_height` 0, as in ev-node, and keys may have any letter case; unknown keys are refused.
+    /// Parses and validates `genesis.json`.
+    ///
+    /// As in ev-node, `da_epoch_forced_inclusion` defaults to 50, `da_start_height` defaults to 0, and keys
+    /// are case-insensitive.
     ///
     /// # Errors
     ///
-    /// `GenesisError`, naming the key.
+    /// Returns an error if the JSON is malformed, a key is missing or unknown, or a value is invalid. The
+    /// error names the key.
     pub fn from_json(text: &str) -> Result<Self, GenesisError> {
         let file = read(text.trim_start_matches('\u{feff}'))?;
         let nanos = u64::try_from(file.start_time.as_nanosecond())
@@ -198,11 +203,11 @@ impl Genesis {
         Ok(genesis)
     }
 
-    /// Writes `genesis.json`, indented, as ev-node reads it.
+    /// Serialises the genesis as indented JSON that ev-node can read.
     ///
     /// # Errors
     ///
-    /// As `validate`: what cannot be read again is not written.
+    /// Returns an error if `validate` fails, because such a file could not be read back.
     pub fn to_json(&self) -> Result<String, GenesisError> {
         self.validate()?;
         let file = GenesisFile {
@@ -217,11 +222,11 @@ impl Genesis {
         serde_json::to_string_pretty(&file).map_err(|error| GenesisError::Malformed(error.to_string()))
     }
 
-    /// Checks the values.
+    /// Checks that all values are in range.
     ///
     /// # Errors
     ///
-    /// The first rule that is broken.
+    /// Returns an error for the first invalid field.
     pub fn validate(&self) -> Result<(), GenesisError> {
         if self.chain_id.is_empty() {
             return Err(GenesisError::NoChainId);

@@ -1,9 +1,11 @@
-//! What the leader's engine made of a committed block, for the engines of the other members.
+//! Build hints, which save the followers' engines from rebuilding a committed block.
 //!
-//! An engine that can verify a built block executes it once, and one that has to build it executes it twice. The leader's
-//! engine sends a hint to Raft as soon as it has built a block, Raft sends it to the other members, and their engines verify.
-//! The committed block alone decides: an engine without a hint, or with a wrong one, builds by itself. A lost hint is not
-//! repeated.
+//! An engine executes a block twice if it has to build the block, but only once if it can verify an already
+//! built one. The leader's engine therefore sends a hint to Raft as soon as it has built a block, and Raft
+//! forwards the hint to the other members.
+//!
+//! Hints are only an optimisation. If a hint is missing or wrong, the engine builds the block from the
+//! committed transactions. Lost hints are not resent.
 
 use actix::Message;
 use bytes::Bytes;
@@ -11,33 +13,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Hash, Height};
 
-/// Most bytes of a hint.
+/// Maximum size of a hint in bytes.
 pub const MAX_HINT: usize = 32 << 10;
 
-/// What is known of a built block besides its transactions.
+/// The parts of a block built by the leader's engine, other than the transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuildHint {
     /// The height of the committed block.
     pub height: Height,
-    /// Its header hash.
+    /// The header hash of the committed block.
     pub block: Hash,
-    /// In the engine's own format; `None`: the leader has no hint for this block, and no member waits for one.
+    /// The hint in the engine's own format. `None` if the leader has no hint, so that members do not wait for
+    /// one.
     pub built: Option<Bytes>,
 }
 
 impl BuildHint {
-    /// Removes what is too long.
+    /// Discards `built` if it exceeds `MAX_HINT`.
     pub fn shorten(&mut self) {
         self.built.take_if(|built| built.len() > MAX_HINT);
     }
 }
 
-/// Send a hint to the other members. The engine notifies Raft, which drops it unless this node leads.
+/// Send a hint to the other members. Sent by the engine to Raft, which drops it unless this node is the
+/// leader.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ShareHint(pub BuildHint);
 
-/// The leader has sent a hint. Raft notifies the engine.
+/// A hint arrived from the leader. Sent by Raft to the engine.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct HintShared(pub BuildHint);

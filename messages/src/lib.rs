@@ -1,7 +1,8 @@
-//! Chain types, wire formats and every message the actors of Baton exchange.
+//! Chain types, wire formats and the messages that Baton's actors exchange.
 //!
-//! Nouns and verbs, no logic: what an actor says and hears is here, what it does is in the
-//! `actors` crate. One file per conversation.
+//! This crate defines the messages, with one module per protocol. Their handlers are in the `actors` crate.
+//! Codes in parentheses refer to the promises in `docs/architecture.md` (P1 to P10) and to the failure modes
+//! in `docs/hazards.md` (such as A6).
 
 pub mod chain;
 pub mod cluster;

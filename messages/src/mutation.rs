@@ -1,10 +1,11 @@
-//! Planted bugs, which show that the simulation finds what it looks for.
+//! Deliberate bugs (mutations) that prove that the simulation detects the failures it checks for.
 //!
-//! A mutation changes one named line of production code. It exists under the feature `mutations`
-//! only, which builds without debug assertions refuse; elsewhere [`planted`] is the constant
-//! `false`, and nothing is left of it. Which one is planted is said per thread, so that simulated
-//! runs with different ones go on beside each other. Production code asks [`planted`] and nobody
-//! else does: no check, fake or fault may know.
+//! Each mutation changes one line of production code. Mutations exist only with the `mutations` feature,
+//! which compiles only with debug assertions. Without the feature, [`planted`] is a constant `false` and the
+//! mutated code is optimised away.
+//!
+//! The active mutation is thread-local, so simulations with different mutations can run in parallel. Only
+//! production code may call [`planted`]. Checks, fakes and fault injectors must not depend on it.
 
 #[cfg(all(feature = "mutations", not(debug_assertions)))]
 compile_error!("`mutations` plants bugs: build without it, or with debug assertions (a test profile)");
@@ -20,7 +21,7 @@ macro_rules! mutations {
         }
 
         impl Mutation {
-            /// All of them.
+            /// All mutations.
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
             #[must_use]
@@ -28,7 +29,7 @@ macro_rules! mutations {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// The file whose line it changes.
+            /// Returns the path of the file that the mutation changes.
             #[must_use]
             pub const fn place(self) -> &'static str {
                 match self { $(Self::$variant => $place,)* }
@@ -143,7 +144,7 @@ mutations! {
 }
 
 impl Mutation {
-    /// The one with this name.
+    /// Looks up a mutation by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|mutation| mutation.name() == name)
@@ -156,7 +157,7 @@ impl fmt::Display for Mutation {
     }
 }
 
-/// Whether this bug is planted. Never, in a build without `mutations`.
+/// Returns whether the mutation is active, which is never the case without the `mutations` feature.
 #[cfg(not(feature = "mutations"))]
 #[inline(always)]
 #[must_use]
@@ -169,20 +170,20 @@ thread_local! {
     static PLANTED: std::cell::Cell<Option<Mutation>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether this bug is planted on this thread.
+/// Returns whether the mutation is active on this thread.
 #[cfg(feature = "mutations")]
 #[must_use]
 pub fn planted(mutation: Mutation) -> bool {
     PLANTED.get() == Some(mutation)
 }
 
-/// Plants a bug on this thread, or removes it.
+/// Sets or clears the active mutation of this thread.
 #[cfg(feature = "mutations")]
 pub fn plant(mutation: Option<Mutation>) {
     PLANTED.set(mutation);
 }
 
-/// Gives a new thread what is planted on this one: the returned function is called there.
+/// Captures this thread's active mutation. Call the returned function on a new thread to activate it there.
 pub fn inherit() -> impl FnOnce() + Send + 'static {
     #[cfg(feature = "mutations")]
     let planted = PLANTED.get();

@@ -1,8 +1,8 @@
-//! The conversation with the peer-to-peer actor: gossip, exchange, peers.
+//! Messages to and from the peer-to-peer actor: gossip, the exchange protocol and peer management.
 //!
-//! Gossip comes in as a question: the verdict says whether it is forwarded and how its sender is
-//! scored. Ranges are asked for and come with the peer that gave each item, so that whoever
-//! checks them can report it. The same history is served to others from the store.
+//! The actor passes each gossiped item to the syncer, whose verdict decides whether the item is forwarded and
+//! how its sender is scored. Fetched items are returned with the peer that sent them, so that the caller can
+//! report invalid ones. The actor also serves the stored chain to other peers.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,18 +14,20 @@ use crate::chain::{Block, P2pData, P2pSignedHeader, SignedHeader};
 use crate::types::{Grant, Hash, Height, Term};
 use crate::wire::p2p::Service;
 
-/// Most items that [`FetchHeaders`] and [`FetchData`] ask for. They are split into requests of at
-/// most [`crate::wire::exchange::MAX_AMOUNT`] over several peers.
+/// Maximum number of items in a [`FetchHeaders`] or [`FetchData`] request.
+///
+/// The range is split among several peers, in requests of at most [`crate::wire::exchange::MAX_AMOUNT`]
+/// items.
 pub const MAX_FETCH: u64 = 1024;
-/// Most answers to a [`FetchHead`].
+/// Maximum number of headers in the reply to a [`FetchHead`].
 pub const MAX_HEADS: usize = 4;
 
-/// Identifies a peer: its libp2p id in base58. At most [`PeerId::MAX_LEN`] bytes.
+/// A libp2p peer id in base58, at most [`PeerId::MAX_LEN`] bytes long.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub Arc<str>);
 
 impl PeerId {
-    /// The longest text of an id; the multihash has at most 42 bytes.
+    /// Maximum length of an id's text. The underlying multihash has at most 42 bytes.
     pub const MAX_LEN: usize = 64;
 }
 
@@ -47,17 +49,17 @@ impl fmt::Debug for PeerId {
     }
 }
 
-/// A header or data, as gossip and exchange carry it.
+/// A header or block data, as sent in gossip and in the exchange protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
-    /// A signed header and where it may be on DA.
+    /// A signed header with its DA height hint.
     Header(Arc<P2pSignedHeader>),
-    /// The data of a block and where it may be on DA.
+    /// Block data with its DA height hint.
     Data(Arc<P2pData>),
 }
 
 impl Item {
-    /// Which service carries it.
+    /// Returns the service that carries the item.
     #[must_use]
     pub const fn service(&self) -> Service {
         match self {
@@ -66,7 +68,7 @@ impl Item {
         }
     }
 
-    /// What it takes in memory, about.
+    /// Returns the item's approximate size in memory.
     #[must_use]
     pub fn weight(&self) -> usize {
         match self {
@@ -75,7 +77,7 @@ impl Item {
         }
     }
 
-    /// The height it says it belongs to; zero for data without metadata.
+    /// Returns the height that the item claims, or zero for data without metadata.
     #[must_use]
     pub fn height(&self) -> Height {
         match self {
@@ -85,244 +87,245 @@ impl Item {
     }
 }
 
-/// Tell the network about a block: its header, then its data.
+/// Gossip a block: first its header, then its data.
 ///
-/// The executor says it of a block that is committed, signed and executed here (P10), in the
-/// order of heights. The first one of a grant lets the blocks before it be told again: the leader
-/// before may not have come to it. Replies when the messages are handed to the network, which
-/// keeps nothing for peers that come later: they ask.
+/// Sent by the executor in height order, for blocks that are committed, signed and executed on this node
+/// (P10). The first block of a grant also republishes the blocks before it, because the previous leader may
+/// not have published them. The reply is sent once the messages are passed to the network. Gossip is not
+/// stored, so peers that connect later must request the block.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), NotPublished>")]
 pub struct PublishBlock {
-    /// The term in which the caller may produce.
+    /// The caller's grant.
     pub grant: Grant,
     /// The header with its signature.
     pub signed: Arc<SignedHeader>,
-    /// The block with the same header.
+    /// The block that belongs to `signed`.
     pub block: Arc<Block>,
 }
 
-/// Tell the newest blocks again that are signed and executed here.
+/// Republish the newest blocks that are signed and executed on this node.
 ///
-/// The executor says it when its grant begins: what the leader before made may not have been
-/// told (hazard of a failover between commit and gossip).
+/// Sent by the executor at the start of its grant, because the previous leader may have failed between
+/// committing and gossiping a block.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), NotPublished>")]
 pub struct PublishTail {
-    /// The term in which the caller may produce.
+    /// The caller's grant.
     pub grant: Grant,
 }
 
-/// Why a block was not told. It stays in the store, where peers can ask for it.
+/// The reason why a block was not gossiped. Peers can still request a committed block from the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPublished {
-    /// The grant is over: another term has begun.
+    /// The grant has expired, because a newer term has begun.
     #[error("not published: the grant is of term {}, the node is in term {term}", grant.term)]
     StaleGrant {
         /// The caller's grant.
         grant: Grant,
-        /// The newest term known here.
+        /// The newest term that this node knows.
         term: Term,
     },
-    /// A message is larger than peers take; the block travels by exchange only.
+    /// A message exceeds the gossip size limit. Peers can get the block only through the exchange protocol.
     #[error("not gossiped: {bytes} bytes exceed the limit of {limit}; peers can request the block")]
     TooLarge {
-        /// Bytes of the larger message.
+        /// The size of the larger of the two messages.
         bytes: usize,
         limit: usize,
     },
-    /// Another block stands at its height here, or none: nothing that is not committed is told (P1).
+    /// This node has not committed the block. Only committed blocks may be published (P1).
     #[error("not published: height {height} is not committed here with the hash {hash}")]
     NotCommitted {
         height: Height,
         /// The block's hash.
         hash: Hash,
     },
-    /// The network took none of it.
+    /// The network layer accepted none of the messages.
     #[error("not published: {0}")]
     Network(String),
 }
 
-/// What is to become of a gossiped item.
+/// The decision about a gossiped item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is as it should be and new: forward it, and think well of its sender.
+    /// The item is valid and new. Forward it and raise the sender's score.
     Accept,
-    /// It is known, old, or cannot be judged yet: do not forward it, nobody is to blame.
+    /// The item is known, old or not verifiable yet. Do not forward it, and do not penalise the sender.
     Ignore,
-    /// Nobody honest sends it: do not forward it, and lower the sender's score.
+    /// No honest peer sends such an item. Do not forward it, and lower the sender's score.
     Reject,
 }
 
-/// Judge an item that a peer gossiped.
+/// Validate an item that a peer gossiped. Sent by the peer-to-peer actor to the syncer.
 ///
-/// The actor asks the syncer. The item is decoded, of this chain, not seen before and not too far in the future;
-/// a header's signature fits the key that it names, which may be anybody's. The proposer, the
-/// order and what else the chain knows are the syncer's to check. Answer soon: at most
-/// [`MAX_JUDGED`] questions are open, what comes beyond is ignored, and so is one without an
-/// answer after a few seconds. Headers come before their data from an honest publisher, but
-/// messages may overtake each other.
+/// The actor has already checked that the item decodes, belongs to this chain, is new, and is not too far in
+/// the future. It has also verified a header's signature against the key in the header, which can be any key.
+/// The syncer must check the proposer, the order, and everything else that depends on the chain.
+///
+/// The syncer must reply quickly. At most [`MAX_JUDGED`] requests are pending, and further items are ignored.
+/// An item is also ignored if its reply takes more than a few seconds.
+///
+/// An honest publisher sends a header before its data, but the messages may arrive in either order.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Verdict")]
 pub struct Gossiped {
-    /// Who forwarded it to this node: not necessarily who published it.
+    /// The peer that forwarded the item to this node. It may differ from the publisher.
     pub peer: PeerId,
-    /// Who published it, and is to blame for what nodes of ev-node forward unseen.
+    /// The peer that published the item. It is penalised for defects that ev-node forwards without checking.
     pub publisher: PeerId,
-    /// What it is; its encoding has at most [`crate::wire::p2p::MAX_PUBSUB_RPC`] bytes.
+    /// The item. Its encoding has at most [`crate::wire::p2p::MAX_PUBSUB_RPC`] bytes.
     pub item: Item,
 }
 
-/// Most [`Gossiped`] questions that are open at a time.
+/// Maximum number of pending [`Gossiped`] requests.
 pub const MAX_JUDGED: usize = 64;
 
-/// An item and the peer that gave it.
+/// An item and the peer that sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Given<T> {
-    /// Who gave it.
     pub peer: PeerId,
     pub item: Arc<T>,
 }
 
-/// Items of ascending heights without a gap, beginning with the first that was asked for.
-/// Fewer than were asked for, but never none.
+/// Fetched items with consecutive heights, starting at the first requested height.
 ///
-/// Checked by the actor: decodable, of this chain, of the expected heights, linked within what one
-/// peer gave in one answer. Everything else is the caller's to check; see [`ReportPeer`].
+/// The list may be shorter than requested, but is never empty. The actor has checked that the items decode,
+/// belong to this chain and have the expected heights. It checks hash links only within one reply from one
+/// peer. The caller must check everything else, and report invalid items with [`ReportPeer`].
 pub type Fetched<T> = Vec<Given<T>>;
 
-/// The members of a cluster are each other's peers. Says where this one's network is reached, and the
-/// reply is where those of the other members are, as they said: multiaddresses that end in
-/// `/p2p/<id>`, of at most [`MAX_ADDRESS`] bytes. The peer-to-peer actor asks Raft every few seconds.
+/// Exchange peer-to-peer addresses with the other cluster members, so that members connect to each other as
+/// peers.
+///
+/// Sent by the peer-to-peer actor to Raft every few seconds. The reply has the addresses that the other
+/// members reported. Each is a multiaddress that ends in `/p2p/<id>` and has at most [`MAX_ADDRESS`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<String>")]
 pub struct MeetMembers {
-    /// Where this node listens.
+    /// This node's listen addresses.
     pub own: Vec<String>,
 }
 
-/// Most bytes of an address that members tell each other.
+/// Maximum length of an address exchanged between members, in bytes.
 pub const MAX_ADDRESS: usize = 256;
 
-/// Ask peers for the headers from a height upwards.
+/// Fetch a range of headers from peers. The reply arrives within a minute.
 ///
-/// Replies within a minute. Ranges of 64 are asked for from several peers at once; a peer that is
-/// slow, or whose answer is wrong, is replaced by another one, and the answer ends where nobody
-/// had more. The total of an answer is bounded by [`MAX_FETCHED_BYTES`].
+/// Ranges of 64 headers are requested from several peers in parallel. If a peer is slow or sends an invalid
+/// reply, another peer is tried. The result ends at the first height that no peer has. Its size is limited by
+/// [`MAX_FETCHED_BYTES`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Fetched<P2pSignedHeader>, FetchError>")]
 pub struct FetchHeaders {
-    /// The first height, not zero.
+    /// The first height, which must not be zero.
     pub from: Height,
-    /// How many; more than [`MAX_FETCH`] are cut to it.
+    /// The number of headers, capped at [`MAX_FETCH`].
     pub count: u64,
 }
 
-/// Ask peers for the data of the blocks from a height upwards; as [`FetchHeaders`].
+/// Fetch the data of a range of blocks from peers. Works like [`FetchHeaders`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Fetched<P2pData>, FetchError>")]
 pub struct FetchData {
-    /// The first height, not zero.
+    /// The first height, which must not be zero.
     pub from: Height,
-    /// How many; more than [`MAX_FETCH`] are cut to it.
+    /// The number of blocks, capped at [`MAX_FETCH`].
     pub count: u64,
 }
 
-/// Bytes of encoded items in one answer to [`FetchHeaders`] or [`FetchData`], at the most. One
-/// item is always let through.
+/// Maximum encoded size of the reply to [`FetchHeaders`] or [`FetchData`], in bytes.
+///
+/// A single item is returned even if it is larger.
 pub const MAX_FETCHED_BYTES: usize = 64 << 20;
 
-/// Ask up to [`MAX_HEADS`] peers for the newest header they have.
+/// Request the newest header from up to [`MAX_HEADS`] peers.
 ///
-/// Replies with what came within a few seconds, highest first; an answer is as far checked as a
-/// [`Gossiped`] one. A head is a hint: the range up to it is the proof.
+/// The reply has the headers that arrived within a few seconds, highest first. They have passed the same
+/// checks as a [`Gossiped`] item. Treat a head as a hint until the range up to it has been verified.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Fetched<P2pSignedHeader>, FetchError>")]
 pub struct FetchHead;
 
-/// Ask peers, one after the other, for the item with this hash: a header's hash, or
-/// [`crate::chain::Data::hash`].
+/// Fetch an item by hash, trying one peer after another.
 ///
-/// The answer has that hash. Peers that run ev-node know hashes of their newest blocks only.
+/// The hash is a header hash or a [`crate::chain::Data::hash`], and the returned item is checked against it.
+/// Peers that run ev-node can look up only their newest blocks by hash.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(PeerId, Item), FetchError>")]
 pub struct FetchByHash {
-    /// Headers or data.
     pub service: Service,
     /// The hash, 32 bytes.
     pub hash: Bytes,
 }
 
-/// Why nothing was fetched.
+/// The reason why a fetch returned nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
-    /// No peer is connected that serves this chain and is fit to be asked; wait for
-    /// [`PeerChanged`].
+    /// No usable peer for this chain is connected. Wait for [`PeerChanged`].
     #[error("no peer to ask")]
     NoPeers,
-    /// Peers answered, and none of them has it.
+    /// The queried peers replied, but none has the item.
     #[error("none of {asked} peers has it")]
     NotFound {
-        /// How many were asked.
+        /// The number of queried peers.
         asked: usize,
     },
-    /// Too many requests are on their way; ask again when one is answered.
+    /// Too many requests are in flight. Retry once one has completed.
     #[error("{limit} requests are already in flight")]
     Busy { limit: usize },
-    /// Those that were asked failed or were too slow.
+    /// All queried peers failed or timed out.
     #[error("no peer sent it: {0}")]
     Failed(String),
 }
 
-/// What a peer did.
+/// The severity of a peer's misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offence {
-    /// It gave something that nobody honest gives: the connection is closed, and none is taken
-    /// from it or made to it for a while.
+    /// The peer sent something that no honest peer sends. It is disconnected and temporarily banned.
     Lie,
-    /// What it gave was of no use, which may be nobody's fault: it is asked after others.
+    /// The peer's reply was useless, which may not be its fault. Other peers are preferred for later
+    /// requests.
     Useless,
 }
 
-/// A peer gave something that turned out wrong. A hint: nothing is answered.
+/// Report a peer that sent an invalid or useless item. There is no reply.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct ReportPeer {
     pub peer: PeerId,
-    /// How bad it is.
     pub offence: Offence,
-    /// What it was, for the log; at most a few hundred bytes.
+    /// A description for the log, at most a few hundred bytes long.
     pub reason: String,
 }
 
-/// A peer that speaks this chain's protocols came, or a connected peer went. A hint: ask.
+/// A peer that serves this chain connected, or a peer disconnected.
 ///
-/// The actor tells the gatherer, which asks at once instead of after a pause.
+/// Sent by the peer-to-peer actor to the peer sync actor, which then fetches immediately instead of waiting
+/// for its next attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct PeerChanged {
     pub peer: PeerId,
-    /// It came.
+    /// True if the peer connected, false if it disconnected.
     pub connected: bool,
-    /// How many are connected now and serve this chain.
+    /// The number of connected peers that serve this chain.
     pub serving: usize,
 }
 
-/// Ask for this node's place in the network.
+/// Get this node's peer id, addresses and peers.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "NetView")]
 pub struct GetNetInfo;
 
-/// This node in the network.
+/// This node's peer id, addresses and peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NetView {
-    /// Its peer id.
     pub id: String,
-    /// Its addresses, each ending in `/p2p/<id>`.
+    /// The listen addresses, each ending in `/p2p/<id>`.
     pub listen_addresses: Vec<String>,
-    /// Who is connected, by id.
+    /// The connected peers, sorted by id.
     pub peers: Vec<PeerView>,
-    /// Those that are configured, not connected and dialled again and again.
+    /// The configured peers that are not connected. The node keeps redialling them.
     pub waiting_for: Vec<String>,
 }
 
@@ -330,16 +333,16 @@ pub struct NetView {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerView {
     pub id: PeerId,
-    /// Addresses at which it is reached or says to listen.
+    /// The peer's observed and advertised addresses.
     pub addresses: Vec<String>,
-    /// This node dialled it.
+    /// Whether this node dialled the peer.
     pub outbound: bool,
-    /// It speaks this chain's exchange protocols.
+    /// Whether the peer supports this chain's exchange protocols.
     pub serves: bool,
-    /// It subscribed to this chain's gossip.
+    /// Whether the peer is subscribed to this chain's gossip.
     pub subscribed: bool,
-    /// From -100 to 100; it begins with 0 and is dropped at -100.
+    /// The peer's score, from -100 to 100. It starts at 0, and the peer is disconnected at -100.
     pub score: i32,
-    /// The program it says to be.
+    /// The software name that the peer reports.
     pub agent: String,
 }

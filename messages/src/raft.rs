@@ -1,7 +1,7 @@
-//! The conversation with Raft.
+//! Messages to and from the Raft actor.
 //!
-//! The executor proposes blocks, the DA submitter and the executor record what became of
-//! them. Raft tells everybody what was applied and who leads.
+//! The executor proposes blocks. The executor and the DA submitter also record signatures and DA progress in
+//! the log. Raft notifies the other actors of applied entries and of leadership changes.
 
 use std::sync::Arc;
 
@@ -11,57 +11,57 @@ use crate::chain::Block;
 use crate::command::{Command, ForcedPosition, HeaderSignature, Refusal};
 use crate::types::{Grant, LogIndex, Member, MemberId, Role, Term, Tip};
 
-/// Replicate a block and reply once a quorum holds it and it is applied here.
+/// Replicate a block, and reply once it is committed and applied on this node.
 ///
-/// The executor asks Raft; one proposal is in flight at a time. After `Unknown` or a timeout
-/// the block may still be committed: learn the tip, then propose the same bytes or none.
+/// Sent by the executor to Raft, one proposal at a time. After `Unknown` or a timeout the block may still be
+/// committed. The caller must then read the tip, and may propose only the same block again at that height.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Committed, ProposeError>")]
 pub struct ProposeBlock {
-    /// The term in which the proposer may produce.
+    /// The proposer's grant.
     pub grant: Grant,
-    /// The block to agree on.
     pub block: Arc<Block>,
-    /// The signature of the block before, if it is not in the log yet.
+    /// The signature of the previous block, if it is not in the log yet.
     pub tail: Option<HeaderSignature>,
     /// The forced-inclusion position after the block.
     pub forced: ForcedPosition,
 }
 
-/// The block stands in the chain: it survives the loss of any minority.
+/// The block is committed, and survives the loss of any minority of voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// The block's place, now the tip.
+    /// The new tip, which is the proposed block.
     pub tip: Tip,
-    /// The log entry that carried it.
+    /// The index of the log entry that contains the block.
     pub index: LogIndex,
 }
 
-/// Why a proposal has no success to report.
+/// The reason why a proposal failed or could not be confirmed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Nothing was stored, signed or told to anyone: refused before the append.
+    /// The proposal was rejected before the append. Nothing was stored, signed or published.
     #[error("rejected before the append in term {term}: {reason}")]
     NotLeader {
-        /// The term Raft is in.
+        /// Raft's current term.
         term: Term,
         reason: String,
     },
-    /// The log holds something else; the proposal does not extend the tip.
+    /// The proposal was refused when it was applied, because it does not extend the tip.
     #[error("refused when applied ({refusal:?}): the tip is {tip}")]
     Refused {
-        /// Which rule.
+        /// The rule that the proposal violated.
         refusal: Refusal,
         /// The last committed block.
         tip: Tip,
     },
-    /// The leader's lease is over; try again when a quorum answers.
+    /// The leader's lease has expired. Try again once a quorum responds.
     #[error("no quorum acknowledges this leader now")]
     NoQuorum,
-    /// Blocks would fill the disks of members without which there is no quorum. Nothing was appended; ask again.
+    /// Members that are needed for a quorum are running out of disk space. Nothing was appended. Try again
+    /// later.
     #[error("the disks of {0} are full, and the other voters are no quorum: free space there")]
     NoRoom(String),
-    /// It may or may not be committed. Learn the tip before anything else.
+    /// The proposal may or may not be committed. Read the tip before doing anything else.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
     /// Raft has stopped on a storage error.
@@ -69,50 +69,50 @@ pub enum ProposeError {
     Stopped(String),
 }
 
-/// Put a record other than a block into the log.
+/// Append an entry other than a block to the log, and reply once it is applied on this node.
 ///
-/// Replies when it is applied here. Idempotent: repeating a record changes nothing.
+/// Repeating a record has no effect.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), ProposeError>")]
 pub struct Record {
-    /// The term in which the caller may produce.
+    /// The caller's grant.
     pub grant: Grant,
-    /// A signature, a submitted range or an inclusion.
+    /// A header signature, a submitted DA range or an included height.
     pub command: Command,
 }
 
-/// Reply when no proposal is in flight any more.
+/// Wait until no proposal is in flight.
 ///
-/// A new executor asks before it looks at the tip: what the one before proposed is decided then,
-/// and no sibling of it is built (hazard A6).
+/// A new executor sends this before it reads the tip. The previous executor's last proposal is then decided,
+/// so the new executor cannot build a competing block at the same height (hazard A6).
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Settle;
 
-/// The role or the term of this node changed. Raft tells the supervisor; changes may coalesce.
+/// This node's role or term changed. Sent by Raft to the supervisor. Consecutive changes may be coalesced.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct LeadershipChanged {
     pub term: Term,
-    /// What this node is in it.
+    /// This node's role in the term.
     pub role: Role,
-    /// Who leads, when known.
+    /// The leader, if known.
     pub leader: Option<MemberId>,
-    /// The leader of the term before asked for the election of this one: a planned hand-off, not a failure.
+    /// Whether the previous leader triggered this term's election, in a planned hand-off.
     pub handed_over: bool,
 }
 
-/// The first own entry of this term is applied here: everything committed before it is too.
+/// This leader has applied the first entry of its term, and therefore all entries committed in earlier terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct TermApplied {
-    /// The term this node leads.
+    /// The term in which this node leads.
     pub term: Term,
-    /// The tip then.
+    /// The tip after that entry.
     pub tip: Tip,
 }
 
-/// A quorum acknowledges this leader, or stopped doing so (its lease lapsed).
+/// This leader gained or lost its lease. The lease holds while a quorum acknowledges the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct LeaseChanged {
@@ -121,49 +121,50 @@ pub struct LeaseChanged {
     pub held: bool,
 }
 
-/// The store grew or learned something: a hint without a body. Read the store.
+/// New entries were applied to the store. The receiver reads their content from the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Applied {
-    /// The tip now.
+    /// The current tip.
     pub tip: Tip,
 }
 
-/// Blocks were applied here, each with the entry that carried it. Raft tells who keeps a record;
-/// what is lost on the way shows as a gap, and is read from the store.
+/// Blocks were applied on this node. Sent by Raft to actors that keep a record of blocks.
+///
+/// A receiver detects a lost message by the gap in heights, and reads the missing blocks from the store.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BlocksApplied {
-    /// In the order of the log.
+    /// The blocks with the indexes of their log entries, in log order.
     pub blocks: Vec<(LogIndex, Tip)>,
 }
 
-/// Raft has stopped, or runs again. Told to the supervisor (P8).
+/// Raft stopped or is running again. Sent to the supervisor (P8).
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct RaftHealthChanged {
-    /// `None` runs; otherwise why it stopped.
+    /// The reason why Raft stopped. `None` if it is running.
     pub trouble: Option<String>,
 }
 
-/// Ask what Raft knows now.
+/// Get Raft's current state.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "RaftView")]
 pub struct GetRaftView;
 
-/// What Raft knows, taken from the live instance when asked.
+/// Raft's state, read from the running instance at the time of the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftView {
     pub id: MemberId,
     pub role: Role,
     pub term: Term,
-    /// Who leads, when known.
+    /// The leader, if known.
     pub leader: Option<(MemberId, Member)>,
-    /// The last log index here.
+    /// The last index in this node's log.
     pub last_log: LogIndex,
     /// The last index known to be committed.
     pub committed: LogIndex,
-    /// The last index applied here.
+    /// The last index applied on this node.
     pub applied: LogIndex,
     pub voters: Vec<(MemberId, Member)>,
     pub learners: Vec<(MemberId, Member)>,

@@ -1,7 +1,7 @@
-//! What the leader posts to DA, so that every member can show it.
+//! Reports on the leader's DA submissions, so that every member can display them.
 //!
-//! The DA submitter sends reports to Raft, which passes them on to the other members; each member's journal keeps the
-//! newest ones. A report is a hint for people: one that is lost is not repeated.
+//! The DA submitter sends reports to Raft, which forwards them to the other members. Each member's journal
+//! keeps the newest reports. Reports are only informational, so lost ones are not resent.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -9,85 +9,83 @@ use serde::{Deserialize, Serialize};
 use crate::command::Lane;
 use crate::types::{DaHeight, Hash, Height, MemberId, Timestamp};
 
-/// Most commitments in a report.
+/// Maximum number of commitments in a report.
 pub const MAX_COMMITMENTS: usize = 16;
-/// Most bytes of a text in a report.
+/// Maximum length of each string in a report, in bytes.
 const MAX_TEXT: usize = 300;
 
-/// A submission ended, or the DA layer's condition changed.
+/// A submission ended, or the DA layer's health changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub struct DaReport {
-    /// Why blocks do not reach DA; `None`: they do.
+    /// The reason why blocks do not reach DA. `None` if posting works.
     pub trouble: Option<String>,
-    /// The submission that ended; `None`: only `trouble` changed.
+    /// The submission that ended. `None` if only `trouble` changed.
     pub submission: Option<Submission>,
 }
 
-/// One submission to DA, finished or failed.
+/// A successful or failed submission to DA.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submission {
-    /// When it ended.
+    /// The time at which the submission ended.
     pub time: Timestamp,
-    /// Headers or data.
     pub lane: Lane,
-    /// The first block.
+    /// The height of the first block.
     pub from: Height,
-    /// The last block.
+    /// The height of the last block.
     pub to: Height,
-    /// Blobs that were sent; zero when the attempt failed before that.
+    /// The number of blobs sent. Zero if the attempt failed before sending.
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of the blobs.
     pub bytes: u64,
-    /// The configured price per gas; empty: the DA node chooses.
+    /// The configured gas price. Empty if the DA node chooses the price.
     pub gas_price: String,
-    /// What became of it.
     pub outcome: Outcome,
 }
 
-/// How a submission ended.
+/// The result of a submission.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The DA layer included the blobs.
     Included {
-        /// The DA block.
+        /// The height of the DA block that holds the blobs.
         da_height: DaHeight,
-        /// The commitments of the first blobs.
+        /// The commitments of the first blobs, up to `MAX_COMMITMENTS`.
         commitments: Vec<Hash>,
     },
-    /// No answer, or a refusal.
+    /// The DA layer refused the submission or did not reply.
     Failed {
-        /// The `reason` of the failure metric.
+        /// The `reason` label of the failure metric.
         reason: String,
-        /// The error.
+        /// The error message.
         message: String,
     },
 }
 
 impl DaReport {
-    /// Cuts what is longer than a report may be.
+    /// Truncates the strings and the list of commitments to their limits.
     pub fn shorten(&mut self) {
-        self.trouble.iter_mut().for_each(cut);
+        self.trouble.iter_mut().for_each(truncate_text);
         match self.submission.as_mut().map(|submission| (&mut submission.outcome, &mut submission.gas_price))
         {
             Some((Outcome::Included { commitments, .. }, price)) => {
                 commitments.truncate(MAX_COMMITMENTS);
-                cut(price);
+                truncate_text(price);
             }
             Some((Outcome::Failed { reason, message }, price)) => {
-                [reason, message, price].into_iter().for_each(cut)
+                [reason, message, price].into_iter().for_each(truncate_text)
             }
             None => {}
         }
     }
 }
 
-fn cut(text: &mut String) {
+fn truncate_text(text: &mut String) {
     let end = (0..=MAX_TEXT.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     text.truncate(end.unwrap_or_default());
 }
 
-/// A member's DA submitter has reported. Raft notifies the journal, on every member.
+/// A member's DA submitter produced a report. Sent by Raft to the journal on every member.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct DaReported {

@@ -1,8 +1,8 @@
-//! The conversation with the sequencer: transactions in, batches out.
+//! Messages to the sequencer, which queues transactions and provides batches for new blocks.
 //!
-//! RPC and the reaper hand transactions in; the executor is *shown* the next batch, nothing is
-//! taken until the block is committed (hazard B3). What a node that does not lead has accepted it
-//! forwards to the leader (`cluster::ForwardTxs`).
+//! The RPC servers and the reaper submit transactions, and the executor reads the next batch. Transactions
+//! stay in the queue until their block is committed (hazard B3). A node that is not the leader forwards its
+//! accepted transactions to the leader (`cluster::ForwardTxs`).
 
 use std::sync::Arc;
 
@@ -11,70 +11,75 @@ use actix::Message;
 use crate::engine::TxResult;
 use crate::types::{Hash, Height, Place, Tx};
 
-/// Take transactions into this node's durable queue.
+/// Add transactions to this node's durable queue, and reply once they are on disk (*accepted*, P3).
 ///
-/// The reply comes when they are on disk (*accepted*, P3). All or nothing. After a timeout they
-/// may be queued; submitting again is safe.
+/// Either all transactions are queued or none. After a timeout they may have been queued. Submitting them
+/// again is safe.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Vec<Receipt>, SubmitError>")]
 pub struct SubmitTxs {
-    /// The transactions, in the order in which they shall be sequenced.
+    /// The transactions, in sequencing order.
     pub txs: Vec<Tx>,
 }
 
-/// Take transactions that their sender may have posted before, to this node or another one.
+/// Queue transactions that the client may already have posted to this or another node.
 ///
-/// The intake asks. As [`SubmitTxs`], but what was posted first longer ago than the replay window
-/// reaches is refused: nobody knows any more whether it was sequenced (P3, hazard B5).
+/// Sent by the transaction intake. Works like [`SubmitTxs`], but refuses transactions that were first posted
+/// before the start of the replay window. The node cannot detect whether those are already in the chain (P3,
+/// hazard B5).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Posted, SubmitError>")]
 pub struct PostTxs {
-    /// The transactions, in the order in which they shall be sequenced.
+    /// The transactions, in sequencing order.
     pub txs: Vec<Tx>,
-    /// When they were posted first the chain was at least that high, says their sender: it is the
-    /// `since` of an earlier answer. `None`: they are posted for the first time.
+    /// A lower bound on the chain height when the transactions were first posted.
+    ///
+    /// The client copies it from `Posted::since` in an earlier reply. `None` for a first post.
     pub since: Option<Height>,
 }
 
-/// Several posts that arrived together. They share a sync and a reply, in which each has its own result.
+/// Several posts that arrived together. They share one disk sync, and the reply has one result per post.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<Result<Posted, SubmitError>>")]
 pub struct PostEach(pub Vec<PostTxs>);
 
-/// Where do these transactions stand in the replay window? An intake that puts them elsewhere asks, such as into
-/// an engine's pool.
+/// Look up transactions in the replay window.
+///
+/// Sent by an intake that does not use this queue, such as one that submits to the engine's mempool.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Found")]
 pub struct FindTxs(pub Vec<Hash>);
 
-/// Which of these transactions wait in this queue? An app that shows what is pending asks, some seconds after
-/// it posted them: what is being written is not in the queue yet.
+/// Check which of these transactions are in the queue.
+///
+/// Sent by an app that displays pending transactions. The app should wait a few seconds after posting,
+/// because transactions that are still being written are not in the queue yet.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<bool>")]
 pub struct WhichWait(pub Vec<Hash>);
 
-/// Which transactions are in the replay window.
+/// The result of a lookup in the replay window.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    /// The place of each, in order, of those that are there.
+    /// The position of each transaction, in request order. `None` if it is not in the window.
     pub places: Vec<Option<Place>>,
     /// The first height in the window.
     pub window: Height,
-    /// The last one.
+    /// The last height in the window.
     pub seen: Height,
 }
 
-/// What became of posted transactions.
+/// The result of posting transactions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Posted {
-    /// One for each, in order.
+    /// One receipt per transaction, in order.
     pub receipts: Vec<Receipt>,
-    /// None of them is in a block up to here. Whoever posts them again says so.
+    /// A height up to which no block contains any of the transactions. A retry passes it as `PostTxs::since`.
     pub since: Height,
 }
 
 impl Posted {
-    /// These, of which none that is queued is in a block up to this height.
+    /// Creates the result. No block up to `queued_since` may contain any of the queued transactions.
     #[must_use]
     pub fn new(receipts: Vec<Receipt>, queued_since: Height) -> Self {
         let before = receipts.iter().filter_map(|receipt| match receipt {
@@ -86,43 +91,46 @@ impl Posted {
     }
 }
 
-/// What became of one submitted transaction.
+/// The result of submitting one transaction.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Receipt {
-    /// It is in the queue, new or from before.
+    /// The transaction is in the queue, from this or an earlier submission.
     Queued(Hash),
-    /// It is in the chain already, within the replay window.
+    /// The transaction is already in a block within the replay window.
     InChain(Hash, Place),
-    /// The leader's engine has refused it for good, and why. To a member that forwards it again.
+    /// The leader's engine rejected the transaction permanently, for the given reason. Returned to a member
+    /// that forwards it again.
     Dropped(Hash, String),
 }
 
-/// Why nothing was queued.
+/// The reason why no transaction was queued.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
-    /// The queue has no room. Slow down and try again.
+    /// The queue is full. Back off and try again.
     #[error("the queue is full: {txs} transactions, {bytes} bytes")]
     QueueFull {
-        /// Transactions waiting.
+        /// The number of queued transactions.
         txs: usize,
-        /// Bytes waiting.
+        /// The total size of the queued transactions.
         bytes: usize,
     },
-    /// No block will ever hold it.
+    /// A transaction is too large for any block.
     #[error("a transaction of {bytes} bytes exceeds the limit of {limit}")]
     TooLarge {
-        /// Its size.
+        /// The transaction's size.
         bytes: usize,
         limit: usize,
     },
-    /// Empty transactions mean nothing.
+    /// A transaction is empty.
     #[error("the transaction is empty")]
     Empty,
-    /// Not able to accept now; the reason. Try again.
+    /// The node cannot accept transactions at the moment, for the given reason. Try again.
     #[error("not ready: {0}")]
     NotReady(String),
-    /// It is not in the replay window, and was posted first before that begins: it may be in an
-    /// older block. Look there; then post it as a new one or not at all.
+    /// The transaction was first posted before the start of the replay window, so an older block may contain
+    /// it.
+    ///
+    /// The client must search those blocks, and post the transaction as a new one only if it is not there.
     #[error(
         "first posted after height {since}, but duplicates are detected only from block {window} on: search the \
          blocks from {} to {} for it, and post it without since if none has it",
@@ -130,128 +138,133 @@ pub enum SubmitError {
         window.previous()
     )]
     TooOld {
-        /// What the sender said.
+        /// The `since` height that the client sent.
         since: Height,
         /// The first height in the window.
         window: Height,
     },
 }
 
-/// These wait for something else, says the engine, such as an earlier nonce. They are shown in turns beside what is not
-/// among them, so that nothing waits behind them. They were accepted, so they stay: who accepts for an engine that holds
-/// transactions back bounds them before that.
+/// Mark queued transactions as held: the engine cannot include them yet, for example because of a nonce gap.
+///
+/// Batches rotate through the held transactions alongside the others, so held ones do not block the queue.
+/// Held transactions are never evicted, because they were accepted. An intake for such an engine must
+/// therefore limit them before it accepts them.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HoldTxs(pub Vec<Hash>);
 
-/// Show what the next block should hold, in order. Nothing is taken.
+/// Get the transactions for the next block, in order, without removing them from the queue.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Batch")]
 pub struct NextBatch {
-    /// The height of the next block; the queue must have seen everything below it.
+    /// The height of the next block. The sequencer must have processed all lower blocks.
     pub height: Height,
-    /// The most bytes.
+    /// Maximum size of the batch in bytes.
     pub max_bytes: usize,
 }
 
-/// What the next block should hold.
+/// The transactions for the next block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// The transactions, in order.
     pub txs: Vec<Tx>,
-    /// Everything below the asked height has been taken into account. When false, ask again.
+    /// Whether the sequencer has processed all blocks below the requested height. If false, send the request
+    /// again.
     pub current: bool,
 }
 
-/// Drop transactions that the engine will never take. From the executor, after a filter.
+/// Drop transactions that the engine rejected permanently. Sent by the executor after `FilterTxs`.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct DropTxs {
-    /// Their hashes.
     pub hashes: Vec<Hash>,
-    /// What the engine said.
+    /// The engine's reason.
     pub reason: String,
 }
 
-/// Wait until there is something to sequence. The executor asks in lazy mode.
+/// Wait until the queue has transactions. Sent by the executor in lazy mode.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AwaitTxs;
 
-/// How far a transaction should get before the reply.
+/// The stage that a transaction must reach before `AwaitTx` replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// In a committed block.
+    /// The transaction is in a committed block.
     Committed,
     Executed,
 }
 
-/// Wait until a submitted transaction has come that far. The caller sets the timeout.
+/// Wait until a submitted transaction reaches a stage. The caller sets the timeout.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Outcome, AwaitError>")]
 pub struct AwaitTx {
-    /// The transaction.
+    /// The transaction's hash.
     pub hash: Hash,
-    /// How far.
+    /// The stage to wait for.
     pub level: Level,
 }
 
-/// Where a transaction ended up.
+/// The outcome of a transaction that is in the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Where in the chain.
+    /// The transaction's position in the chain.
     pub place: Place,
-    /// The engine's result, at level executed, when the engine keeps it.
+    /// The execution result. Set only for `Level::Executed`, and only if the engine keeps results.
     pub result: Option<TxResult>,
 }
 
-/// Why there is nothing to wait for.
+/// The reason why waiting for a transaction failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AwaitError {
-    /// Neither queued nor in the replay window.
+    /// The transaction is neither in the queue nor in the replay window.
     #[error("this node does not know the transaction")]
     Unknown,
-    /// The engine refused it before it entered a block.
+    /// The engine rejected the transaction before it entered a block.
     #[error("the engine refused the transaction: {0}")]
     Dropped(String),
-    /// It has not come that far in the longest time a request may wait. It stays queued.
+    /// The maximum wait time has passed. The transaction stays in the queue.
     #[error("still waiting; the transaction stays queued")]
     TooLong,
-    /// The node stops. The transaction stays in its queue, and is forwarded after the next start if no leader has taken it.
+    /// The node is stopping. The transaction stays in the queue, and is forwarded after the restart unless a
+    /// leader already has it.
     #[error("the node is stopping; the transaction stays queued")]
     Stopping,
-    /// Too many are waiting.
+    /// Too many requests are already waiting.
     #[error("too many requests are waiting ({0})")]
     TooMany(usize),
 }
 
-/// Ask how full the queue is.
+/// Get the queue's size and limits.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "QueueView")]
 pub struct GetQueueView;
 
-/// Ask how many accepted transactions are in no block that this node has seen. Raft asks, for a leader
-/// that is to remove this member. `None`: the queue cannot be read now.
+/// Count the accepted transactions that are not in any block known to this node.
+///
+/// Sent by Raft on behalf of a leader that is about to remove this member. The reply is `None` if the queue
+/// cannot be read at the moment.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<u64>")]
 pub struct CountAccepted;
 
-/// How full the queue is.
+/// The queue's size and limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueView {
-    /// Transactions waiting.
+    /// The number of queued transactions.
     pub txs: usize,
-    /// Bytes waiting.
+    /// The total size of the queued transactions.
     pub bytes: usize,
-    /// Most transactions.
+    /// The limit on `txs`.
     pub max_txs: usize,
-    /// Most bytes.
+    /// The limit on `bytes`.
     pub max_bytes: usize,
-    /// Requests waiting for an outcome.
+    /// The number of requests that wait for an outcome.
     pub waiting: usize,
-    /// Transactions remembered in the replay window.
+    /// The number of transactions in the replay window.
     pub window: usize,
 }
 
-/// The results of an executed block, for those who wait (from the engine).
+/// The engine's per-transaction results for an executed block, shared among the waiting requests.
 pub type Results = Arc<Vec<TxResult>>;

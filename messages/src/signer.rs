@@ -1,7 +1,7 @@
-//! The conversation with the signer: the key and its double-sign guard (P2).
+//! Messages to the signer, which holds the key and the double-sign guard (P2).
 //!
-//! The signer takes only things it can check: a committed header, an envelope around a header
-//! it signed, data of a block. It never signs bytes it was merely given.
+//! The signer never signs arbitrary bytes. It signs only values that it can check: a committed header, the DA
+//! envelope of a header that it signed, and the data of a block.
 
 use std::sync::Arc;
 
@@ -13,154 +13,159 @@ use crate::types::{Grant, Hash, Height};
 
 /// Sign the header of a committed block.
 ///
-/// Replies after the guard {chain, height, hash} is on disk. The same header again gives the
-/// same signature; another header at a guarded height is refused, always.
+/// The signer writes the chain id, height and hash to the guard before it signs. Repeating the request
+/// returns the same signature. A different header at the guarded height is always refused.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Bytes, SignError>")]
 pub struct SignHeader {
-    /// The term in which the caller may produce.
+    /// The caller's grant.
     pub grant: Grant,
     /// The committed block.
     pub block: Arc<Block>,
 }
 
-/// Sign the DA envelope around a signed header. The header's own signature is checked first.
+/// Sign the DA envelope for a signed header. The signer first verifies the header's own signature.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Bytes, SignError>")]
 pub struct SignEnvelope {
     pub signed: Arc<SignedHeader>,
 }
 
-/// Sign a block's data for DA. The block must not be above the guard.
+/// Sign a block's data for DA. The block's height must not exceed the guard's height.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Bytes, SignError>")]
 pub struct SignData {
     pub block: Arc<Block>,
 }
 
-/// Sign a committed header again, whose signature was lost with the disks that had it.
+/// Sign a committed header again, because all copies of its signature were lost.
 ///
-/// The proof that it is the one of its height is the header above, which this identity has signed: it names its parent.
-/// That header must not be above the guard. Ed25519 gives the same signature as the first time.
+/// The child header proves that `header` belongs to the chain: the child is signed with this key and contains
+/// the hash of `header`. The child's height must not exceed the guard's height. Ed25519 is deterministic, so
+/// the new signature equals the lost one.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Bytes, SignError>")]
 pub struct SignAgain {
     pub header: Arc<Header>,
-    /// The next one.
+    /// The header at the next height.
     pub child: Arc<SignedHeader>,
 }
 
-/// Take note of a header that this identity has signed elsewhere.
+/// Advance the guard to a header that another member signed with the same key.
 ///
-/// A member that follows tells its guard which signatures are in the log, so that it can sign
-/// the tail when it leads. The signature is checked, it is the proof. Only the newest matters:
-/// the heights between may be left out. When it replies the guard is on disk.
+/// A follower reports the signatures in the log to its guard, so that it can sign the remaining unsigned
+/// blocks once it becomes leader. The signer verifies the signature as proof. Only the newest signature
+/// matters, so heights may be skipped. The reply is sent once the guard is on disk.
 ///
-/// Not where this member is the only voter: there all signatures are its own, and a guard that is
-/// behind them is an old copy. Where others vote that is the normal case, and this ends a refusal
-/// for it (`docs/adr/0007-double-sign-guard.md`).
+/// Do not send this on a sole voter. That node made every signature itself, so a guard that lags behind the
+/// log is a stale copy. With several voters a lagging guard is normal, and this message clears the resulting
+/// refusal (`docs/adr/0007-double-sign-guard.md`).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), SignError>")]
 pub struct NoteSigned {
     /// The committed header with the signature from the log.
     pub signed: Arc<SignedHeader>,
-    /// The last committed block here: the guard may be at one that nobody has signed in the log yet.
+    /// This node's last committed height. The guard may be at a block whose signature is not in the log yet.
     pub last_block: Height,
 }
 
-/// Compare the guard with what this node knows to be committed (P2).
+/// Check the guard against this node's committed chain (P2).
 ///
-/// Asked once everything committed is applied, and again after a refusal. Until it is asked,
-/// the comparison made when the signer was opened holds.
+/// Sent once all committed entries are applied, and again after a refusal. Until the first request, the
+/// signer uses the result of the check made at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(), SignError>")]
 pub struct CheckGuard {
-    /// The highest block this node holds, zero before the first.
+    /// The height of this node's highest block. Zero before the first block.
     pub last_block: Height,
-    /// The highest block whose signature is in the log. Where others vote, the guard is told that
-    /// signature before ([`NoteSigned`]).
+    /// The highest block whose signature is in the log.
+    ///
+    /// With several voters, the caller must first report that signature with [`NoteSigned`].
     pub last_signed: Option<(Height, Hash)>,
 }
 
-/// Ask who signs.
+/// Get the signer's identity and the state of its guard.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "SignerView")]
 pub struct GetSignerView;
 
-/// Who signs, and how far.
+/// The signer's identity and the state of its guard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SignerView {
     /// Address and public key.
     pub signer: Signer,
-    /// The last guarded height and hash.
+    /// The height and hash of the last header recorded in the guard.
     pub guarded: Option<(Height, Hash)>,
-    /// Why nothing is signed until an operator has resolved it; `None` when all is well.
+    /// The reason why the signer refuses to sign until an operator intervenes. `None` if it can sign.
     pub refusal: Option<String>,
 }
 
-/// How the text of [`SignError::StaleGrant`] begins. The audit record has only the text.
+/// The prefix of the [`SignError::StaleGrant`] message. It identifies that error in audit records, which
+/// store only text.
 pub const STALE_GRANT: &str = "the grant is of the earlier term";
 
-/// Why there is no signature.
+/// The reason why a request to the signer failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignError {
-    /// Another header was guarded at this height. Never sign; a person is needed.
+    /// The guard holds a different header at this height. Manual intervention is required.
     #[error("the guard holds {guarded} at height {height}: refusing to sign {asked}")]
     DoubleSign {
         height: Height,
-        /// What the guard holds.
+        /// The hash recorded in the guard.
         guarded: Hash,
-        /// What was asked for.
+        /// The hash of the requested header.
         asked: Hash,
     },
-    /// The height is below the guard.
+    /// The height is below the guard's height.
     #[error("height {asked} is below the guard's height {guarded}")]
     BelowGuard {
-        /// What was asked for.
+        /// The requested height.
         asked: Height,
-        /// Where the guard is.
+        /// The guard's height.
         guarded: Height,
     },
-    /// The height is not the one after the guard. Say the heights between first.
+    /// The height is more than one above the guard's height. Sign or report the missing heights first.
     #[error("height {asked} does not follow the guard's height {guarded}")]
     Gap {
-        /// What was asked for.
+        /// The requested height.
         asked: Height,
-        /// Where the guard is.
+        /// The guard's height.
         guarded: Height,
     },
-    /// What is asked for is above the guard, which has not followed the chain so far yet. Not a
-    /// refusal: ask again when the guard was compared with the chain in this term.
+    /// The guard has not caught up with the chain to this height yet.
+    ///
+    /// This error is temporary. Retry after the guard has been checked against the chain in the current term.
     #[error("height {asked} is above the guard, which has followed the chain to {guarded}")]
     NotFollowed {
-        /// What was asked for.
+        /// The requested height.
         asked: Height,
-        /// Where the guard is.
+        /// The guard's height.
         guarded: Height,
     },
-    /// The grant is of an earlier term.
+    /// The grant is from an earlier term.
     #[error("{STALE_GRANT} {asked}: the guard has seen term {seen}")]
     StaleGrant {
         /// The caller's term.
         asked: u64,
-        /// The newest term seen.
+        /// The newest term that the guard has seen.
         seen: u64,
     },
-    /// The guard could not be written: nothing was signed.
+    /// The guard could not be written, so nothing was signed.
     #[error("the guard cannot be written: {0}")]
     Guard(String),
-    /// The guard is missing, damaged, older than the log or ahead of it. Nothing is signed until
-    /// an operator has resolved it.
+    /// The guard is missing, damaged, older than the log or ahead of the log. Nothing is signed until an
+    /// operator resolves the problem.
     #[error("the guard refuses: {0}")]
     Refused(String),
-    /// The guard holds another header than the log, or is of another chain: no waiting and no
-    /// replay makes that right. Never sign; a person is needed.
+    /// The guard holds a different header than the log, or belongs to another chain.
+    ///
+    /// Neither waiting nor replaying the log can fix this. Manual intervention is required.
     #[error("the guard contradicts the chain: {0}")]
     Contradiction(String),
-    /// The thing to sign is not what it should be.
+    /// The header or data to sign failed validation.
     #[error("not signed: {0}")]
     Invalid(String),
-    /// The key or its service fails.
+    /// The key or the signing service failed.
     #[error("the signer failed: {0}")]
     Key(String),
 }

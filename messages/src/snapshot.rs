@@ -1,8 +1,7 @@
-//! Snapshots of an engine's state: what describes one, how nodes get it from each other, and how it
-//! becomes the state of this node's engine.
+//! Snapshots of the engine's state: manifests, transfer between nodes, and import into the engine.
 //!
-//! A snapshot holds the state after one block. The header of the next block commits to that state, so
-//! every snapshot can be checked by whoever knows the chain. See `docs/adr/0023-state-snapshots.md`.
+//! A snapshot holds the state after one block. The next block's header commits to that state, so any node
+//! that knows the chain can verify a snapshot. See `docs/adr/0023-state-snapshots.md`.
 
 use actix::Message;
 use bytes::Bytes;
@@ -13,33 +12,33 @@ use crate::codec;
 use crate::engine::{EngineError, EnginePosition};
 use crate::types::{Hash, Height, StateRoot};
 
-/// What a snapshot holds. All nodes that take a snapshot at the same height have the same manifest.
+/// The description of a snapshot. Nodes that take a snapshot at the same height produce the same manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The hash of the chain's genesis.
     pub genesis: Hash,
-    /// The last block whose transactions are in the state.
+    /// The height of the last block that the state includes.
     pub height: Height,
     /// The header hash of that block.
     pub hash: Hash,
-    /// The state root after it.
+    /// The state root after that block.
     pub root: StateRoot,
     /// The SHA-256 of each chunk, in order.
     pub chunks: Vec<Hash>,
-    /// Bytes of all chunks.
+    /// The total size of all chunks.
     pub bytes: u64,
-    /// Records in all chunks.
+    /// The total number of records in all chunks.
     pub records: u64,
 }
 
 impl Manifest {
-    /// Identifies the snapshot: two manifests with one id have the same chunks.
+    /// Returns the snapshot's id. Manifests with the same id have the same chunks.
     #[must_use]
     pub fn id(&self) -> Hash {
         Hash::of(&codec::encode(self))
     }
 
-    /// Whether this header follows the snapshot's block and commits to its state.
+    /// Returns whether `next` is the child of the snapshot's block and commits to the snapshot's state.
     #[must_use]
     pub fn precedes(&self, next: &crate::chain::Header) -> bool {
         next.height == self.height.next()
@@ -51,24 +50,24 @@ impl Manifest {
 /// A complete snapshot: its manifest and the header that commits to its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// What the snapshot holds.
     pub manifest: Manifest,
     /// The header of the next block, signed by the chain's proposer.
     pub next: SignedHeader,
 }
 
-/// Find snapshots that other nodes hold. The syncer sends it to Raft on a member, and to the
-/// peer-to-peer actor on a full node. Nobody answers with one that ends below a height.
+/// Find snapshots that other nodes hold.
+///
+/// Sent by the syncer: to Raft on a member, and to the peer-to-peer actor on a full node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<Offer>")]
 pub struct FindSnapshots {
-    /// The lowest height that is of use.
+    /// The lowest snapshot height to return.
     pub from: Height,
 }
 
-/// Fetch one chunk of a snapshot from any node that offers it. Sent like [`FindSnapshots`].
+/// Fetch one chunk of a snapshot from any node that offers it. Routed like [`FindSnapshots`].
 ///
-/// The reply has the wanted hash. A node whose chunk has another one is passed over.
+/// The returned chunk is verified against `hash`. A node that sends a different chunk is skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Bytes, NoChunk>")]
 pub struct FetchChunk {
@@ -76,13 +75,13 @@ pub struct FetchChunk {
     pub height: Height,
     /// The index of the chunk.
     pub index: u32,
-    /// Its SHA-256.
+    /// The SHA-256 of the chunk.
     pub hash: Hash,
-    /// Earlier attempts that failed: another node is asked first then.
+    /// The number of failed attempts so far. Each attempt starts with a different node.
     pub attempt: u32,
 }
 
-/// No node that answers has the chunk. Try again, or look for another snapshot.
+/// No reachable node has the chunk. Try again, or look for another snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("no node serves chunk {index} of the snapshot at height {height} now")]
 pub struct NoChunk {
@@ -92,36 +91,39 @@ pub struct NoChunk {
     pub index: u32,
 }
 
-/// A snapshot that peers offered is not what the chain says: the peers that offered it are at fault. The syncer sends it
-/// to the peer-to-peer actor on a full node. A hint: nothing is answered.
+/// A snapshot does not match the chain, so the peers that offered it are at fault.
+///
+/// Sent by the syncer to the peer-to-peer actor on a full node. There is no reply.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct SnapshotRefused {
-    /// Identifies it: [`Manifest::id`].
+    /// The snapshot's [`Manifest::id`].
     pub id: Hash,
-    /// What is wrong with it, for the log.
+    /// A description of the mismatch, for the log.
     pub reason: String,
 }
 
-/// The protocol in which peers request snapshots from each other, beside those of ev-node.
+/// Returns the libp2p protocol name for snapshot requests. This protocol is Baton's addition to ev-node's.
 #[must_use]
 pub fn protocol(chain_id: &str) -> String {
     format!("/{chain_id}-baton/snapshots/1")
 }
 
-/// The longest encoded [`SnapshotRequest`].
+/// Maximum size of an encoded [`SnapshotRequest`], in bytes.
 pub const MAX_SNAPSHOT_REQUEST: usize = 128;
 
-/// The longest encoded [`SnapshotAnswer`]. Most chunks have a MiB; a chunk with one large record may be longer. What is
-/// longer than this is not served to peers.
+/// Maximum size of an encoded [`SnapshotAnswer`], in bytes.
+///
+/// Most chunks have about 1 MiB, but a chunk with one large record can be bigger. Chunks above this limit are
+/// not served to peers.
 pub const MAX_SNAPSHOT_ANSWER: usize = 16 << 20;
 
-/// What a peer requests.
+/// A peer's request in the snapshot protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotRequest {
-    /// The newest complete snapshots from a height on.
+    /// Requests the newest complete snapshots.
     Offers {
-        /// The lowest height that is of use.
+        /// The lowest snapshot height to return.
         from: Height,
     },
     Chunk {
@@ -129,7 +131,7 @@ pub enum SnapshotRequest {
         height: Height,
         /// The index of the chunk.
         index: u32,
-        /// Its SHA-256.
+        /// The SHA-256 of the chunk.
         hash: Hash,
     },
 }
@@ -139,31 +141,32 @@ pub enum SnapshotRequest {
 pub enum SnapshotAnswer {
     /// Complete snapshots, the newest first.
     Offers(Vec<Offer>),
-    /// The chunk; `None`: it is not here.
+    /// The chunk, or `None` if the node does not have it.
     Chunk(Option<Bytes>),
-    /// The node serves others, or has to produce: request again later, or from another peer.
+    /// The node is busy serving other peers or producing blocks. Retry later, or try another peer.
     Busy,
 }
 
-/// Take the next part of a snapshot into the engine. The syncer sends one after the other: the
-/// manifest, every chunk in order, and then [`ImportState::Finish`] until the reply has a position.
+/// Import a snapshot into the engine, one step per message.
 ///
-/// The engine keeps its own state until the root of the new one is checked. After an error begin again.
+/// The syncer sends the manifest, then every chunk in order, and then repeats [`ImportState::Finish`] until
+/// the reply contains a position. The engine keeps its old state until the new state root is verified. After
+/// an error, start again with `Begin`.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Option<EnginePosition>, ImportError>")]
 pub enum ImportState {
-    /// Begins with this manifest. What an earlier import left is removed.
+    /// Starts an import with this manifest, and removes the leftovers of any earlier import.
     Begin(Box<Manifest>),
     /// The next chunk.
     Chunk(Bytes),
-    /// Checks the state and puts it in place, a part at a time.
+    /// Runs one step of verifying and installing the imported state.
     Finish,
 }
 
-/// Why a part of a snapshot was not taken.
+/// The reason why an import step failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
-    /// The snapshot is not what its manifest or the chain says. The engine's state is unchanged.
+    /// The snapshot does not match its manifest or the chain. The engine's state is unchanged.
     #[error("the snapshot is refused: {0}")]
     Refused(String),
     /// The engine or its store failed.
@@ -171,9 +174,10 @@ pub enum ImportError {
     Engine(#[from] EngineError),
 }
 
-/// Take a snapshot of the engine's state as it is now. The admin socket sends it to the engine.
+/// Take a snapshot of the engine's current state. Sent by the admin socket to the engine.
 ///
-/// Answered with the snapshot's height as soon as the state is held; it is written while blocks go on.
+/// The reply is the snapshot's height, sent as soon as the state is captured. The snapshot is written in the
+/// background while blocks are executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Height, EngineError>")]
 pub struct TakeSnapshot;
@@ -195,7 +199,7 @@ mod tests {
         }
     }
 
-    /// A change here is a change of files and of what nodes send.
+    /// These bytes are part of the snapshot file format and of the network protocol.
     #[test]
     fn a_manifest_keeps_its_bytes() {
         let repeated = |byte: &str| byte.repeat(32);
@@ -203,7 +207,7 @@ mod tests {
         assert_eq!(hex::encode(codec::encode(&manifest())), golden);
     }
 
-    /// A change here is a change of what peers send.
+    /// These bytes are part of the peer-to-peer protocol.
     #[test]
     fn requests_and_answers_of_peers_keep_their_bytes() {
         let chunk = SnapshotRequest::Chunk { height: Height(300), index: 2, hash: Hash([4; 32]) };

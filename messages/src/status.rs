@@ -1,4 +1,4 @@
-//! The node's condition in one answer, for RPC, health and the live table.
+//! The combined status of a node, used by RPC, health checks and the live status table.
 
 use actix::Message;
 
@@ -11,26 +11,30 @@ use crate::signer::SignerView;
 use crate::supervisor::SupervisorView;
 use crate::types::Tip;
 
-/// Ask for the node's condition. The node's status board answers, from live answers of the
-/// actors; a part whose actor does not answer in time is `None`.
+/// Get the node's status.
+///
+/// The status board replies after it has queried the actors. A part is `None` if its actor does not reply in
+/// time.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "NodeStatus")]
 pub struct GetNodeStatus;
 
-/// The node was just changed by a command: who asks for its condition from now on gets an answer
-/// begun after this, not one shared with those who asked before.
+/// A command changed the node's state.
+///
+/// Concurrent status requests normally share one query of the actors. Requests that arrive after this message
+/// start a new query, so that they see the change.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct NodeChanged;
 
-/// The node's condition.
+/// The combined status of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeStatus {
     /// The last applied block.
     pub tip: Tip,
-    /// DA progress as applied.
+    /// The DA progress in the applied state.
     pub da: DaProgress,
-    /// What is wrong with the store; tip and DA progress are as last known then.
+    /// The store's current error, if any. If set, `tip` and `da` are the last known values.
     pub store_trouble: Option<String>,
     pub raft: Option<RaftView>,
     pub supervisor: Option<SupervisorView>,
@@ -38,6 +42,6 @@ pub struct NodeStatus {
     pub signer: Option<SignerView>,
     /// The cluster as Raft sees it.
     pub cluster: Option<ClusterView>,
-    /// What a node that follows says; a member of a cluster has none.
+    /// The status of a full, light or other following node. `None` on cluster members.
     pub follow: Option<FollowView>,
 }

@@ -1,123 +1,127 @@
-//! The conversation with the failover supervisor.
+//! Messages to and from the supervisor, which manages failover.
 //!
-//! It alone starts and stops producers. A grant is valid for exactly one term.
+//! Only the supervisor starts and stops the producers: executor, reaper and DA submitter. Producers run under
+//! a grant, which is valid for exactly one term.
 
 use actix::Message;
 
 use crate::types::{Grant, Height, MemberId, Term};
 
-/// Start producing. Each producer is made for one of these, and lives as long as its grant.
+/// Start producing. A producer is created for one grant and stops when that grant ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct StartProducing {
-    /// The permission.
     pub grant: Grant,
 }
 
-/// Make no further block, and finish the one that is on its way.
+/// Finish the block in flight, then stop producing.
 ///
-/// The supervisor asks a producer before it gives leadership away. Answered when the last proposal
-/// is decided and, where the engine can, executed; from then on nothing is proposed or recorded.
-/// After a time-out the producer is dropped as it is.
+/// Sent by the supervisor to a producer before a hand-off. The producer replies once its last proposal is
+/// decided and, if the engine is available, executed. It proposes and records nothing after the reply. After
+/// a timeout the supervisor drops the producer without waiting.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct StopProducing {
-    /// Why; goes into log, metric and status.
+    /// The reason for stopping, used in the log, the metric and the status.
     pub reason: String,
 }
 
-/// Something has changed that a paused producer may wait for: it checks again at once.
+/// Make a paused producer recheck immediately whether it can continue.
 ///
-/// The supervisor sends it to running producers while one of them has reported a pause, and when the limit has changed.
-/// A lost one costs no more than the pause between two checks.
+/// Sent by the supervisor to the running producers when the block size limit changes, and on other changes
+/// while a producer is paused. If the message is lost, the producer notices the change at its next periodic
+/// check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CheckAgain {
-    /// Most bytes of transactions in a block, where the DA layer takes less than is configured.
+    /// Maximum transaction bytes per block, if the DA layer's limit is below the configured one.
     pub max_block_bytes: Option<usize>,
 }
 
-/// The words for a disk that fills up. Members look for them among each other's reasons.
+/// Part of the message that reports low disk space. Members search for it in each other's
+/// `Condition::reasons`.
 pub const FILLS_UP: &str = "bytes are free";
 
-/// The disk has room and answers, or not. From the disk watch of the node.
+/// The disk became full or unresponsive, or recovered. Sent by the node's disk watch.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct DiskHealthChanged {
-    /// `None` is healthy; otherwise what is wrong.
+    /// A description of the problem. `None` if the disk is healthy.
     pub trouble: Option<String>,
 }
 
-/// Something an operator must look at, and the process must end for (exit code 70).
+/// Exit the process with code 70, because of a problem that requires manual intervention.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct IntegrityStop {
-    /// What is wrong and how to resolve it.
+    /// A description of the problem and of the remedy.
     pub reason: String,
 }
 
-/// End everything in order: producers first. Answered when they have stopped.
+/// Shut down in order, starting with the producers. The reply is sent once they have stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Shutdown;
 
-/// How eligible this node is to produce (P6).
+/// Whether this node is eligible to produce blocks (P6).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Eligibility {
-    /// Empty is eligible; otherwise every reason why not.
+    /// The reasons why the node is not eligible. Empty if it is eligible.
     pub reasons: Vec<String>,
 }
 
-/// What the supervisor does now.
+/// The supervisor's current state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SupervisorView {
-    /// The grant in force.
+    /// The active grant, if any.
     pub grant: Option<Grant>,
     /// The last executed height.
     pub executed: Height,
     pub eligibility: Eligibility,
-    /// Why nothing is produced although this node leads.
+    /// The reason why this node produces no blocks although it is the leader.
     pub pause: Option<String>,
-    /// Why an operator has stopped production, on whoever leads.
+    /// The operator's reason for pausing production in the whole cluster, if it is paused.
     pub paused: Option<String>,
-    /// It leads, and no quorum acknowledges that now.
+    /// Whether this node is the leader but currently has no acknowledgement from a quorum.
     pub lease_lapsed: bool,
-    /// It leads without being fit to produce, until somebody who is can take over (P6).
+    /// Whether this node is a leader that cannot produce, and leads only until an eligible member takes over
+    /// (P6).
     pub caretaker: bool,
-    /// Why it has stopped its heartbeats, when it has.
+    /// The reason why this leader has paused its heartbeats, if it has.
     pub silent: Option<String>,
-    /// The hand-over that is on its way.
+    /// A description of the hand-off in progress, if any.
     pub hand_over: Option<String>,
-    /// The last change of leader after which blocks were made.
+    /// The last leader change that was followed by a block.
     pub last_failover: Option<Failover>,
-    /// What the DA layer says, when it is in trouble.
+    /// The DA layer's current error, if any.
     pub da_trouble: Option<String>,
 }
 
-/// A change of leader as this member saw it.
+/// A leader change as observed by this member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failover {
     /// The term of the new leader.
     pub term: Term,
-    /// Why there was another one: `start`, `hand-off`, `silent` or `lost`.
+    /// The cause of the change: `start` (no previous leader), `hand-off`, `silent` (the leader paused its
+    /// heartbeats) or `lost` (the leader became unreachable).
     pub cause: &'static str,
-    /// From the last sign of the old leader to the first block of the new one, milliseconds.
+    /// The time from the last sign of the old leader to the first block of the new leader, in milliseconds.
     pub took_ms: u64,
 }
 
-/// A leader is known, in a term in which none was known here before. The supervisor tells whoever
-/// keeps the record; once per term and leader in the life of a process.
+/// This node learned the leader of a new term.
+///
+/// Sent by the supervisor to the journal, once per term and leader in each run of the process.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct LeadershipAudited {
     pub term: Term,
-    /// Who leads it.
     pub leader: MemberId,
-    /// Why it is another one: `start`, `hand-off`, `silent` or `lost`.
+    /// The cause of the change, as in `Failover::cause`.
     pub cause: &'static str,
 }
 
-/// Ask what the supervisor does now.
+/// Get the supervisor's current state.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "SupervisorView")]
 pub struct GetSupervisorView;

@@ -1,28 +1,32 @@
-//! What the syncer tells: it follows the chain and keeps the engine level with it.
+//! Messages from the syncer, the actor that keeps the engine caught up with the stored chain.
 
 use actix::Message;
 
 use crate::types::{Height, StateRoot};
 
-/// The engine stands level with the store up to a height. The syncer tells the supervisor,
-/// and the sequencer, whose clients wait for execution.
+/// The engine has executed the stored blocks up to a height.
+///
+/// Sent by the syncer to the supervisor, and to the sequencer for clients that wait for execution.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ExecutionFollowed {
     /// The last executed height.
     pub height: Height,
-    /// The state root after it.
+    /// The state root after that block.
     pub root: StateRoot,
 }
 
-/// Execution cannot go on. The syncer tells the supervisor, which stops production and, for an
-/// integrity error, ends the process with code 70.
+/// Execution failed or recovered. Sent by the syncer to the supervisor.
+///
+/// On a failure the supervisor stops production. On an integrity error it also exits the process with
+/// code 70.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ExecutionTrouble {
     pub height: Height,
-    /// What is wrong; `None` when it has passed.
+    /// A description of the failure. `None` if execution has recovered.
     pub trouble: Option<String>,
-    /// State roots differ, or the engine is damaged: a person is needed (P5).
+    /// Whether this is an integrity error: a state root mismatch or a corrupt engine. Manual intervention is
+    /// required (P5).
     pub integrity: bool,
 }

@@ -1,4 +1,4 @@
-//! Numbers and names that mean different things have different types.
+//! Basic types shared by all crates: heights, terms, hashes, transactions and member identities.
 
 use std::fmt;
 
@@ -8,18 +8,18 @@ use sha2::{Digest, Sha256};
 
 use crate::mutation::{Mutation, planted};
 
-/// A block height. The first block stands at the genesis' initial height; zero means "no block".
+/// A block height. The first block has the initial height from the genesis. Zero means "no block".
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Height(pub u64);
 
 impl Height {
-    /// The height after this one; the last stays the last.
+    /// Returns the next height, saturating at `u64::MAX`.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The height before this one; zero stays zero.
+    /// Returns the previous height, saturating at zero.
     #[must_use]
     pub const fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))
@@ -32,7 +32,7 @@ impl fmt::Display for Height {
     }
 }
 
-/// A Raft term. It is the fencing token of everything a leader does.
+/// A Raft term. It serves as the fencing token for all actions of a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
@@ -62,19 +62,20 @@ impl fmt::Display for DaHeight {
     }
 }
 
-/// Nanoseconds since the Unix epoch. Values of 2^63 and above are refused everywhere
-/// (wire section 10: ev-node reads them as negative).
+/// Nanoseconds since the Unix epoch.
+///
+/// Validation rejects values of 2^63 and above, because ev-node reads them as negative.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// One nanosecond later.
+    /// Returns the timestamp one nanosecond later.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0 + 1)
     }
 
-    /// This instant moved by a duration, saturating.
+    /// Adds a duration, saturating at `u64::MAX`.
     #[must_use]
     pub fn plus(self, duration: std::time::Duration) -> Self {
         Self(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
@@ -82,7 +83,7 @@ impl Timestamp {
 }
 
 impl fmt::Display for Timestamp {
-    /// As people write it: `2025-01-02T03:04:05.123456789Z`.
+    /// Formats the time as RFC 3339: `2025-01-02T03:04:05.123456789Z`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match jiff::Timestamp::from_nanosecond(self.0.into()) {
             Ok(time) => time.fmt(f),
@@ -95,7 +96,7 @@ impl fmt::Display for Timestamp {
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hash(pub [u8; 32]);
 
-/// Half of a digest is as good a key for a table as all of it.
+/// Hashes only the first 16 bytes of the digest, which is enough for a hash table key.
 impl std::hash::Hash for Hash {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         state.write_u128(u128::from_le_bytes(*self.0.first_chunk().expect("a digest has 32 bytes")));
@@ -103,13 +104,13 @@ impl std::hash::Hash for Hash {
 }
 
 impl Hash {
-    /// The digest of some bytes.
+    /// Computes the SHA-256 digest of `bytes`.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 
-    /// The bytes, shared.
+    /// Copies the digest into a `Bytes` buffer.
     #[must_use]
     pub fn to_bytes(self) -> Bytes {
         Bytes::copy_from_slice(&self.0)
@@ -128,19 +129,20 @@ impl fmt::Debug for Hash {
     }
 }
 
-/// A transaction: bytes that only the engine understands.
+/// A transaction. Its bytes are opaque to everything except the engine.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Tx(pub Bytes);
 
 impl Tx {
-    /// The identity of a transaction: the SHA-256 of its bytes.
+    /// Returns the SHA-256 of the transaction's bytes, which identifies the transaction.
     #[must_use]
     pub fn hash(&self) -> Hash {
         Hash::of(&self.0)
     }
 
-    /// Its bytes in a block's encoding (field 2 of Data, wire section 1.3): a block of many small ones must
-    /// fit into a blob, too.
+    /// Returns the size of the transaction in an encoded `Data`, including protobuf tag and length prefix.
+    ///
+    /// Size limits use this value, so that a block of many small transactions still fits into a blob.
     #[must_use]
     pub const fn encoded_len(&self) -> usize {
         let bytes = self.0.len();
@@ -155,7 +157,7 @@ impl fmt::Debug for Tx {
     }
 }
 
-/// The engine's commitment to its state. Any length, also empty (wire section 1.1).
+/// The engine's commitment to its state. It can have any length, including zero.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StateRoot(pub Bytes);
 
@@ -171,13 +173,14 @@ impl fmt::Debug for StateRoot {
     }
 }
 
-/// Identifies one storage directory for its whole life: the first eight bytes of its random
-/// UUID. A wiped disk is another member, whatever the node is called (hazards E4, A9).
+/// The identity of a member: the first eight bytes of the random UUID of its storage directory.
+///
+/// A node with a wiped disk is therefore a new member, even if it keeps its name (hazards E4, A9).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MemberId(pub u64);
 
 impl MemberId {
-    /// The member that lives on the storage with this UUID.
+    /// Derives the member id from a storage UUID.
     #[must_use]
     pub fn of(storage: uuid::Uuid) -> Self {
         let (first, second) = storage.as_u64_pair();
@@ -197,37 +200,38 @@ impl fmt::Display for MemberId {
     }
 }
 
-/// What the cluster knows of one member; it is part of the Raft membership.
+/// A member's record in the Raft membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The operator's name for the node, unique in the cluster.
     pub name: String,
-    /// Where its cluster transport is reached, `host:port`; empty for a sole voter.
+    /// The `host:port` of the member's cluster transport. Empty for a sole voter.
     pub address: String,
-    /// The UUID of its storage.
+    /// The UUID of the member's storage.
     pub storage: uuid::Uuid,
-    /// A full log voter without engine and key.
+    /// Whether the member is a witness: a voter that stores the full log but has no engine and no key.
     pub witness: bool,
 }
 
-/// Permission to produce in exactly one term. The supervisor issues it, Raft, the guard
-/// and the DA and P2P adapters check its term.
+/// Permission to produce blocks for one term.
+///
+/// The supervisor issues grants. Raft, the guard, and the DA and P2P adapters check the grant's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Grant {
     /// The term in which this node leads.
     pub term: Term,
 }
 
-/// The last block of the chain as some node has applied it.
+/// The last block that a node has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tip {
-    /// Its height; zero before the first block.
+    /// The block's height. Zero before the first block.
     pub height: Height,
-    /// Its header hash; zeroes before the first block.
+    /// The block's header hash. All zeros before the first block.
     pub hash: Hash,
-    /// Its header time.
+    /// The block's header time.
     pub time: Timestamp,
-    /// The term of the log entry that carried it.
+    /// The term of the log entry that contains the block.
     pub term: Term,
 }
 
@@ -237,27 +241,27 @@ impl fmt::Display for Tip {
     }
 }
 
-/// Where a transaction stands in the chain.
+/// The position of a transaction in the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     /// The block's height.
     pub height: Height,
-    /// The position in the block, from zero.
+    /// The zero-based index in the block.
     pub index: u32,
     /// The block's header hash.
     pub header_hash: Hash,
 }
 
-/// What this node is to the cluster.
+/// The Raft role of this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Not a voter (yet), or Raft is not running.
+    /// The node is not a voter, or Raft is not running.
     #[default]
     Learner,
-    /// A voter that follows.
+    /// A voter that is neither leader nor candidate.
     Follower,
-    /// A voter that asks for votes.
+    /// A voter that is requesting votes.
     Candidate,
     /// The leader of the current term.
     Leader,

@@ -1,4 +1,6 @@
-//! ev-node's wire formats: protobuf encoding, hashing, signature payloads, validation.
+//! ev-node's wire formats: protobuf encoding, hashing, signature payloads and validation.
+//!
+//! See `docs/wire.md` for an overview of the formats.
 
 mod convert;
 pub mod exchange;
@@ -22,23 +24,25 @@ use crate::chain::{
     DaHeaderEnvelope, Data, Header, P2pData, P2pSignedHeader, SignedData, SignedHeader, State,
 };
 
-/// Why bytes are not what they should be.
+/// An error from decoding a wire message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// Not decodable.
+    /// The bytes cannot be decoded.
     #[error("malformed {what}: {reason}")]
     Malformed {
-        /// Which type.
+        /// The name of the message type.
         what: &'static str,
-        /// What is wrong.
+        /// A description of the defect.
         reason: String,
     },
-    /// ev-node decodes it, and may have forwarded it; but nobody honest makes it.
+    /// The message exceeds a limit that honest senders respect.
+    ///
+    /// ev-node decodes and forwards such messages, so the forwarding peer may be honest.
     #[error("implausible {what}: {reason}")]
     Excessive {
-        /// Which type.
+        /// The name of the message type.
         what: &'static str,
-        /// What is too much.
+        /// A description of the exceeded limit.
         reason: String,
     },
 }
@@ -56,17 +60,17 @@ impl WireError {
 macro_rules! wire {
     ($($type:ident),*) => {$(
         impl $type {
-            /// The canonical protobuf encoding (wire section 1.0).
+            /// Returns the canonical protobuf encoding.
             #[must_use]
             pub fn encode(&self) -> Vec<u8> {
                 proto::$type::from(self).encode_to_vec()
             }
 
-            /// Decodes ev-node's protobuf.
+            /// Decodes ev-node's protobuf encoding.
             ///
             /// # Errors
             ///
-            /// `WireError` on malformed input.
+            /// Returns an error if the input is malformed.
             #[allow(clippy::useless_conversion, reason = "some of the types convert without failing")]
             pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
                 let message = proto::$type::decode(bytes)

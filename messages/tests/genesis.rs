@@ -1,4 +1,4 @@
-//! `genesis.json` (wire section 7.3).
+//! Tests reading, writing and validation of `genesis.json`.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 

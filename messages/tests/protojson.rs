@@ -1,4 +1,4 @@
-//! The RPC messages in JSON, as protojson reads and writes them (wire section 7.2).
+//! Tests that the JSON form of the RPC messages follows protojson.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 

@@ -1,4 +1,4 @@
-//! What is refused, rule by rule (wire sections 2.5, 3, 4.4 and 6.3).
+//! Tests each validation rule for headers, block data, keys and DA blobs.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
@@ -194,7 +194,7 @@ fn other_key_types_are_parsed_but_reported_as_unsupported() {
     }
 }
 
-/// No signature covers the key in a header: anybody could make a true header as large as they like.
+/// No signature covers the key in a header, so padding would let any peer inflate a valid header.
 #[test]
 fn a_key_has_one_encoding_and_a_padded_key_is_refused() {
     let whole = signer(1).pub_key;
@@ -203,11 +203,11 @@ fn a_key_has_one_encoding_and_a_padded_key_is_refused() {
         [&whole[..], &padding].concat(),
         [&whole[..], &[0x1a, 0]].concat(),
         [&padding[..], &whole[..]].concat(),
-        // The type as a longer varint, the fields in another order, the key twice.
+        // Non-canonical forms: an overlong varint for the type, reordered fields, and a duplicated key field.
         [&[8, 0x81, 0][..], &whole[2..]].concat(),
         [&whole[2..], &whole[..2]].concat(),
         [&whole[..], &whole[2..]].concat(),
-        // What no kind of key needs.
+        // A key that is larger than any key type requires.
         [&[8, 0, 0x12, 0x84, 0x10, 0x30, 0x82, 0x08, 0][..], &[0; 2048]].concat(),
     ];
     for pub_key in padded {
@@ -246,8 +246,8 @@ fn a_first_block_stands_at_the_initial_height() {
 
 #[test]
 fn only_a_wrong_parent_or_state_root_is_an_integrity_error() {
-    type Grave = bool;
-    let cases: [(Header, &str, Grave); 6] = [
+    type IsIntegrity = bool;
+    let cases: [(Header, &str, IsIntegrity); 6] = [
         (Header { proposer_address: signer(2).address, ..second() }, "proposer", false),
         (Header { chain_id: "other".to_owned(), ..second() }, "chain", false),
         (Header { height: Height(3), ..second() }, "height", false),
@@ -255,12 +255,12 @@ fn only_a_wrong_parent_or_state_root_is_an_integrity_error() {
         (Header { last_header_hash: Hash([1; 32]).to_bytes(), ..second() }, "links", true),
         (Header { app_hash: root("other").0, ..second() }, "state root", true),
     ];
-    for (header, name, grave) in cases {
-        // The second time too: no wrong link is let through once, as ev-node does.
+    for (header, name, expect_integrity) in cases {
+        // Validate twice, because ev-node tolerates one wrong parent hash and Baton must not.
         for _ in 0..2 {
             let error = after_first().validate_next(&header).unwrap_err();
             assert!(error.to_string().contains(name), "{name}: {error}");
-            assert_eq!(error.is_integrity(), grave, "{name}");
+            assert_eq!(error.is_integrity(), expect_integrity, "{name}");
         }
     }
 }
@@ -340,7 +340,7 @@ fn gossiped_data_links_to_the_data_before() {
     metadata.height = Height(2);
     metadata.last_data_hash = first_data().hash().to_bytes();
     assert_eq!(next.verify_after(&first_data(), NOW), Ok(()));
-    // The commitment is not the link: the metadata counts.
+    // The link is `Data::hash`, which covers the metadata. The commitment is not a valid link.
     next.metadata.as_mut().unwrap().last_data_hash = first_data().commitment().to_bytes();
     assert!(matches!(next.verify_after(&first_data(), NOW), Err(Invalid::Link { .. })));
     assert_eq!(Data::default().verify_after(&first_data(), NOW), Err(Invalid::NoMetadata));

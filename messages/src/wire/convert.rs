@@ -1,4 +1,4 @@
-//! Chain types to protobuf messages and back.
+//! Conversions between the chain types and their protobuf messages.
 
 use super::keys::{KeyError, PublicKey};
 use super::{WireError, proto};
@@ -8,7 +8,7 @@ use crate::chain::{
 };
 use crate::types::{Height, Timestamp, Tx};
 
-/// Go's zero time, the first second of the year one.
+/// Go's zero time (the start of year 1), in seconds since the Unix epoch.
 const GO_ZERO_SECONDS: i64 = -62_135_596_800;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -227,14 +227,15 @@ impl From<Timestamp> for proto::Timestamp {
 }
 
 impl proto::Timestamp {
-    /// Go's zero time: year one.
+    /// Go's zero time: the start of year 1.
     pub const GO_ZERO: Self = Self { seconds: GO_ZERO_SECONDS, nanos: 0 };
 
-    /// The instant as nanoseconds since the Unix epoch; `None` for Go's zero time.
+    /// Converts to nanoseconds since the Unix epoch. Returns `None` for Go's zero time.
     ///
     /// # Errors
     ///
-    /// `WireError` for other instants before the epoch or beyond 64 bits of nanoseconds.
+    /// Returns an error if the time is any other instant before the epoch, or does not fit into 64 bits of
+    /// nanoseconds.
     pub fn to_time(self) -> Result<Option<Timestamp>, WireError> {
         if self == Self::GO_ZERO {
             return Ok(None);
@@ -275,7 +276,7 @@ impl TryFrom<proto::State> for State {
             chain_id: state.chain_id,
             initial_height: Height(state.initial_height),
             last_block_height: Height(state.last_block_height),
-            // Absent is the Unix epoch to Go's `AsTime`.
+            // Go's `AsTime` reads an absent timestamp as the Unix epoch.
             last_block_time: state.last_block_time.unwrap_or_default().to_time()?,
             da_height: state.da_height,
             app_hash: state.app_hash,

@@ -1,6 +1,7 @@
-//! Requests and responses of header exchange, and their frames (wire section 6.5).
+//! Requests, responses and framing of the exchange protocol, which peers use to fetch headers and block data.
 //!
-//! One request per stream. Every message is a frame: its length as a varint, then the message.
+//! Each stream carries one request. Every message is sent as a frame: a varint length followed by the
+//! message.
 
 use bytes::Bytes;
 use prost::encoding;
@@ -9,21 +10,21 @@ use prost::{Message, Oneof};
 use super::WireError;
 use crate::types::{Hash, Height};
 
-/// The largest message, in bytes.
+/// Maximum size of a message in bytes.
 pub const MAX_MESSAGE: usize = 10_485_760;
-/// The most items that one request may ask for.
+/// Maximum number of items in one request.
 pub const MAX_AMOUNT: u64 = 64;
 
-/// What a request asks for.
+/// A request for headers or block data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HeaderRequest {
     /// The newest item.
     Head,
-    /// The items from a height upwards.
+    /// A range of items with ascending heights.
     Range {
-        /// The first height, not zero.
+        /// The first height, which must not be zero.
         from: Height,
-        /// How many. The server resets the stream for zero and for more than `MAX_AMOUNT`.
+        /// The number of items. The server resets the stream if this is zero or exceeds `MAX_AMOUNT`.
         amount: u64,
     },
     /// The item with this hash.
@@ -31,41 +32,40 @@ pub enum HeaderRequest {
 }
 
 impl HeaderRequest {
-    /// The request for one item by its true hash.
+    /// Creates a request for the item with this hash.
     #[must_use]
     pub fn by_hash(hash: Hash) -> Self {
         Self::ByHash(hash.to_bytes())
     }
 }
 
-/// How a request went.
+/// The status of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Status {
-    /// Not a status anyone sends.
+    /// A missing or unknown status code. Correct servers never send it.
     Invalid,
-    /// The body is an item.
+    /// The body contains an item.
     Ok,
-    /// There is no such item.
+    /// The server does not have the item.
     NotFound,
 }
 
-/// One item, or why there is none.
+/// A response with one item or an error status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeaderResponse {
-    /// How it went.
     pub status: Status,
-    /// An encoded `P2pSignedHeader` or `P2pData`; empty without one.
+    /// An encoded `P2pSignedHeader` or `P2pData`. Empty if there is no item.
     pub body: Bytes,
 }
 
 impl HeaderResponse {
-    /// The response with one encoded item.
+    /// Creates a response with one encoded item.
     #[must_use]
     pub const fn item(body: Bytes) -> Self {
         Self { status: Status::Ok, body }
     }
 
-    /// The response of a server that does not have the item.
+    /// Creates the response for an item that the server does not have.
     #[must_use]
     pub const fn not_found() -> Self {
         Self { status: Status::NotFound, body: Bytes::new() }
@@ -82,7 +82,7 @@ struct RequestMessage {
 
 #[derive(Clone, PartialEq, Eq, Oneof)]
 enum Origin {
-    /// Zero is written: it asks for the head.
+    /// The first height. Zero requests the newest item, and is encoded explicitly.
     #[prost(uint64, tag = "1")]
     Height(u64),
     #[prost(bytes = "bytes", tag = "2")]
@@ -98,7 +98,7 @@ struct ResponseMessage {
 }
 
 impl HeaderRequest {
-    /// The encoded message without its frame.
+    /// Encodes the message without a length prefix.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let (origin, amount) = match self {
@@ -109,11 +109,12 @@ impl HeaderRequest {
         RequestMessage { origin: Some(origin), amount }.encode_to_vec()
     }
 
-    /// Decodes a message without its frame.
+    /// Decodes a message without a length prefix.
     ///
     /// # Errors
     ///
-    /// `WireError` when it is malformed or says neither height nor hash; reset the stream.
+    /// Returns an error if the message is malformed or has neither a height nor a hash. The caller should
+    /// reset the stream.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let message = RequestMessage::decode(bytes).map_err(|error| malformed(REQUEST, &error))?;
         match message.origin {
@@ -124,7 +125,7 @@ impl HeaderRequest {
         }
     }
 
-    /// The whole frame.
+    /// Encodes the message with its length prefix.
     #[must_use]
     pub fn to_frame(&self) -> Vec<u8> {
         frame(&self.encode())
@@ -132,7 +133,7 @@ impl HeaderRequest {
 }
 
 impl HeaderResponse {
-    /// The encoded message without its frame.
+    /// Encodes the message without a length prefix.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let status = match self.status {
@@ -143,11 +144,11 @@ impl HeaderResponse {
         ResponseMessage { body: self.body.clone(), status }.encode_to_vec()
     }
 
-    /// Decodes a message without its frame. A status that is not known is `Invalid`.
+    /// Decodes a message without a length prefix. Unknown status codes become `Status::Invalid`.
     ///
     /// # Errors
     ///
-    /// `WireError` when it is malformed; drop the peer.
+    /// Returns an error if the message is malformed. The caller should disconnect the peer.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let message = ResponseMessage::decode(bytes).map_err(|error| malformed(RESPONSE, &error))?;
         let status = match message.status {
@@ -158,7 +159,7 @@ impl HeaderResponse {
         Ok(Self { status, body: message.body })
     }
 
-    /// The whole frame.
+    /// Encodes the message with its length prefix.
     #[must_use]
     pub fn to_frame(&self) -> Vec<u8> {
         frame(&self.encode())
@@ -172,7 +173,7 @@ fn malformed(what: &'static str, reason: &impl ToString) -> WireError {
     WireError::malformed(what, reason.to_string())
 }
 
-/// Puts a message into a frame.
+/// Prefixes a message with its length as a varint.
 #[must_use]
 pub fn frame(message: &[u8]) -> Vec<u8> {
     let length = message.len() as u64;
@@ -182,26 +183,26 @@ pub fn frame(message: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A message taken out of received bytes.
+/// A message split off the front of a receive buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Framed<'a> {
     pub message: &'a [u8],
-    /// What follows its frame.
+    /// The bytes after the message's frame.
     pub rest: &'a [u8],
 }
 
-/// Takes the first message out of what has been received so far; `None` when more bytes are
-/// needed.
+/// Splits the first message off `received`. Returns `None` if its frame is still incomplete.
 ///
 /// # Errors
 ///
-/// `WireError` when the length is malformed or above `MAX_MESSAGE`; reset the stream.
+/// Returns an error if the length prefix is malformed or exceeds `MAX_MESSAGE`. The caller should reset the
+/// stream.
 pub fn split_frame(received: &[u8]) -> Result<Option<Framed<'_>>, WireError> {
     const FRAME: &str = "frame";
     let mut rest = received;
     let length = match encoding::decode_varint(&mut rest) {
         Ok(length) => length,
-        // A varint has at most ten bytes and ends with one below 0x80.
+        // The varint is incomplete: it can have up to ten bytes, and its last byte is below 0x80.
         Err(_) if received.len() < 10 && received.iter().all(|byte| byte & 0x80 != 0) => return Ok(None),
         Err(error) => return Err(malformed(FRAME, &error)),
     };

@@ -1,5 +1,7 @@
-//! The messages between a node and an engine in another process: ev-node's `ExecutorService` (wire section 7) and
-//! Baton's `EngineService`. `messages/proto/` has both for other languages.
+//! The gRPC messages between a node and an external engine.
+//!
+//! They belong to ev-node's `ExecutorService` and Baton's `EngineService`. The `.proto` files for other
+//! languages are in `messages/proto/`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
@@ -11,19 +13,19 @@ use crate::types::Tx;
 
 const TX_BATCH: &str = "TxBatch";
 
-/// Transactions in one piece of memory.
+/// Transactions packed into one buffer.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TxBatch {
-    /// All transactions, one after the other.
+    /// The concatenated transactions.
     #[prost(bytes = "bytes", tag = "1")]
     pub data: Bytes,
-    /// The length of each.
+    /// The length of each transaction.
     #[prost(uint32, repeated, tag = "2")]
     pub tx_sizes: Vec<u32>,
 }
 
 impl TxBatch {
-    /// The batch of these transactions.
+    /// Packs transactions into a batch.
     #[must_use]
     pub fn of(txs: &[Tx]) -> Self {
         let mut data = BytesMut::with_capacity(txs.iter().map(|tx| tx.0.len()).sum());
@@ -32,11 +34,12 @@ impl TxBatch {
         Self { data: data.freeze(), tx_sizes: txs.iter().map(size).collect() }
     }
 
-    /// The transactions, which share the memory of the batch.
+    /// Splits the batch into transactions, which share the batch's buffer.
     ///
     /// # Errors
     ///
-    /// `WireError` when the sizes do not add up to the data, or with more than [`MAX_TXS`] transactions.
+    /// Returns an error if the sizes do not add up to the length of `data`, or if there are more than
+    /// [`MAX_TXS`] transactions.
     pub fn txs(&self) -> Result<Vec<Tx>, WireError> {
         let (sizes, bytes) = (&self.tx_sizes, self.data.len());
         if sizes.len() > MAX_TXS {
@@ -53,10 +56,10 @@ impl TxBatch {
     }
 }
 
-/// Prepare the state before the first block. Idempotent.
+/// Initialise the genesis state. Idempotent.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct InitChainRequest {
-    /// The time of the genesis.
+    /// The genesis time.
     #[prost(message, optional, tag = "1")]
     pub genesis_time: Option<Timestamp>,
     /// The height of the first block.
@@ -66,26 +69,26 @@ pub struct InitChainRequest {
     pub chain_id: String,
 }
 
-/// The state before the first block.
+/// The reply to `InitChainRequest`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct InitChainResponse {
-    /// The state root before the first block, also when blocks have been executed since.
+    /// The genesis state root, even if blocks have been executed since.
     #[prost(bytes = "bytes", tag = "1")]
     pub state_root: Bytes,
 }
 
-/// What waits in the engine's own pool.
+/// The transactions in the engine's own mempool.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct GetTxsResponse {
-    /// As engines before ev-node 1.1.2 list them.
+    /// The transactions, in the format of engines older than ev-node 1.1.2.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub txs: Vec<Bytes>,
-    /// The transactions.
+    /// The transactions, in the current format.
     #[prost(message, optional, tag = "2")]
     pub tx_batch: Option<TxBatch>,
 }
 
-/// Execute a block. The same height again, after a lost answer, gives the same root.
+/// Execute a block. Repeating the request after a lost reply returns the same state root.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct ExecuteTxsRequest {
     /// The height of the block.
@@ -113,7 +116,7 @@ pub struct ExecuteTxsResponse {
     pub max_bytes: u64,
 }
 
-/// A block is final. Idempotent.
+/// Mark a block as final. Idempotent.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct SetFinalRequest {
     /// The height of the block.
@@ -121,10 +124,10 @@ pub struct SetFinalRequest {
     pub block_height: u64,
 }
 
-/// Limits of the engine.
+/// The engine's block limits.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct GetExecutionInfoResponse {
-    /// Most gas of a block; zero: there is no gas.
+    /// Maximum gas per block. Zero if the engine does not meter gas.
     #[prost(uint64, tag = "1")]
     pub max_gas: u64,
 }
@@ -132,13 +135,13 @@ pub struct GetExecutionInfoResponse {
 /// Classify transactions for the next block.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct FilterTxsRequest {
-    /// Most bytes of the block.
+    /// Maximum size of the block in bytes.
     #[prost(uint64, tag = "2")]
     pub max_bytes: u64,
-    /// Most gas of the block; zero: there is no gas.
+    /// Maximum gas of the block. Zero if the engine does not meter gas.
     #[prost(uint64, tag = "3")]
     pub max_gas: u64,
-    /// Some were forced through DA; they come first.
+    /// Whether the batch starts with forced transactions, which were posted directly to DA.
     #[prost(bool, tag = "4")]
     pub has_force_included_transaction: bool,
     /// The transactions.
@@ -146,7 +149,7 @@ pub struct FilterTxsRequest {
     pub tx_batch: Option<TxBatch>,
 }
 
-/// One status for each transaction: 0 takes it, 1 removes it, 2 leaves it for a later block.
+/// One status per transaction: 0 includes it, 1 drops it, and 2 postpones it to a later block.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct FilterTxsResponse {
     /// The statuses, in order.
@@ -154,24 +157,24 @@ pub struct FilterTxsResponse {
     pub statuses: Vec<i32>,
 }
 
-/// Where an engine is (`baton.v1.EngineService`).
+/// The engine's last executed block (`baton.v1.EngineService`).
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct GetPositionResponse {
-    /// The last executed height; zero before the first block.
+    /// The last executed height. Zero before the first block.
     #[prost(uint64, tag = "1")]
     pub height: u64,
-    /// The state root after it.
+    /// The state root after that block.
     #[prost(bytes = "bytes", tag = "2")]
     pub state_root: Bytes,
-    /// The last height that was made final, if the engine keeps it.
+    /// The last finalised height, if the engine tracks it.
     #[prost(uint64, tag = "3")]
     pub final_height: u64,
 }
 
-/// Go back to the state after a height (`baton.v1.EngineService`).
+/// Roll back to the state after a given block (`baton.v1.EngineService`).
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct RollbackRequest {
-    /// The height; zero is the state before the first block.
+    /// The block's height. Zero selects the genesis state.
     #[prost(uint64, tag = "1")]
     pub height: u64,
 }

@@ -1,25 +1,26 @@
-//! What ev-node sees in a gossiped message before it forwards it, however odd the bytes are.
+//! A lenient decoder that shows how ev-node reads a gossiped message before forwarding it.
 //!
-//! Go's decoder takes a known field with another wire type for an unknown one, follows groups
-//! deeper, and takes any 32 bytes for an Ed25519 key. Such a message is refused here, but whoever
-//! forwards it may be honest. Where it is not certain that ev-node refuses a message, it is read.
+//! ev-node's Go decoder accepts more than Baton's. It skips a known field that has the wrong wire type,
+//! allows deeper nesting of groups, and accepts any 32 bytes as an Ed25519 key. Baton rejects such messages,
+//! but must not penalise an honest ev-node peer for forwarding them. This decoder therefore accepts a message
+//! unless ev-node certainly rejects it.
 
 use std::collections::BTreeMap;
 
-/// What ev-node looks at before it forwards a message.
+/// The fields that ev-node checks before it forwards a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Glance {
-    /// The chain it says it belongs to.
+    /// The claimed chain id.
     pub chain_id: String,
-    /// The height it says it belongs to.
+    /// The claimed height.
     pub height: u64,
     pub time: u64,
-    /// Somebody claims it: data have no proposer, and need none.
+    /// Whether the header has a proposer address. Always true for block data, which needs none.
     pub claimed: bool,
 }
 
 impl Glance {
-    /// Reads a `P2PSignedHeader` as Go does; `None` when Go cannot.
+    /// Decodes a `P2PSignedHeader` like ev-node. Returns `None` if ev-node cannot decode it.
     #[must_use]
     pub fn of_header(bytes: &[u8]) -> Option<Self> {
         let signed = Fields::read(bytes, &[(1, BYTES), (2, BYTES), (3, BYTES), (4, NUMBER)])?;
@@ -40,7 +41,7 @@ impl Glance {
         Some(Self { claimed, ..Self::of(&header, 12, 2, 3)? })
     }
 
-    /// Reads a `P2PData` as Go does; `None` when Go cannot, or when it has no metadata.
+    /// Decodes a `P2PData` like ev-node. Returns `None` if ev-node cannot decode it or it has no metadata.
     #[must_use]
     pub fn of_data(bytes: &[u8]) -> Option<Self> {
         let data = Fields::read(bytes, &[(1, BYTES), (2, BYTES), (3, NUMBER)])?;
@@ -54,7 +55,7 @@ impl Glance {
     }
 }
 
-/// Whether Go may take it for libp2p's `PublicKey`.
+/// Returns whether ev-node might accept `bytes` as a libp2p `PublicKey`.
 fn may_be_key(bytes: &[u8]) -> bool {
     let Some(key) = Fields::read(bytes, &[(1, NUMBER), (2, BYTES)]) else { return false };
     match (key.numbers.get(&1), key.bytes(2)) {
@@ -73,8 +74,10 @@ const GROUP: Wire = 3;
 const END_GROUP: Wire = 4;
 const FIXED_32: Wire = 5;
 
-/// The known fields of a message. The last number counts; all bytes of one field are joined, which
-/// is how a sub-message that comes in parts is read.
+/// The known fields of a message, by tag.
+///
+/// If a varint field is repeated, the last value wins. Repeated length-delimited fields are concatenated,
+/// which merges a sub-message that is split into parts.
 #[derive(Default)]
 struct Fields {
     numbers: BTreeMap<u32, u64>,
@@ -84,7 +87,7 @@ struct Fields {
 impl Fields {
     fn read(mut rest: &[u8], known: &[(u32, Wire)]) -> Option<Self> {
         let mut fields = Self::default();
-        // Groups that are open; what is in them is unknown to every message here.
+        // The stack of open groups. Fields inside a group are always treated as unknown.
         let mut groups: Vec<u32> = vec![];
         while !rest.is_empty() {
             let key = varint(&mut rest)?;
@@ -128,7 +131,7 @@ fn varint(rest: &mut &[u8]) -> Option<u64> {
     let mut value = 0u64;
     for place in 0..10u32 {
         let byte = *take(rest, 1)?.first()?;
-        // The tenth byte has room for one bit.
+        // Only one bit of the tenth byte fits into a `u64`.
         if place == 9 && byte > 1 {
             return None;
         }
@@ -170,18 +173,18 @@ mod tests {
         P2pSignedHeader { signed, da_height_hint: 5 }
     }
 
-    fn seen() -> Option<Glance> {
+    fn expected_glance() -> Option<Glance> {
         Some(Glance { chain_id: "chain".to_owned(), height: 7, time: 9, claimed: true })
     }
 
-    /// As decoded here, and as Go sees it.
-    fn both(bytes: &[u8]) -> (bool, Option<Glance>) {
+    /// Returns whether Baton decodes `bytes`, and the fields that ev-node reads from them.
+    fn decode_both(bytes: &[u8]) -> (bool, Option<Glance>) {
         (P2pSignedHeader::decode(bytes).is_ok(), Glance::of_header(bytes))
     }
 
     #[test]
     fn what_is_decoded_here_is_seen_the_same() {
-        assert_eq!(both(&header().encode()), (true, seen()));
+        assert_eq!(decode_both(&header().encode()), (true, expected_glance()));
         let metadata = Metadata {
             chain_id: "chain".to_owned(),
             height: Height(7),
@@ -190,7 +193,7 @@ mod tests {
         };
         let txs = vec![Tx(Bytes::new()), Tx(Bytes::from_static(b"a=1"))];
         let mut data = P2pData { data: Data { metadata: Some(metadata), txs }, da_height_hint: 0 };
-        assert_eq!(Glance::of_data(&data.encode()), seen());
+        assert_eq!(Glance::of_data(&data.encode()), expected_glance());
         data.data.metadata = None;
         assert_eq!(Glance::of_data(&data.encode()), None);
     }
@@ -198,23 +201,24 @@ mod tests {
     #[test]
     fn a_field_of_another_wire_type_is_unknown_to_go() {
         let bytes = header().encode();
-        // The hint as bytes, as in an envelope for DA; the header's height as bytes.
-        assert_eq!(both(&[&bytes[..], &[0x22, 2, 0xff, 0xff]].concat()), (false, seen()));
-        assert_eq!(both(&[&bytes[..], &[0x0a, 3, 0x12, 1, 0]].concat()), (false, seen()));
+        // First the hint is encoded as bytes, as in a DA envelope. Then the header's height is encoded as
+        // bytes.
+        assert_eq!(decode_both(&[&bytes[..], &[0x22, 2, 0xff, 0xff]].concat()), (false, expected_glance()));
+        assert_eq!(decode_both(&[&bytes[..], &[0x0a, 3, 0x12, 1, 0]].concat()), (false, expected_glance()));
         let groups = [vec![0x7b; 200], vec![0x7c; 200]].concat();
-        assert_eq!(both(&[&bytes[..], &groups].concat()), (false, seen()));
+        assert_eq!(decode_both(&[&bytes[..], &groups].concat()), (false, expected_glance()));
     }
 
     #[test]
     fn go_takes_keys_that_are_no_points() {
-        let mut bent = header();
+        let mut tampered = header();
         let key = |first: u8| [&[8, 1, 0x12, 0x20, first][..], &[0; 31]].concat();
         let none = (0..=255).map(key).find(|key| PublicKey::parse(key).is_err());
-        bent.signed.signer.pub_key = none.expect("every other number is no point").into();
-        assert_eq!(both(&bent.encode()), (false, seen()));
+        tampered.signed.signer.pub_key = none.expect("every other number is no point").into();
+        assert_eq!(decode_both(&tampered.encode()), (false, expected_glance()));
         for none in [&[8u8, 1, 0x12, 1, 7][..], &[8, 9, 0x12, 0], &[0x12, 1, 7], b"garbage"] {
-            bent.signed.signer.pub_key = Bytes::copy_from_slice(none);
-            assert_eq!(both(&bent.encode()), (false, None), "{none:?}");
+            tampered.signed.signer.pub_key = Bytes::copy_from_slice(none);
+            assert_eq!(decode_both(&tampered.encode()), (false, None), "{none:?}");
         }
     }
 
@@ -222,10 +226,10 @@ mod tests {
     fn what_go_cannot_decode_either_is_not_seen() {
         let bytes = header().encode();
         for end in [&[0x22][..], &[0x22, 9, 1], &[0x7b], &[0x7c], &[0x06], &[0x00, 1], &[0xff; 11]] {
-            assert_eq!(both(&[&bytes[..], end].concat()), (false, None), "{end:?}");
+            assert_eq!(decode_both(&[&bytes[..], end].concat()), (false, None), "{end:?}");
         }
         assert_eq!(Glance::of_header(b""), None, "there is no header");
-        // The chain id of the header, once more and not UTF-8.
-        assert_eq!(both(&[&bytes[..], &[0x0a, 3, 0x62, 1, 0xff]].concat()), (false, None));
+        // Append a second chain id that is not valid UTF-8.
+        assert_eq!(decode_both(&[&bytes[..], &[0x0a, 3, 0x62, 1, 0xff]].concat()), (false, None));
     }
 }

@@ -1,4 +1,7 @@
-//! Hashes and signature payloads (wire section 2).
+//! Hashes and signature payloads of headers and block data. See `docs/wire.md`.
+//!
+//! Legacy headers come from chains older than ev-node 1.0. They have three extra fields, and are hashed in a
+//! different encoding, the legacy payload.
 
 use bytes::Bytes;
 use prost::Message;
@@ -9,18 +12,17 @@ use super::proto;
 use crate::chain::{Data, Header, LegacyHeaderFields};
 use crate::types::{Hash, Tx};
 
-/// What field 7 of the legacy payload is when the header has none.
+/// The value of field 7 in the legacy payload if the header has no consensus hash.
 static ZERO_CONSENSUS_HASH: [u8; 32] = [0; 32];
 
 impl Header {
-    /// The header hash: over the canonical encoding, or over the legacy payload when the header
-    /// carries legacy fields (wire sections 2.1, 2.2).
+    /// Returns the SHA-256 of the canonical encoding, or of the legacy payload for a legacy header.
     #[must_use]
     pub fn hash(&self) -> Hash {
         if self.is_legacy() { Hash::of(&self.legacy_payload()) } else { Hash::of(&self.encode()) }
     }
 
-    /// Whether fields of old chains are present (wire section 2.2).
+    /// Returns whether any legacy field is set.
     #[must_use]
     pub fn is_legacy(&self) -> bool {
         self.legacy.as_ref().is_some_and(|legacy| {
@@ -30,7 +32,7 @@ impl Header {
         })
     }
 
-    /// The encoding that old chains hashed and signed (wire section 2.2).
+    /// Returns the encoding that chains older than ev-node 1.0 hashed and signed.
     #[must_use]
     pub fn legacy_payload(&self) -> Vec<u8> {
         let proto::Header { version, last_header_hash, data_hash, app_hash, legacy, .. } = self.into();
@@ -56,9 +58,11 @@ impl Header {
         payload.encode_to_vec()
     }
 
-    /// The other header with the same legacy payload, which one signature over that payload signs as well
-    /// (hazard H21): an absent consensus hash and one of zeros are the same there, and make a header of the
-    /// current format and one of old chains, with a hash each. `None`: there is no other.
+    /// Returns the other header that has the same legacy payload, if there is one (hazard H21).
+    ///
+    /// The legacy payload encodes an absent consensus hash as 32 zero bytes. A current header therefore
+    /// shares its payload with a legacy header whose only legacy field is an all-zero consensus hash. One
+    /// signature over that payload is valid for both headers, although their hashes differ.
     #[must_use]
     pub fn twin(&self) -> Option<Self> {
         let zeros = Bytes::from_static(&ZERO_CONSENSUS_HASH);
@@ -71,8 +75,9 @@ impl Header {
         (alone && legacy.consensus_hash == zeros).then(|| Self { legacy: None, ..self.clone() })
     }
 
-    /// What a header signature may be over, in the order in which verifiers try it. New
-    /// signatures are over the first (wire section 2.5).
+    /// Returns the payloads that a header signature may cover, in the order in which verifiers try them.
+    ///
+    /// New signatures always cover the first payload.
     #[must_use]
     pub fn signature_payloads(&self) -> [Vec<u8>; 2] {
         [self.encode(), self.legacy_payload()]
@@ -80,7 +85,7 @@ impl Header {
 }
 
 impl Data {
-    /// `SHA-256(00 || Data with metadata)`: the next block's `last_data_hash` (wire section 2.4).
+    /// Returns `SHA-256(00 || Data with metadata)`, which is the next block's `last_data_hash`.
     #[must_use]
     pub fn hash(&self) -> Hash {
         let mut digest = leaf();
@@ -93,7 +98,7 @@ impl Data {
         Hash(digest.finalize().into())
     }
 
-    /// `SHA-256(00 || Data without metadata)`: `Header.data_hash` (wire section 2.4).
+    /// Returns `SHA-256(00 || Data without metadata)`, which is the header's `data_hash`.
     #[must_use]
     pub fn commitment(&self) -> Hash {
         let mut digest = leaf();
@@ -106,7 +111,8 @@ fn leaf() -> Sha256 {
     Sha256::new_with_prefix([0])
 }
 
-/// Hashes field 2 of `Data` as it is encoded, without building the encoding: blocks are large.
+/// Hashes the protobuf encoding of the transactions (field 2 of `Data`) incrementally, to avoid copying a
+/// large block.
 fn digest_txs(digest: &mut Sha256, txs: &[Tx]) {
     let mut prefix = Vec::with_capacity(11);
     for tx in txs {

@@ -1,17 +1,18 @@
-//! Why a header, data or blob is not accepted.
+//! Validation errors for headers, block data and blobs.
 
 use std::time::Duration;
 
 use super::keys::KeyError;
 use crate::types::{Hash, Height, Timestamp};
 
-/// Why a header, data or blob is not accepted. It is dropped and whoever sent it is scored.
+/// The reason why a header, block data or blob is invalid. The item is dropped, and its sender may be
+/// penalised.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    /// Nobody claims the block.
+    /// The header has no proposer address.
     #[error("the proposer address is empty")]
     NoProposer,
-    /// The time is zero, or 2^63 ns and beyond.
+    /// The time is zero or at least 2^63 ns.
     #[error("the time {0} is out of range")]
     Time(Timestamp),
     /// The time is too far ahead of this node's clock.
@@ -20,24 +21,24 @@ pub enum Invalid {
         time: Timestamp,
         /// This node's clock.
         now: Timestamp,
-        /// How far it may be ahead.
+        /// The maximum allowed clock drift.
         limit: Duration,
     },
-    /// It is not signed.
+    /// The signature is empty.
     #[error("the signature is empty")]
     NoSignature,
-    /// The key or the signature is wrong.
+    /// The public key or the signature is invalid.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The address is not the key's.
+    /// The signer's address does not match its public key.
     #[error("the signer's address {address} is not of its key, {expected}")]
     Address {
-        /// What the signer says, in hex.
+        /// The claimed address, in hex.
         address: String,
         /// The SHA-256 of the raw key.
         expected: Hash,
     },
-    /// The proposer is another than the signer.
+    /// The signer is not the header's proposer.
     #[error("the proposer {proposer} is not the signer {signer}")]
     Proposer {
         /// The header's proposer address, in hex.
@@ -45,7 +46,7 @@ pub enum Invalid {
         /// The signer's address, in hex.
         signer: String,
     },
-    /// Data must say which header it belongs to.
+    /// The data has no metadata to tie it to a header.
     #[error("the data has no metadata")]
     NoMetadata,
     /// The chain id is empty.
@@ -54,16 +55,16 @@ pub enum Invalid {
     /// The height is zero.
     #[error("the height is zero")]
     NoHeight,
-    /// There is nothing in it.
+    /// The signed data has no transactions.
     #[error("signed data without transactions")]
     NoTransactions,
-    /// Data says something else than its header.
+    /// The data's metadata does not match the header.
     #[error("the data's {field} is not the header's")]
     Metadata {
-        /// Which field.
+        /// The name of the mismatched field.
         field: &'static str,
     },
-    /// The header commits to other transactions.
+    /// The header commits to different transactions.
     #[error("the header commits to the transactions {header}, these are {data}")]
     Commitment {
         /// `Header.data_hash`, in hex.
@@ -71,38 +72,38 @@ pub enum Invalid {
         /// The commitment of the data.
         data: Hash,
     },
-    /// It belongs to another chain.
+    /// The item belongs to another chain.
     #[error("it belongs to chain {found}, not to {expected}")]
     Chain {
-        /// What it says.
+        /// The item's chain id.
         found: String,
-        /// This chain.
+        /// This node's chain id.
         expected: String,
     },
-    /// It does not come after what is known.
+    /// The item's height is not above the newest known height.
     #[error("height {found} does not come after {known}")]
     Known {
         found: Height,
         /// The newest known height.
         known: Height,
     },
-    /// Its time is before that of what is known.
+    /// The item's time is earlier than that of the newest known item.
     #[error("the time {found} is before {known}")]
     Backwards {
-        /// Its time.
+        /// The item's time.
         found: Timestamp,
-        /// The time known.
+        /// The time of the newest known item.
         known: Timestamp,
     },
-    /// The one before is another.
+    /// The item does not link to the previous item.
     #[error("its parent is {found}, but the previous header is {expected}")]
     Link {
-        /// Its link, in hex.
+        /// The item's parent hash, in hex.
         found: String,
-        /// The hash of the one before.
+        /// The hash of the previous item.
         expected: Hash,
     },
-    /// Signed headers without an envelope are not accepted any more (wire section 4.4).
+    /// The header blob has no envelope signature, although the proposer has started to post envelopes.
     #[error("the header blob is not signed as an envelope")]
     NoEnvelope,
 }

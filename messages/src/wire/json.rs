@@ -1,4 +1,4 @@
-//! protojson's ways with scalars: what is written, and the other spellings that are read.
+//! Serde helpers for protojson scalars. They write the canonical form and also read the alternative forms.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::proto::Timestamp;
 
-/// Whether a number is the proto3 default, which is omitted.
+/// Returns whether a number is the proto3 default, which protojson omits.
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 pub(super) const fn is_zero(value: &u64) -> bool {
     *value == 0
@@ -35,7 +35,8 @@ pub(super) mod u64 {
             }
 
             fn visit_f64<E: de::Error>(self, value: f64) -> Result<u64, E> {
-                // 1.0 and 1e3 are whole numbers to protojson; beyond 2^53 only digits are exact.
+                // protojson accepts 1.0 and 1e3 as integers. Floats above 2^53 are rejected because they are
+                // inexact.
                 if value.fract() == 0.0 && (0.0..=9_007_199_254_740_992.0).contains(&value) {
                     return Ok(value as u64);
                 }

@@ -1,4 +1,4 @@
-//! libp2p public keys, addresses and signatures (wire section 2.6).
+//! libp2p public keys, signer addresses and signature verification.
 
 use bytes::Bytes;
 use prost::Message;
@@ -7,17 +7,17 @@ use super::known;
 use crate::chain::Signer;
 use crate::types::Hash;
 
-/// The bytes before a raw Ed25519 key in libp2p's `PublicKey`.
+/// The bytes that precede a raw Ed25519 key in an encoded libp2p `PublicKey`.
 const ED25519_PREFIX: [u8; 4] = [0x08, 0x01, 0x12, 0x20];
-/// The longest encoding of a public key: RSA of 8192 bits, the largest that libp2p takes, has 1074.
+/// Maximum size of an encoded public key. The largest key that libp2p accepts, 8192-bit RSA, has 1074 bytes.
 const MAX_ENCODED: usize = 1100;
 
-/// The kinds of key that libp2p knows.
+/// The key types that libp2p defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyType {
     /// RSA, PKIX-encoded.
     Rsa,
-    /// Ed25519, 32 bytes. What every stock signer uses.
+    /// Ed25519, 32 bytes. All standard signers use this type.
     Ed25519,
     /// secp256k1, a compressed point of 33 bytes.
     Secp256k1,
@@ -25,37 +25,38 @@ pub enum KeyType {
     Ecdsa,
 }
 
-/// Why a public key or a signature is not accepted.
+/// The reason why a public key or a signature is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// The bytes are not libp2p's `PublicKey`.
+    /// The bytes are not a valid libp2p `PublicKey`.
     #[error("not a libp2p public key: {0}")]
     Malformed(String),
-    /// There are bytes around the key that no encoder writes. No signature covers a header's key,
-    /// so anybody could add them to a true header.
+    /// The key's encoding is oversized or not canonical.
+    ///
+    /// No signature covers the key in a header, so any peer could otherwise pad a valid header with extra
+    /// bytes.
     #[error("{0} bytes that are not the only encoding of a libp2p public key")]
     Padded(usize),
-    /// A signature of this kind of key cannot be checked by this node.
+    /// Baton cannot verify signatures of this key type.
     #[error("signatures of {0:?} keys are not supported")]
     Unsupported(KeyType),
-    /// There is no key.
+    /// The signer has no public key.
     #[error("the signer has no public key")]
     Missing,
-    /// The signature is not the key's over this payload.
+    /// The signature does not match the key and payload.
     #[error("the signature does not verify")]
     Mismatch,
 }
 
-/// A libp2p public key as it was parsed.
+/// A parsed libp2p public key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKey {
-    /// Its kind.
     pub key_type: KeyType,
-    /// The raw key; its SHA-256 is the address.
+    /// The raw key. Its SHA-256 is the signer's address.
     pub raw: Bytes,
 }
 
-/// libp2p's own message; proto2, both fields required.
+/// libp2p's `PublicKey` message. It is proto2, and both fields are required.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct PublicKeyMessage {
     #[prost(uint64, optional, tag = "1")]
@@ -65,12 +66,14 @@ struct PublicKeyMessage {
 }
 
 impl PublicKey {
-    /// Parses libp2p's encoding, of which a key has one. Ed25519 keys are checked to be points of
-    /// the curve, the other kinds for their structure.
+    /// Parses a key in libp2p's canonical encoding.
+    ///
+    /// An Ed25519 key must be a point on the curve. For other key types only the structure is checked.
     ///
     /// # Errors
     ///
-    /// `KeyError::Malformed`, or `KeyError::Padded` where only the encoding is wrong.
+    /// Returns `KeyError::Padded` if the encoding is oversized or not canonical, and `KeyError::Malformed` if
+    /// the key is invalid.
     pub fn parse(bytes: &[u8]) -> Result<Self, KeyError> {
         let malformed = |reason: &str| KeyError::Malformed(reason.to_owned());
         let message =
@@ -89,7 +92,7 @@ impl PublicKey {
         let valid = match key_type {
             KeyType::Ed25519 => known::point(&raw).is_some(),
             KeyType::Secp256k1 => is_sec1_point(&raw),
-            // A DER sequence whose length is the rest, as every PKIX key begins.
+            // A PKIX key is a single DER sequence that spans the whole input.
             KeyType::Rsa | KeyType::Ecdsa => is_der_sequence(&raw),
         };
         if !valid {
@@ -101,11 +104,11 @@ impl PublicKey {
         Ok(Self { key_type, raw })
     }
 
-    /// Checks a signature: RFC 8032, cofactorless, as Go's `crypto/ed25519` does it.
+    /// Verifies a signature like Go's `crypto/ed25519`: RFC 8032, cofactorless.
     ///
     /// # Errors
     ///
-    /// `Mismatch`, or `Unsupported` for kinds other than Ed25519.
+    /// Returns `Mismatch` if the signature is invalid, and `Unsupported` if the key is not Ed25519.
     pub fn verify(&self, payload: &[u8], signature: &[u8]) -> Result<(), KeyError> {
         if self.key_type != KeyType::Ed25519 {
             return Err(KeyError::Unsupported(self.key_type));
@@ -114,7 +117,7 @@ impl PublicKey {
     }
 }
 
-/// Takes a signature for right on this thread without checking it: see `known::vouch`.
+/// Caches a signature as valid on this thread without verifying it. This speeds up simulations.
 #[cfg(feature = "simulation")]
 pub fn vouch(key: &ed25519_dalek::VerifyingKey, payload: &[u8], signature: &ed25519_dalek::Signature) {
     known::vouch(key, payload, signature);
@@ -139,18 +142,18 @@ fn is_der_sequence(raw: &[u8]) -> bool {
 }
 
 impl Signer {
-    /// The signer with this raw Ed25519 public key.
+    /// Creates a signer from a raw Ed25519 public key.
     #[must_use]
     pub fn ed25519(public_key: &[u8; 32]) -> Self {
         let pub_key = [&ED25519_PREFIX[..], public_key].concat();
         Self { address: Hash::of(public_key).to_bytes(), pub_key: pub_key.into() }
     }
 
-    /// The public key.
+    /// Parses the signer's public key.
     ///
     /// # Errors
     ///
-    /// `Missing` when there is none, `Malformed` when it is not libp2p's.
+    /// Returns an error if the key is missing or is not a valid libp2p key.
     pub fn public_key(&self) -> Result<PublicKey, KeyError> {
         if self.pub_key.is_empty() {
             return Err(KeyError::Missing);
@@ -158,11 +161,11 @@ impl Signer {
         PublicKey::parse(&self.pub_key)
     }
 
-    /// The raw public key; its SHA-256 is the address.
+    /// Returns the raw public key, whose SHA-256 is the address.
     ///
     /// # Errors
     ///
-    /// As `public_key`.
+    /// Returns an error if the key is missing or is not a valid libp2p key.
     pub fn raw_key(&self) -> Result<Bytes, KeyError> {
         Ok(self.public_key()?.raw)
     }

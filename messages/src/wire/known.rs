@@ -1,76 +1,77 @@
-//! What this thread has found to be right lately.
+//! A thread-local cache of verified Ed25519 signatures, like Bitcoin Core's `CSignatureCache`.
 //!
-//! Nearly all signatures of a chain are by one key, and most are checked more than once: by the signer that made
-//! them, when they come from peers, when they come from DA. To remember that a signature was right costs a fiftieth
-//! of checking it again; Bitcoin Core does the same (`CSignatureCache`). What was wrong is not remembered: whoever
-//! sends garbage pushes nothing out.
+//! Nearly all signatures of a chain come from one key. Most are verified several times: in the signer, on
+//! arrival from peers, and on arrival from DA. A cache lookup is about 50 times cheaper than a verification.
+//! Only valid signatures are cached, so invalid input cannot evict entries.
 
 use std::cell::RefCell;
 
 use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 use sha2::{Digest, Sha256};
 
-/// How many signatures are remembered, with 32 bytes each. One takes the place of another whose digest begins alike.
-const SIGNATURES: usize = 512;
+/// The number of cache slots, of 32 bytes each. A new entry replaces the previous entry in its slot.
+const CACHE_SLOTS: usize = 512;
 
 #[derive(Default)]
-struct Known {
-    /// The key that was used last: it takes a square root to find its point on the curve.
+struct SignatureCache {
+    /// The most recently used key. It is cached because decompressing a key requires a square root.
     key: Option<VerifyingKey>,
-    /// Digests of keys, signatures and payloads; empty before the first.
+    /// One digest of key, signature and payload per slot. Allocated on the first insert.
     signatures: Vec<[u8; 32]>,
 }
 
 thread_local! {
-    static KNOWN: RefCell<Known> = RefCell::default();
+    static CACHE: RefCell<SignatureCache> = RefCell::default();
 }
 
-/// The point that a raw Ed25519 key is, if it is one.
+/// Decompresses a raw Ed25519 key. Returns `None` if it is not a point on the curve.
 pub(super) fn point(raw: &[u8]) -> Option<VerifyingKey> {
-    KNOWN.with_borrow_mut(|known| {
-        if known.key.is_none_or(|key| key.as_bytes()[..] != *raw) {
-            known.key = Some(VerifyingKey::from_bytes(raw.try_into().ok()?).ok()?);
+    CACHE.with_borrow_mut(|cache| {
+        if cache.key.is_none_or(|key| key.as_bytes()[..] != *raw) {
+            cache.key = Some(VerifyingKey::from_bytes(raw.try_into().ok()?).ok()?);
         }
-        known.key
+        cache.key
     })
 }
 
-/// Checks a signature: RFC 8032, cofactorless, as Go's `crypto/ed25519` does it.
+/// Verifies a signature like Go's `crypto/ed25519`: RFC 8032, cofactorless.
 pub(super) fn verifies(raw: &[u8], payload: &[u8], signature: &[u8]) -> bool {
     let (Some(key), Ok(signature)) = (point(raw), Signature::from_slice(signature)) else { return false };
     let digest = digest(&key, payload, &signature);
-    let place = place(&digest);
-    if KNOWN.with_borrow(|known| known.signatures.get(place) == Some(&digest)) {
+    let slot = slot(&digest);
+    if CACHE.with_borrow(|cache| cache.signatures.get(slot) == Some(&digest)) {
         return true;
     }
-    let right = key.verify(payload, &signature).is_ok();
-    if right {
+    let valid = key.verify(payload, &signature).is_ok();
+    if valid {
         remember(digest);
     }
-    right
+    valid
 }
 
-/// Takes a signature for right that was just made by a key that makes no wrong ones: in simulations, where
-/// nothing else would take as much time.
+/// Caches a signature as valid without verifying it.
+///
+/// Simulations call this for signatures that they just created, because verification would dominate their run
+/// time.
 #[cfg(feature = "simulation")]
 pub(super) fn vouch(key: &VerifyingKey, payload: &[u8], signature: &Signature) {
     remember(digest(key, payload, signature));
 }
 
 fn digest(key: &VerifyingKey, payload: &[u8], signature: &Signature) -> [u8; 32] {
-    // Both have one length: no two triples are the same bytes.
+    // Key and signature have fixed lengths, so the concatenation is unambiguous.
     let hash = Sha256::new().chain_update(key.as_bytes()).chain_update(signature.to_bytes());
     hash.chain_update(payload).finalize().into()
 }
 
-fn place(digest: &[u8; 32]) -> usize {
-    usize::from(u16::from_le_bytes([digest[0], digest[1]])) % SIGNATURES
+fn slot(digest: &[u8; 32]) -> usize {
+    usize::from(u16::from_le_bytes([digest[0], digest[1]])) % CACHE_SLOTS
 }
 
 fn remember(digest: [u8; 32]) {
-    KNOWN.with_borrow_mut(|known| {
-        known.signatures.resize(SIGNATURES, [0; 32]);
-        known.signatures[place(&digest)] = digest;
+    CACHE.with_borrow_mut(|cache| {
+        cache.signatures.resize(CACHE_SLOTS, [0; 32]);
+        cache.signatures[slot(&digest)] = digest;
     });
 }
 

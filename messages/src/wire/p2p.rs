@@ -1,4 +1,4 @@
-//! Names of protocols and topics (wire sections 6.2, 6.3, 6.5).
+//! Protocol names, gossip topics and size limits of ev-node's peer-to-peer network.
 
 use prost::DecodeError;
 use prost::encoding::{self, DecodeContext};
@@ -7,30 +7,31 @@ use super::WireError;
 use crate::chain::{Data, P2pData, SignedHeader};
 use crate::types::Hash;
 
-/// The only pubsub protocol that ev-node speaks since v1.1.1.
+/// The only pubsub protocol that ev-node supports since v1.1.1.
 pub const PUBSUB_PROTOCOL: &str = "/floodsub/1.0.0";
-/// The DHT protocol, the public one.
+/// The protocol of the public IPFS DHT.
 pub const KAD_PROTOCOL: &str = "/ipfs/kad/1.0.0";
-/// The largest pubsub RPC, in bytes; larger ones reset the stream at the receiver.
+/// Maximum size of a pubsub RPC in bytes. The receiver resets the stream if an RPC is larger.
 pub const MAX_PUBSUB_RPC: usize = 5_242_880;
 
-/// The most transactions in one block's data. A transaction takes more memory than its bytes,
-/// and one without bytes takes two on the wire: without a bound a small message becomes a large
-/// one here. Nothing that is made here has more.
+/// Maximum number of transactions in a block. Baton never produces larger blocks.
+///
+/// An empty transaction takes two bytes on the wire but much more in memory. Without this limit, a small
+/// message could cause a large allocation.
 pub const MAX_TXS: usize = 1 << 18;
 
-/// What a transaction takes in memory beside its bytes.
+/// Memory overhead per transaction, in bytes.
 const TX_OVERHEAD: usize = 32;
-/// What a header, or data without transactions, take beside the bytes that they hold.
+/// Fixed memory overhead of a header or of a block's data, in bytes.
 const OVERHEAD: usize = 512;
 
 impl P2pData {
-    /// Decodes what a peer sent.
+    /// Decodes data from an untrusted peer. The transactions are counted before they are decoded.
     ///
     /// # Errors
     ///
-    /// `WireError::Malformed`, and `WireError::Excessive` with more than [`MAX_TXS`] transactions:
-    /// those are counted before anything is decoded.
+    /// Returns `WireError::Excessive` if there are more than [`MAX_TXS`] transactions, and
+    /// `WireError::Malformed` if the input cannot be decoded.
     pub fn decode_from_peer(bytes: &[u8]) -> Result<Self, WireError> {
         const WHAT: &str = "P2pData";
         match count_txs(bytes) {
@@ -44,8 +45,8 @@ impl P2pData {
 }
 
 impl Data {
-    /// What the data take in memory, about: a bound that is a bound counts this, and not their
-    /// bytes on the wire.
+    /// Returns the approximate size in memory. Buffer limits must use this value, because the encoded size
+    /// can be much smaller.
     #[must_use]
     pub fn weight(&self) -> usize {
         let metadata = self
@@ -58,7 +59,7 @@ impl Data {
 }
 
 impl SignedHeader {
-    /// What the header takes in memory, about.
+    /// Returns the approximate size in memory.
     #[must_use]
     pub fn weight(&self) -> usize {
         let Self { header, signature, signer } = self;
@@ -91,12 +92,12 @@ fn count_txs(mut bytes: &[u8]) -> Result<usize, DecodeError> {
     Ok(count)
 }
 
-/// Headers or data: both services work alike.
+/// One of the two sync services. Both use the same gossip and exchange protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Service {
-    /// `P2pSignedHeader`s.
+    /// The service for `P2pSignedHeader` items.
     Headers,
-    /// `P2pData`.
+    /// The service for `P2pData` items.
     Data,
 }
 
@@ -108,24 +109,24 @@ impl Service {
         }
     }
 
-    /// The gossip topic of a chain.
+    /// Returns the service's gossip topic for a chain.
     #[must_use]
     pub fn topic(self, chain_id: &str) -> String {
         format!("/{chain_id}-{}/header-sub/v0.0.1", self.prefix())
     }
 
-    /// The exchange protocol of a chain.
+    /// Returns the name of the service's exchange protocol for a chain.
     #[must_use]
     pub fn exchange_protocol(self, chain_id: &str) -> String {
         format!("/{chain_id}-{}/header-ex/v0.0.3", self.prefix())
     }
 }
 
-/// The DHT key under which a chain's nodes announce themselves: the multihash of the chain id.
+/// Returns the DHT key under which a chain's nodes announce themselves: the multihash of the chain id.
 #[must_use]
 pub fn rendezvous_key(chain_id: &str) -> [u8; 34] {
     let mut key = [0; 34];
-    // SHA-256, 32 bytes.
+    // Multihash prefix: SHA-256, 32 bytes.
     key[..2].copy_from_slice(&[0x12, 0x20]);
     key[2..].copy_from_slice(&Hash::of(chain_id.as_bytes()).0);
     key

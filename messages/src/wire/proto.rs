@@ -1,11 +1,11 @@
-//! The protobuf messages of package `evnode.v1` as they lie on the wire (wire section 1).
+//! The protobuf messages of ev-node's package `evnode.v1`.
 //!
-//! They mirror the chain types and are only converted from and to them: hashes and signatures
-//! are over what these encode, never over received bytes (wire section 1.0). Sub-messages that
-//! ev-node always writes are `Some` in every conversion.
+//! They mirror the chain types and are used only to encode and decode them. Hashes and signatures cover the
+//! output of these encoders, never the received bytes. Sub-messages that ev-node always writes are always
+//! `Some` after a conversion from a chain type.
 //!
-//! A known field with the wrong wire type is an error here where Go takes it for an unknown
-//! one. Nobody honest makes that, but ev-node forwards it: see [`super::glance`].
+//! A known field with the wrong wire type is an error here, whereas Go skips it as unknown. Honest nodes
+//! never create such messages, but ev-node forwards them. See [`super::glance`].
 
 mod header;
 
@@ -31,7 +31,7 @@ pub struct Version {
     pub app: u64,
 }
 
-/// Who signed.
+/// The identity of a signer: its address and public key.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Signer {
@@ -49,20 +49,19 @@ pub struct Signer {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SignedHeader {
-    /// The header. Absence is an error when it is converted.
+    /// The header. Conversion to the chain type fails if it is absent.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<Header>,
     #[prost(bytes = "bytes", tag = "2")]
     #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty")]
     pub signature: Bytes,
-    /// Who signed.
     #[prost(message, optional, tag = "3")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signer: Option<Signer>,
 }
 
-/// The blob in the header namespace.
+/// The blob format of the DA header namespace.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DaHeaderEnvelope {
     /// As in `SignedHeader`.
@@ -79,7 +78,7 @@ pub struct DaHeaderEnvelope {
     pub envelope_signature: Bytes,
 }
 
-/// A signed header in gossip and exchange.
+/// A signed header as sent in gossip and in the exchange protocol.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct P2pSignedHeader {
     /// As in `SignedHeader`.
@@ -91,12 +90,12 @@ pub struct P2pSignedHeader {
     /// As in `SignedHeader`.
     #[prost(message, optional, tag = "3")]
     pub signer: Option<Signer>,
-    /// Always written, also zero.
+    /// Encoded even if zero.
     #[prost(uint64, optional, tag = "4")]
     pub da_height_hint: Option<u64>,
 }
 
-/// What data says about its header.
+/// The header fields that tie a block's data to its header.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Metadata {
@@ -110,7 +109,7 @@ pub struct Metadata {
     #[prost(uint64, tag = "3")]
     #[serde(with = "json::u64", skip_serializing_if = "json::is_zero")]
     pub time: u64,
-    /// Hash of the data before.
+    /// The hash of the previous block's data.
     #[prost(bytes = "bytes", tag = "4")]
     #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty", alias = "last_data_hash")]
     pub last_data_hash: Bytes,
@@ -120,17 +119,15 @@ pub struct Metadata {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Data {
-    /// What it says about its header.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
-    /// The transactions.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     #[serde(with = "json::repeated_bytes", skip_serializing_if = "Vec::is_empty")]
     pub txs: Vec<Bytes>,
 }
 
-/// Data in gossip and exchange.
+/// Block data as sent in gossip and in the exchange protocol.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct P2pData {
     /// As in `Data`.
@@ -139,20 +136,19 @@ pub struct P2pData {
     /// As in `Data`.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub txs: Vec<Bytes>,
-    /// Always written, also zero.
+    /// Encoded even if zero.
     #[prost(uint64, optional, tag = "3")]
     pub da_height_hint: Option<u64>,
 }
 
-/// The blob in the data namespace.
+/// The blob format of the DA data namespace.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct SignedData {
     #[prost(message, optional, tag = "1")]
     pub data: Option<Data>,
-    /// Signature over the canonical data.
+    /// Signature over the canonical encoding of `data`.
     #[prost(bytes = "bytes", tag = "2")]
     pub signature: Bytes,
-    /// Who signed.
     #[prost(message, optional, tag = "3")]
     pub signer: Option<Signer>,
 }
@@ -172,7 +168,7 @@ pub struct Timestamp {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct State {
-    /// Versions, always written.
+    /// Protocol versions. Always encoded.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Version>,
@@ -187,7 +183,7 @@ pub struct State {
     #[prost(uint64, tag = "4")]
     #[serde(with = "json::u64", skip_serializing_if = "json::is_zero", alias = "last_block_height")]
     pub last_block_height: u64,
-    /// Time of the last block, always written.
+    /// Time of the last block. Always encoded.
     #[prost(message, optional, tag = "5")]
     #[serde(skip_serializing_if = "Option::is_none", alias = "last_block_time")]
     pub last_block_time: Option<Timestamp>,

@@ -1,7 +1,6 @@
-//! ev-node's records for replication and for its sequencer (wire section 1.2).
+//! ev-node's records for Raft replication and for its sequencer.
 //!
-//! The cluster replicates with a codec of its own; these are read and written where ev-node's
-//! data is.
+//! These types exist for compatibility with ev-node's data. Baton's cluster replicates with its own codec.
 
 use bytes::Bytes;
 use prost::Message;
@@ -14,10 +13,10 @@ pub struct RaftBlockState {
     /// The block's height.
     #[prost(uint64, tag = "1")]
     pub height: u64,
-    /// Headers up to here are on DA.
+    /// Headers up to this height are on DA.
     #[prost(uint64, tag = "2")]
     pub last_submitted_da_header_height: u64,
-    /// Data up to here is on DA.
+    /// Data up to this height is on DA.
     #[prost(uint64, tag = "3")]
     pub last_submitted_da_data_height: u64,
     /// The header hash.
@@ -34,20 +33,19 @@ pub struct RaftBlockState {
     pub data: Bytes,
 }
 
-/// How far forced inclusion was consumed.
+/// ev-node's forced-inclusion position.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct SequencerDaCheckpoint {
     #[prost(uint64, tag = "1")]
     pub da_height: u64,
-    /// Transactions of it already taken.
+    /// The number of transactions already consumed at `da_height`.
     #[prost(uint64, tag = "2")]
     pub tx_index: u64,
 }
 
-/// A batch in the sequencer's queue.
+/// A batch in the queue of ev-node's sequencer.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Batch {
-    /// The transactions.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub txs: Vec<Bytes>,
 }
@@ -59,7 +57,7 @@ impl From<&[Tx]> for Batch {
 }
 
 impl Batch {
-    /// The batch hash; it is on no wire.
+    /// Returns ev-node's batch hash, which is never sent over the network.
     #[must_use]
     pub fn hash(&self) -> Hash {
         if self.txs.is_empty() {

@@ -1,8 +1,7 @@
-//! The messages of ev-node's RPC services, as protobuf and as protojson (wire sections 1.3, 7.2).
+//! The messages of ev-node's RPC services, in protobuf (through prost) and protojson (through serde).
 //!
-//! Binary: `prost::Message`. JSON: serde; lowerCamelCase is written and both spellings are
-//! read, 64-bit numbers are decimal strings, bytes are base64, default values are omitted and
-//! unknown fields are ignored.
+//! In JSON, field names are written in lowerCamelCase and are also accepted in snake case. 64-bit numbers are
+//! decimal strings, and bytes are base64. Default values are omitted, and unknown fields are ignored.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
@@ -14,11 +13,11 @@ use crate::chain;
 use crate::da::Namespace;
 use crate::types::{DaHeight, Height};
 
-/// `google.protobuf.Empty`: what methods without arguments take.
+/// `google.protobuf.Empty`, the request of methods without arguments.
 #[derive(Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize)]
 pub struct Empty {}
 
-/// A block as the store service answers it.
+/// A block as returned by the store service.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Block {
@@ -30,26 +29,26 @@ pub struct Block {
     pub data: Option<Data>,
 }
 
-/// Which block is asked for.
+/// The selector of a requested block.
 #[derive(Clone, PartialEq, Eq, Oneof)]
 pub enum Identifier {
-    /// By height; zero is the latest.
+    /// The block's height. Zero selects the latest block.
     #[prost(uint64, tag = "1")]
     Height(u64),
-    /// By hash. ev-node's index holds the SHA-256 of the encoded signed header (wire section 1.4).
+    /// The block's hash. ev-node indexes blocks by the SHA-256 of the encoded signed header.
     #[prost(bytes = "bytes", tag = "2")]
     Hash(Bytes),
 }
 
-/// Ask for a block. Neither member set is an invalid argument.
+/// A request for a block.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct GetBlockRequest {
-    /// Which block.
+    /// The block to return. `None` is an invalid argument.
     #[prost(oneof = "Identifier", tags = "1, 2")]
     pub identifier: Option<Identifier>,
 }
 
-/// The members of the oneof as JSON has them.
+/// The JSON form of `GetBlockRequest`, with the oneof flattened into two optional fields.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct GetBlockRequestJson {
@@ -89,25 +88,25 @@ impl<'de> Deserialize<'de> for GetBlockRequest {
     }
 }
 
-/// A block and where on DA it lies.
+/// A block and its DA heights.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetBlockResponse {
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block: Option<Block>,
-    /// DA height of the header; zero is unknown.
+    /// The DA height of the header, or zero if unknown.
     #[prost(uint64, tag = "2")]
     #[serde(with = "json::u64", skip_serializing_if = "json::is_zero", alias = "header_da_height")]
     pub header_da_height: u64,
-    /// DA height of the data; zero is unknown.
+    /// The DA height of the data, or zero if unknown.
     #[prost(uint64, tag = "3")]
     #[serde(with = "json::u64", skip_serializing_if = "json::is_zero", alias = "data_da_height")]
     pub data_da_height: u64,
 }
 
 impl GetBlockResponse {
-    /// The answer with this block; `None` where the DA height is not known.
+    /// Creates the response for a block. Pass `None` for an unknown DA height.
     #[must_use]
     pub fn of(
         signed: &chain::SignedHeader,
@@ -122,7 +121,7 @@ impl GetBlockResponse {
         }
     }
 
-    /// The answer of a node that holds headers only: the block has no data.
+    /// Creates a response without block data, for nodes that store only headers.
     #[must_use]
     pub fn of_header(signed: &chain::SignedHeader) -> Self {
         let block = Some(Block { header: Some(signed.into()), data: None });
@@ -140,18 +139,18 @@ pub struct GetStateResponse {
 }
 
 impl GetStateResponse {
-    /// The answer with this state. As ev-node's it leaves the last header hash out.
+    /// Creates the response for a state. Like ev-node, it omits the last header hash.
     #[must_use]
     pub fn of(state: &chain::State) -> Self {
         Self { state: Some(State { last_header_hash: Bytes::new(), ..state.into() }) }
     }
 }
 
-/// Ask for a metadata value.
+/// A request for a metadata value.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetMetadataRequest {
-    /// Its key (wire section 1.4).
+    /// The key in ev-node's metadata store.
     #[prost(string, tag = "1")]
     #[serde(with = "json::string", skip_serializing_if = "String::is_empty")]
     pub key: String,
@@ -161,23 +160,23 @@ pub struct GetMetadataRequest {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetMetadataResponse {
-    /// The value; numbers are eight bytes, little-endian.
+    /// The value. Numbers are encoded as eight little-endian bytes.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty")]
     pub value: Bytes,
 }
 
-/// Where on DA the chain begins.
+/// The DA height at which the chain begins.
 #[derive(Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetGenesisDaHeightResponse {
-    /// The DA height. Field 3, not 1.
+    /// The DA height. Its tag is 3, not 1, as in ev-node.
     #[prost(uint64, tag = "3")]
     #[serde(with = "json::u64", skip_serializing_if = "json::is_zero")]
     pub height: u64,
 }
 
-/// An end of a P2P store.
+/// The newest or oldest item of a P2P store.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct P2pStoreEntry {
@@ -215,7 +214,7 @@ pub struct P2pStoreSnapshot {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetP2pStoreInfoResponse {
-    /// Header store and data store.
+    /// The header store and the data store.
     #[prost(message, repeated, tag = "1")]
     #[serde(deserialize_with = "json::repeated", skip_serializing_if = "Vec::is_empty")]
     pub stores: Vec<P2pStoreSnapshot>,
@@ -225,7 +224,7 @@ pub struct GetP2pStoreInfoResponse {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PeerInfo {
-    /// Its peer id.
+    /// The peer id.
     #[prost(string, tag = "1")]
     #[serde(with = "json::string", skip_serializing_if = "String::is_empty")]
     pub id: String,
@@ -244,15 +243,15 @@ pub struct GetPeerInfoResponse {
     pub peers: Vec<PeerInfo>,
 }
 
-/// This node in the network.
+/// This node's peer id and addresses.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NetInfo {
-    /// Its peer id.
+    /// The peer id.
     #[prost(string, tag = "1")]
     #[serde(with = "json::string", skip_serializing_if = "String::is_empty")]
     pub id: String,
-    /// Its addresses, each ending in `/p2p/<id>`.
+    /// The listen addresses, each ending in `/p2p/<id>`.
     #[prost(string, repeated, tag = "2")]
     #[serde(
         deserialize_with = "json::repeated",
@@ -260,7 +259,7 @@ pub struct NetInfo {
         alias = "listen_addresses"
     )]
     pub listen_addresses: Vec<String>,
-    /// ev-node never fills it.
+    /// Always empty in ev-node.
     #[prost(string, repeated, tag = "3")]
     #[serde(
         deserialize_with = "json::repeated",
@@ -270,11 +269,10 @@ pub struct NetInfo {
     pub connected_peers: Vec<String>,
 }
 
-/// This node in the network.
+/// The reply to `GetNetInfo`.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetNetInfoResponse {
-    /// The node.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none", alias = "net_info")]
     pub net_info: Option<NetInfo>,
@@ -284,39 +282,39 @@ pub struct GetNetInfoResponse {
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetNamespaceResponse {
-    /// Of headers, `0x` and 58 hex digits.
+    /// The header namespace, as `0x` and 58 hex digits.
     #[prost(string, tag = "1")]
     #[serde(with = "json::string", skip_serializing_if = "String::is_empty", alias = "header_namespace")]
     pub header_namespace: String,
-    /// Of data, `0x` and 58 hex digits.
+    /// The data namespace, as `0x` and 58 hex digits.
     #[prost(string, tag = "2")]
     #[serde(with = "json::string", skip_serializing_if = "String::is_empty", alias = "data_namespace")]
     pub data_namespace: String,
 }
 
 impl GetNamespaceResponse {
-    /// The answer with these namespaces.
+    /// Creates the response for these namespaces.
     #[must_use]
     pub fn of(header: Namespace, data: Namespace) -> Self {
         Self { header_namespace: header.to_string(), data_namespace: data.to_string() }
     }
 }
 
-/// How a node is; of a service that ev-node had before v1.2, and clients still call.
+/// A node's health. ev-node removed the health service in v1.2, but clients still call it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum HealthStatus {
-    /// Nobody knows.
+    /// The health is unknown.
     Unknown = 0,
-    /// It works.
+    /// The node is healthy.
     Pass = 1,
-    /// It works, and something is wrong.
+    /// The node works but is degraded.
     Warn = 2,
-    /// It does not work.
+    /// The node does not work.
     Fail = 3,
 }
 
-/// How the node is.
+/// The reply of the health service.
 #[derive(Clone, PartialEq, Eq, Message, Serialize)]
 pub struct GetHealthResponse {
     /// A [`HealthStatus`].
@@ -336,28 +334,28 @@ fn by_name<S: Serializer>(status: &i32, serializer: S) -> Result<S::Ok, S::Error
 }
 
 impl GetHealthResponse {
-    /// The answer with this status.
+    /// Creates the response for this status.
     #[must_use]
     pub fn of(status: HealthStatus) -> Self {
         Self { status: status.into() }
     }
 }
 
-/// Who signs.
+/// The identity of the chain's signer.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetSignerInfoResponse {
-    /// The genesis' proposer address.
+    /// The proposer address from the genesis.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty")]
     pub address: Bytes,
 }
 
-/// Ask a remote signer for a signature. ev-node generates but does not serve it.
+/// A request to a remote signer. ev-node defines this service but does not implement it.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SignRequest {
-    /// What to sign.
+    /// The payload to sign.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty")]
     pub message: Bytes,
@@ -372,7 +370,7 @@ pub struct SignResponse {
     pub signature: Bytes,
 }
 
-/// A remote signer's key.
+/// A remote signer's public key.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetPublicResponse {
@@ -382,7 +380,7 @@ pub struct GetPublicResponse {
 }
 
 impl P2pStoreEntry {
-    /// An entry for a header or data with this height, hash and time.
+    /// Creates an entry for a header or for block data.
     #[must_use]
     pub fn of(height: Height, hash: crate::types::Hash, time: crate::types::Timestamp) -> Self {
         Self { height: height.0, hash: hash.to_bytes(), time: Some(time.into()) }

@@ -1,4 +1,4 @@
-//! The chain's state from block to block (wire section 3).
+//! State transitions of the chain: checks that a header extends a state, and computes the next state.
 
 use bytes::Bytes;
 
@@ -6,61 +6,62 @@ use crate::chain::{Block, Header, State};
 use crate::genesis::Genesis;
 use crate::types::{Height, StateRoot, Timestamp};
 
-/// Why a header is not the next block of a state.
+/// The reason why a header does not extend a state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotNext {
-    /// Another proposer's turn.
+    /// The header is not from the expected proposer.
     #[error("the proposer is {found}, expected {expected}")]
     Proposer {
-        /// The header's, in hex.
+        /// The header's proposer address, in hex.
         found: String,
-        /// The state's, in hex.
+        /// The expected proposer address, in hex.
         expected: String,
     },
-    /// Another chain's.
+    /// The header belongs to another chain.
     #[error("the header belongs to chain {found}, not to {expected}")]
     Chain {
-        /// The header's.
+        /// The header's chain id.
         found: String,
-        /// The state's.
+        /// The state's chain id.
         expected: String,
     },
-    /// Not the height after the last.
+    /// The header's height is not the next height.
     #[error("the height is {found}, expected {expected}")]
     Height {
-        /// The header's.
+        /// The header's height.
         found: Height,
-        /// The one after the last.
+        /// The next height.
         expected: Height,
     },
-    /// Before the last block.
+    /// The header's time is earlier than the last block's time.
     #[error("the time {found} is before the last block's, {last}")]
     Time {
-        /// The header's.
+        /// The header's time.
         found: Timestamp,
-        /// The last block's.
+        /// The last block's time.
         last: Timestamp,
     },
-    /// The parent is another: two chains exist. A person is needed.
+    /// The header has a different parent, so the chain has forked. Manual intervention is required.
     #[error("the header links to {found}, the last header is {expected}")]
     Parent {
-        /// The header's link, in hex.
+        /// The header's parent hash, in hex.
         found: String,
         /// The last header's hash, in hex.
         expected: String,
     },
-    /// The state root before the block is another. A person is needed (P5).
+    /// The header's state root differs from the computed one. Manual intervention is required (P5).
     #[error("the header has state root {found}, this node computed {expected}")]
     StateRoot {
-        /// The header's, in hex.
+        /// The header's state root, in hex.
         found: String,
-        /// The state's, in hex.
+        /// The state root that this node computed, in hex.
         expected: String,
     },
 }
 
 impl NotNext {
-    /// Whether the chain or this node's state is broken, rather than the block to be dropped.
+    /// Returns whether the error means that the chain or this node's state is broken. For other errors,
+    /// dropping the block is enough.
     #[must_use]
     pub const fn is_integrity(&self) -> bool {
         matches!(self, Self::Parent { .. } | Self::StateRoot { .. })
@@ -68,7 +69,7 @@ impl NotNext {
 }
 
 impl State {
-    /// The state before the first block; `root` is what the engine's chain initialisation gave.
+    /// Returns the state before the first block. `root` is the engine's genesis state root.
     #[must_use]
     pub fn before_first(genesis: &Genesis, root: &StateRoot) -> Self {
         Self {
@@ -83,11 +84,12 @@ impl State {
         }
     }
 
-    /// Checks that a header is the next block's (wire section 3, "against current state").
+    /// Checks that `header` extends this state.
     ///
     /// # Errors
     ///
-    /// The first rule that is broken; `NotNext::is_integrity` says what that means.
+    /// Returns an error for the first violated rule. Use `NotNext::is_integrity` to decide whether the error
+    /// is fatal.
     pub fn validate_next(&self, header: &Header) -> Result<(), NotNext> {
         if !self.next_proposer_address.is_empty() && header.proposer_address != self.next_proposer_address {
             return Err(NotNext::Proposer {
@@ -124,8 +126,9 @@ impl State {
         Ok(())
     }
 
-    /// The state after a block: `root` and `next_proposer` are the engine's; an empty proposer
-    /// is no change (wire section 3, "state after block"). The DA height stays.
+    /// Returns the state after `block`. The DA height does not change.
+    ///
+    /// `root` and `next_proposer` come from the engine. An empty `next_proposer` keeps the current proposer.
     #[must_use]
     pub fn after(&self, block: &Block, root: &StateRoot, next_proposer: &Bytes) -> Self {
         let header = block.header();

@@ -1,7 +1,7 @@
-//! What makes headers, data and blobs acceptable (wire sections 3, 4.4, 6.3).
+//! Validation rules for headers, block data and DA blobs.
 //!
-//! Stricter than ev-node in two ways: a first block must stand at the initial height, and a
-//! wrong link is never tolerated (ev-node steps over one per process).
+//! Baton is stricter than ev-node in two ways. The first block must have the initial height. A wrong parent
+//! hash is always an error, whereas ev-node tolerates one per run.
 
 use std::time::Duration;
 
@@ -13,30 +13,32 @@ pub use super::sequence::NotNext;
 use crate::chain::{DaHeaderEnvelope, Data, Header, Metadata, SignedData, SignedHeader, Signer};
 use crate::types::{Hash, Height, Timestamp};
 
-/// How far ahead of the clock a header or data may be when it is validated.
+/// Maximum time by which a header or block data may be ahead of the local clock.
 pub const MAX_DRIFT: Duration = Duration::from_secs(60);
-/// How far ahead of the clock a header or data from gossip or exchange may be.
+/// The stricter drift limit for headers and block data received from peers.
 pub const MAX_P2P_DRIFT: Duration = Duration::from_secs(10);
-/// Times from here on are negative to ev-node and refused (wire section 10).
+/// The exclusive upper limit for timestamps. ev-node reads this and larger values as negative.
 const TIME_LIMIT: u64 = 1 << 63;
 
-/// How a header blob was signed.
+/// Whether a header blob has an envelope signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EnvelopeKind {
-    /// With a verified envelope signature. The first one turns strict mode on.
+    /// The blob has a valid envelope signature. The first such blob enables strict mode, which rejects
+    /// `Plain` blobs.
     Signed,
-    /// Without: a blob of an older version.
+    /// The blob has no envelope signature, as posted by older versions of ev-node.
     Plain,
 }
 
-/// What a header's signature is over (wire section 2.5).
+/// The payload that a header's signature covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Payload {
-    /// What an application signs instead of the header's encoding.
+    /// An application-defined payload.
     Custom,
-    /// The header's encoding on the wire.
+    /// The header's canonical encoding.
     Wire,
-    /// The encoding of old chains. The header may have a twin ([`Header::twin`]).
+    /// The encoding of chains older than ev-node 1.0. The signature may also fit a second header
+    /// ([`Header::twin`]).
     Legacy,
 }
 
@@ -51,7 +53,7 @@ fn check_time(time: Timestamp, now: Timestamp, limit: Duration) -> Result<(), In
 }
 
 impl Signer {
-    /// Checks that the address is the key's.
+    /// Checks that the address matches the public key.
     fn check_address(&self) -> Result<(), Invalid> {
         let expected = Hash::of(&self.raw_key()?);
         if self.address != expected.0[..] {
@@ -62,12 +64,12 @@ impl Signer {
 }
 
 impl Header {
-    /// Checks what can be checked of a header alone: a proposer and a time that is not too far
-    /// ahead (wire section 3, "header basic").
+    /// Runs the stateless checks on a header.
     ///
     /// # Errors
     ///
-    /// `NoProposer`, `Time` or `FromTheFuture`.
+    /// Returns an error if the proposer address is empty, or if the time is out of range or too far in the
+    /// future.
     pub fn validate(&self, now: Timestamp) -> Result<(), Invalid> {
         if self.proposer_address.is_empty() {
             return Err(Invalid::NoProposer);
@@ -75,11 +77,11 @@ impl Header {
         check_time(self.time, now, MAX_DRIFT)
     }
 
-    /// Checks that data belongs to this header (wire section 3, "header vs data").
+    /// Checks that `data` belongs to this header.
     ///
     /// # Errors
     ///
-    /// `Metadata` or `Commitment`.
+    /// Returns an error if the metadata or the commitment of `data` does not match the header.
     pub fn validate_data(&self, data: &Data) -> Result<(), Invalid> {
         if let Some(metadata) = &data.metadata {
             let fields = [
@@ -100,12 +102,13 @@ impl Header {
         Ok(())
     }
 
-    /// Checks a header from gossip or exchange against the newest known one (wire section 6.3).
-    /// Only adjacent headers are checked to be linked.
+    /// Checks a header from a peer against the newest known header. The parent hash is checked only if the
+    /// heights are consecutive.
     ///
     /// # Errors
     ///
-    /// `Chain`, `Known`, `Backwards`, `Time`, `FromTheFuture` or `Link`.
+    /// Returns an error if the chain id differs, the height does not increase, the time decreases or is out
+    /// of range, or the parent hash is wrong.
     pub fn verify_after(&self, known: &Self, now: Timestamp) -> Result<(), Invalid> {
         let (new, old) = ((self.height, self.time), (known.height, known.time));
         check_follows((&self.chain_id, &known.chain_id), new, old, now)?;
@@ -122,7 +125,7 @@ fn check_follows(
     old: (Height, Timestamp),
     now: Timestamp,
 ) -> Result<(), Invalid> {
-    // As in go-header: case makes no difference to the chain.
+    // Chain ids are compared case-insensitively, as in go-header.
     if !found.eq_ignore_ascii_case(expected) {
         return Err(Invalid::Chain { found: found.to_owned(), expected: expected.to_owned() });
     }
@@ -143,13 +146,13 @@ fn check_link(found: &Bytes, expected: Hash) -> Result<(), Invalid> {
 }
 
 impl SignedHeader {
-    /// Checks everything that can be checked without the chain's state: the header, the signer
-    /// and the signature (wire section 3, "signed header"). Returns what the signature is over.
+    /// Runs the stateless checks on header, signer and signature. Returns the payload that the signature
+    /// covers.
     ///
     /// # Errors
     ///
-    /// The first rule that is broken; `FromTheFuture`, which time may cure, only of a header that is
-    /// right otherwise.
+    /// Returns an error for the first violated rule. `FromTheFuture` is returned only if the header is
+    /// otherwise valid, so the caller can retry it later.
     pub fn validate(&self, now: Timestamp) -> Result<Payload, Invalid> {
         let timely = self.header.validate(now);
         if let Err(Invalid::FromTheFuture { .. }) | Ok(()) = timely {
@@ -159,12 +162,12 @@ impl SignedHeader {
         timely.map(|()| Payload::Wire)
     }
 
-    /// Checks that the proposer signed the header: the signer is the proposer, the address is the
-    /// key's, and the signature is the key's. Returns what it is over.
+    /// Checks that the header's proposer signed it. Returns the payload that the signature covers.
     ///
     /// # Errors
     ///
-    /// The first rule that is broken.
+    /// Returns an error if the signer's address does not match its key, the signer is not the proposer, or
+    /// the signature is empty or invalid.
     pub fn verify_signer(&self) -> Result<Payload, Invalid> {
         if self.signature.is_empty() {
             return Err(Invalid::NoSignature);
@@ -179,22 +182,21 @@ impl SignedHeader {
         self.verify_signature()
     }
 
-    /// Checks the signature over the header's payloads, in the order of wire section 2.5. Returns which
-    /// one it is over.
+    /// Verifies the signature against the canonical encoding, then against the legacy payload. Returns the
+    /// payload that matches.
     ///
     /// # Errors
     ///
-    /// `Key` when none of them verifies.
+    /// Returns `Invalid::Key` if the key is unusable or no payload matches.
     pub fn verify_signature(&self) -> Result<Payload, Invalid> {
         self.verify_signature_with(None)
     }
 
-    /// As `verify_signature`, trying first the payload that an application signs instead of the
-    /// header's encoding (wire section 2.5, custom providers).
+    /// Works like `verify_signature`, but first tries the application-defined payload `custom`.
     ///
     /// # Errors
     ///
-    /// `Key` when none of them verifies.
+    /// Returns `Invalid::Key` if the key is unusable or no payload matches.
     pub fn verify_signature_with(&self, custom: Option<&[u8]>) -> Result<Payload, Invalid> {
         let key = self.signer.public_key()?;
         let [wire, legacy] = self.header.signature_payloads();
@@ -212,14 +214,15 @@ impl SignedHeader {
 }
 
 impl DaHeaderEnvelope {
-    /// Checks the envelope's signature over the canonical signed header (wire section 4.4).
+    /// Verifies the envelope signature, which covers the canonical encoding of the signed header.
     ///
-    /// The header's own validation comes after it. In strict mode a blob without an envelope
-    /// signature is refused; the first `Signed` one turns strict mode on.
+    /// The caller must validate the header separately. It should set `strict` once it has seen a `Signed`
+    /// envelope from the proposer.
     ///
     /// # Errors
     ///
-    /// `Key`, `Address` or `NoEnvelope`: the blob is not a header.
+    /// Returns an error if the signer or the envelope signature is invalid, or if `strict` is set and the
+    /// envelope signature is missing.
     pub fn verify(&self, strict: bool) -> Result<EnvelopeKind, Invalid> {
         if self.envelope_signature.is_empty() {
             return if strict { Err(Invalid::NoEnvelope) } else { Ok(EnvelopeKind::Plain) };
@@ -231,11 +234,12 @@ impl DaHeaderEnvelope {
 }
 
 impl Data {
-    /// Checks what can be checked of data alone (wire section 3, "data basic").
+    /// Runs the stateless checks on block data.
     ///
     /// # Errors
     ///
-    /// `NoMetadata`, `NoChain`, `NoHeight`, `Time` or `FromTheFuture`.
+    /// Returns an error if the metadata is missing, its chain id is empty, its height is zero, or its time is
+    /// out of range or too far in the future.
     pub fn validate(&self, now: Timestamp) -> Result<(), Invalid> {
         let metadata = self.metadata()?;
         if metadata.chain_id.is_empty() {
@@ -247,12 +251,13 @@ impl Data {
         check_time(metadata.time, now, MAX_DRIFT)
     }
 
-    /// Checks data from gossip or exchange against the newest known one (wire section 6.3). Only
-    /// adjacent data is checked to be linked.
+    /// Checks block data from a peer against the newest known data. The link to the previous data is checked
+    /// only if the heights are consecutive.
     ///
     /// # Errors
     ///
-    /// `NoMetadata`, `Chain`, `Known`, `Backwards`, `Time`, `FromTheFuture` or `Link`.
+    /// Returns an error if metadata is missing, the chain id differs, the height does not increase, the time
+    /// decreases or is out of range, or the link is wrong.
     pub fn verify_after(&self, known: &Self, now: Timestamp) -> Result<(), Invalid> {
         let (new, old) = (self.metadata()?, known.metadata()?);
         check_follows((&new.chain_id, &old.chain_id), (new.height, new.time), (old.height, old.time), now)?;
@@ -268,13 +273,15 @@ impl Data {
 }
 
 impl SignedData {
-    /// Checks a data blob by itself: it has metadata and transactions and a signature by
-    /// *whatever key is in it*. Only `Header::validate_data` says whether it belongs to the
-    /// chain (wire section 3).
+    /// Runs the stateless checks on a data blob.
+    ///
+    /// The signature is verified against the key in the blob, which can be *any* key. Use
+    /// `Header::validate_data` to check that the data belongs to the chain.
     ///
     /// # Errors
     ///
-    /// `NoMetadata`, `NoTransactions`, `NoSignature` or `Key`.
+    /// Returns an error if the blob has no metadata or no transactions, or if its signature is empty or
+    /// invalid.
     pub fn verify(&self) -> Result<(), Invalid> {
         self.data.metadata()?;
         if self.data.txs.is_empty() {

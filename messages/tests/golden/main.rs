@@ -1,5 +1,7 @@
-//! The bytes of every stored and sent type. A change here is a change of the format: it needs a
-//! new `codec::FORMAT_VERSION`, a migration and a line in the changelog.
+//! Pins the encoding of every type that is stored or sent between members.
+//!
+//! Changing these bytes changes the format, which requires a new `codec::FORMAT_VERSION`, a migration and a
+//! changelog entry.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
@@ -124,7 +126,7 @@ fn verdicts_keep_their_bytes() {
     );
     golden(&Verdict::Recorded, "0102");
     golden(&Verdict::Internal, "0103");
-    // Every refusal by its number; the tip after it is the one of the verdict above.
+    // Each refusal with its variant number. The tip is the same as in the verdict above.
     let refusals = [
         (Refusal::Height, 0),
         (Refusal::Parent, 1),

@@ -1,4 +1,4 @@
-//! One value of every stored or sent type.
+//! A sample value of every type that is stored or sent between members.
 
 use std::sync::Arc;
 

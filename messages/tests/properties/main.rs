@@ -1,4 +1,4 @@
-//! Properties of every decoder: what is encoded decodes to the same, and no input panics.
+//! Property tests for every decoder: values survive a round trip, and no input causes a panic.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
@@ -104,7 +104,7 @@ proptest! {
         exercise::text(&bytes);
         exercise::exchange(&bytes);
         exercise::gossip(&bytes);
-        // Past the version byte.
+        // Prepend a valid version byte, so that the input reaches the decoder.
         exercise::codec(&[&[codec::FORMAT_VERSION], bytes.as_slice()].concat());
     }
 
@@ -134,7 +134,7 @@ proptest! {
 
 type Exercise = fn(&[u8]);
 
-/// The fuzz targets; their corpora have the same names.
+/// The fuzz targets by name. Each has a corpus directory of the same name.
 const TARGETS: [(&str, Exercise); 5] = [
     ("wire", exercise::wire),
     ("codec", exercise::codec),

@@ -1,5 +1,7 @@
-//! Values of every type. What the wire normalises (an empty legacy triple, a signer without a
-//! key) is made in its normal form.
+//! Proptest strategies for all encoded types.
+//!
+//! The wire format normalises empty legacy fields and a signer without a key. The strategies generate only
+//! the normalised forms, so that round trips are exact.
 
 use std::sync::Arc;
 
@@ -23,7 +25,7 @@ pub fn config() -> ProptestConfig {
     ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) }
 }
 
-/// Numbers of every encoded length.
+/// Generates numbers of every varint length.
 fn number() -> impl Strategy<Value = u64> {
     (any::<u64>(), 0..64_u32).prop_map(|(number, shift)| number >> shift)
 }
@@ -86,7 +88,7 @@ fn signer() -> impl Strategy<Value = Signer> {
         let key = ed25519_dalek::SigningKey::from_bytes(&seed);
         Signer::ed25519(key.verifying_key().as_bytes())
     });
-    // The address is not the decoder's business.
+    // The decoder does not check the address, so also generate addresses that do not match the key.
     let odd = (key.clone(), bytes(40)).prop_map(|(signer, address)| Signer { address, ..signer });
     prop_oneof![Just(Signer::default()), key, odd]
 }
@@ -253,16 +255,16 @@ pub fn genesis() -> impl Strategy<Value = Genesis> {
     )
 }
 
-/// Damage to valid bytes.
+/// A corruption of a valid encoding.
 #[derive(Clone, Debug)]
 pub enum Mutation {
-    /// One byte is another.
+    /// Overwrites one byte.
     Set(Index, u8),
-    /// The end is missing.
+    /// Truncates the input.
     Cut(Index),
-    /// Bytes come in between.
+    /// Inserts bytes.
     Insert(Index, Vec<u8>),
-    /// A part is there twice.
+    /// Duplicates a range.
     Repeat(Index, Index),
 }
 

@@ -1,4 +1,4 @@
-//! Blobs, namespaces, commitments and epochs.
+//! Checks the vectors for blobs, namespaces, commitments and epochs.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -80,8 +80,11 @@ pub fn commitment(vector: Vector) {
     assert_eq!(blob_commitment(&namespace, &data), vector.out_hash("commitment"));
 }
 
-/// go-square's test constant. It joins the two roots without the prefixes of RFC 6962, so
-/// it pins shares and roots; here the whole commitment differs and its parts are rebuilt.
+/// Checks the commitment of a two-share blob against go-square's test constant.
+///
+/// That constant combines the two subtree roots without the RFC 6962 prefixes, so it differs from the real
+/// commitment. The test rebuilds the roots, checks them against the constant, and derives the expected
+/// commitment from them.
 pub fn two_shares(expected: &[u8]) {
     use sha2::{Digest, Sha256};
     let mut namespace = [0; 29];

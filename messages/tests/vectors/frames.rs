@@ -1,5 +1,7 @@
-//! What a running ev-node sent, byte for byte: the pubsub messages it gossiped, the frames of its
-//! exchange, what its RPC answered, and its blobs on DA (`docs/interop.md` says how they were recorded).
+//! Checks this crate against raw bytes recorded from a running ev-node.
+//!
+//! The recording has pubsub messages, exchange frames, RPC replies and DA blobs. `docs/interop.md` describes
+//! how it was made.
 
 use std::sync::LazyLock;
 
@@ -23,14 +25,14 @@ use crate::{bytes, text};
 static FILE: LazyLock<Value> =
     LazyLock::new(|| serde_json::from_str(include_str!("evnode-frames.json")).unwrap());
 
-/// Long after they were made.
+/// A time long after the recording.
 const NOW: Timestamp = Timestamp(1 << 62);
 
 fn chain() -> &'static str {
     text(&FILE["chain_id"])
 }
 
-/// Checks what a peer would, and gives the height.
+/// Validates an item like a receiving peer, and returns its height.
 fn check_item(service: Service, payload: &[u8]) -> Height {
     match service {
         Service::Headers => {
@@ -51,14 +53,14 @@ fn check_item(service: Service, payload: &[u8]) -> Height {
 
 #[test]
 fn recorded_ev_node_pubsub_messages_verify_and_reencode() {
-    let mut told = vec![];
+    let mut gossiped = vec![];
     for message in FILE["gossip"].as_array().unwrap() {
         let encoded = bytes(message);
         let message = PubsubMessage::decode(&encoded[..]).unwrap();
         assert_eq!(message.encode_to_vec(), encoded);
         let unsigned = PubsubMessage { signature: None, ..message.clone() };
         let payload = [b"libp2p-pubsub:".to_vec(), unsigned.encode_to_vec()].concat();
-        // The peer id holds the key: an identity multihash of libp2p's encoding of it.
+        // The peer id is an identity multihash that contains the encoded public key.
         let from = message.from.unwrap();
         let key = from.strip_prefix(&[0, 36, 8, 1, 18, 32]).unwrap();
         let key = VerifyingKey::from_bytes(key.try_into().unwrap()).unwrap();
@@ -68,14 +70,14 @@ fn recorded_ev_node_pubsub_messages_verify_and_reencode() {
         let topic = message.topic.unwrap();
         let services = [Service::Headers, Service::Data];
         let service = services.into_iter().find(|service| service.topic(chain()) == topic).unwrap();
-        told.push((service, check_item(service, &message.data.unwrap())));
+        gossiped.push((service, check_item(service, &message.data.unwrap())));
     }
     let (headers, data): (Vec<_>, Vec<_>) =
-        told.iter().partition(|(service, _)| *service == Service::Headers);
-    assert!(headers.len() >= 4 && data.len() >= 4, "{told:?}");
+        gossiped.iter().partition(|(service, _)| *service == Service::Headers);
+    assert!(headers.len() >= 4 && data.len() >= 4, "{gossiped:?}");
     for (_, height) in data {
-        let place = |service| told.iter().position(|item| *item == (service, height));
-        // The recording may have begun between the two.
+        let place = |service| gossiped.iter().position(|item| *item == (service, height));
+        // The header may be missing if the recording started between the header and its data.
         assert!(place(Service::Headers) < place(Service::Data), "the header of {height} comes first");
     }
 }
@@ -158,7 +160,7 @@ fn recorded_ev_node_blobs_match_its_blocks_and_commitments() {
             data.push(signed.data);
         }
     }
-    // They are the blocks that the RPC answered.
+    // The blobs must match the blocks that the RPC returned.
     for recorded in FILE["blocks"].as_array().unwrap() {
         let answer = GetBlockResponse::decode(&bytes(&recorded["proto"])[..]).unwrap();
         let block = answer.block.unwrap();

@@ -1,4 +1,4 @@
-//! Headers, data and state.
+//! Checks the vectors for headers, block data and chain state.
 
 use baton_messages::chain::{
     Block, Data, Header, LegacyHeaderFields, Metadata, P2pData, P2pSignedHeader, SignedHeader, State, Version,
@@ -90,7 +90,7 @@ fn signed_of_header(header: &Header) -> SignedHeader {
     SignedHeader { header: header.clone(), signature: sign(&header.encode()), signer: sequencer_signer() }
 }
 
-/// The signed header made of a header vector.
+/// Builds and signs the header that a vector describes.
 pub fn signed_of(vector: Vector) -> SignedHeader {
     signed_of_header(&header_of(vector))
 }

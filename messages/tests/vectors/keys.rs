@@ -1,4 +1,4 @@
-//! Keys, addresses and peer ids.
+//! Checks the vectors for keys, addresses and peer ids.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,13 +27,13 @@ pub fn p2p_key() -> SigningKey {
     key_of("keys-ed25519-p2p")
 }
 
-/// The identity multihash of the public key.
+/// Returns the peer id, which is the identity multihash of the public key.
 pub fn peer_id(key: &SigningKey) -> Vec<u8> {
     let signer = Signer::ed25519(key.verifying_key().as_bytes());
     [&[0x00, 0x24], signer.pub_key.as_ref()].concat()
 }
 
-/// Base58 with Bitcoin's alphabet; peer ids begin with a zero byte, which is a `1`.
+/// Encodes base58 with Bitcoin's alphabet. The leading zero byte of a peer id becomes `1`.
 fn base58(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 58] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
     let mut digits = Vec::new();

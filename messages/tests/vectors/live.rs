@@ -1,5 +1,7 @@
-//! What a running ev-node gossiped and gave on request (`docs/interop.md`): blocks 1 to 4 by
-//! exchange, four later ones by gossip, one of them with transactions.
+//! Checks consecutive blocks recorded from a running ev-node.
+//!
+//! Blocks 1 to 4 were fetched through the exchange protocol. Four later blocks, one of them with
+//! transactions, were received by gossip. See `docs/interop.md`.
 
 use std::sync::LazyLock;
 
@@ -12,7 +14,7 @@ use crate::bytes;
 static FILE: LazyLock<Value> =
     LazyLock::new(|| serde_json::from_str(include_str!("evnode-live.json")).unwrap());
 
-/// Long after they were made.
+/// A time long after the recording.
 const NOW: Timestamp = Timestamp(1 << 62);
 
 fn recorded(way: &str) -> Vec<(P2pSignedHeader, P2pData)> {

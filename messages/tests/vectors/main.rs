@@ -1,11 +1,13 @@
-//! Every golden vector of ev-node's wire, by its id.
+//! Checks this crate against the golden vectors of ev-node's wire formats.
 //!
-//! `CHECKS` says which function checks which entry; an entry without a check, and a check
-//! without an entry, fail. Most checks build a value from the vector's inputs and compare what
-//! this crate makes of it. What belongs to others is checked by small encoders in this test:
-//! peer ids, node keys and the CID (`keys`, `p2p`), pubsub messages (`p2p::pubsub_message`) and
-//! EVM payload attributes (`other::payload_attributes`). Of the secp256k1 key the encoding and the address are checked,
-//! not the point's derivation. The dev EVM genesis is another program's output; only its shape is.
+//! `CHECKS` maps each vector id to its check. A test fails if a vector has no check or a check has no vector.
+//! Most checks build a value from the vector's inputs and compare this crate's output with the expected
+//! output.
+//!
+//! Formats that this crate does not implement are checked with small encoders in the test modules: peer ids,
+//! node keys, the DHT CID, pubsub messages and EVM payload attributes. For the secp256k1 key, only the
+//! encoding and the address are checked. For the dev EVM genesis, which another program generates, only the
+//! shape is checked.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
@@ -28,7 +30,7 @@ use serde_json::Value;
 static FILE: LazyLock<Value> =
     LazyLock::new(|| serde_json::from_str(include_str!("evnode-vectors.json")).unwrap());
 
-/// An entry of the file.
+/// An entry of `evnode-vectors.json`.
 #[derive(Clone, Copy)]
 struct Vector(&'static Value);
 
@@ -67,7 +69,7 @@ fn present(value: &'static Value, key: &str) -> &'static Value {
     value
 }
 
-/// A value of lower-case hex.
+/// Decodes a JSON string of lower-case hex.
 fn bytes(value: &Value) -> Bytes {
     hex::decode(text(value)).unwrap().into()
 }
@@ -160,7 +162,7 @@ fn every_constant_of_the_upstream_tests_holds() {
             what if what.starts_with("two-share commitment") => da::two_shares(&bytes(value)),
             what if what.starts_with("blob commitment (base64)") => da::celestia_sample(text(value)),
             what if what.starts_with("dev EVM genesis") => {
-                // Another program's hashes; the state root is the application hash of block 1.
+                // Another program computed these hashes. The state root must equal the `app_hash` of block 1.
                 let root = text(&value["state_root"]).trim_start_matches("0x");
                 assert_eq!(root, text(Vector::named("header-block-1").input("app_hash")));
                 assert_eq!(text(&value["hash"]).len(), 66);

@@ -1,4 +1,4 @@
-//! Replication and sequencer records, and formats that belong to executors.
+//! Checks the vectors for ev-node's Raft and sequencer records and for the executor formats.
 
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::executor::TxBatch;
@@ -42,7 +42,7 @@ pub fn batch(vector: Vector) {
     assert_eq!(Batch::default().hash(), vector.out_hash("empty_batch_hash"));
 }
 
-/// `TxBatch` of the gRPC executor (wire section 7).
+/// Checks the `TxBatch` message of the gRPC executor.
 pub fn tx_batch(vector: Vector) {
     let txs = txs(vector.input("txs"));
     let batch = TxBatch::of(&txs);
@@ -50,7 +50,7 @@ pub fn tx_batch(vector: Vector) {
     assert_eq!(TxBatch::decode(vector.out_bytes("tx_batch_proto")).unwrap().txs(), Ok(txs));
 }
 
-/// The attributes of wire section 8.3.
+/// Builds the Engine API payload attributes that ev-node sends to an EVM client.
 fn attributes(height: u64, time_ns: u64, gas_limit: u64, fee_recipient: &str, txs: &[Tx]) -> Value {
     let zero = format!("0x{}", "0".repeat(64));
     let txs = txs.iter().filter(|tx| !tx.0.is_empty());

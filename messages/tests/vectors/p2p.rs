@@ -1,4 +1,4 @@
-//! Identifiers, exchange frames and pubsub messages.
+//! Checks the vectors for protocol identifiers, exchange frames and pubsub messages.
 
 use baton_messages::types::{Hash, Height};
 use baton_messages::wire::exchange::{Framed, HeaderRequest, HeaderResponse, frame, split_frame};
@@ -9,7 +9,7 @@ use prost::Message;
 use crate::keys::{p2p_key, peer_id};
 use crate::{Vector, bytes, text};
 
-/// Multibase base32: `b`, then lower case without padding.
+/// Encodes multibase base32: the prefix `b`, then lower-case digits without padding.
 fn base32(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
     let bits: Vec<u8> = bytes.iter().flat_map(|byte| (0..8).rev().map(move |bit| byte >> bit & 1)).collect();
@@ -31,7 +31,7 @@ pub fn identifiers(vector: Vector) {
     expect("kad_protocol", KAD_PROTOCOL);
     let key = rendezvous_key(chain);
     assert_eq!(key[..], vector.out_bytes("dht_provider_key"));
-    // CID version 1, raw.
+    // The prefix selects CID version 1 and the raw codec.
     expect("dht_cid", &base32(&[&[0x01, 0x55], &key[..]].concat()));
 }
 
@@ -62,7 +62,7 @@ pub fn exchange_frames(vector: Vector) {
     }
 }
 
-/// libp2p's pubsub message (wire section 6.3).
+/// libp2p's pubsub message.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PubsubMessage {
     #[prost(bytes = "vec", optional, tag = "1")]

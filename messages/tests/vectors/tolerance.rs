@@ -1,4 +1,4 @@
-//! What a decoder takes and what it refuses.
+//! Checks which unusual encodings the decoders accept and which they reject.
 
 use baton_messages::chain::{
     DaHeaderEnvelope, Data, Header, P2pSignedHeader, SignedData, SignedHeader, Signer,
@@ -44,7 +44,7 @@ fn decode_case(case: &Value) {
             assert_eq!(header.encode(), wire);
         }
         "duplicate height, last wins" => assert_eq!(decode_header(case).height, Height(9)),
-        // The known difference: Go takes the wrong wire type for an unknown field.
+        // The first case is a known difference from ev-node: Go skips a field that has the wrong wire type.
         "height encoded as bytes (wrong wire type)"
         | "legacy field longer than 1024 bytes"
         | "invalid UTF-8 chain id" => {

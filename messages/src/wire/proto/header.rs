@@ -1,4 +1,7 @@
-//! The header, which keeps fields of old chains and writes them at the end (wire section 2.2).
+//! The protobuf encoding of a header.
+//!
+//! `Message` is implemented by hand, because the legacy fields 5, 7 and 9 (from chains older than ev-node
+//! 1.0) must be encoded after all other fields.
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::wire_type::WireType;
@@ -10,12 +13,13 @@ use super::Version;
 use crate::chain::LegacyHeaderFields;
 use crate::wire::json;
 
-/// The longest legacy header field that is decoded, in bytes (wire section 1.1).
+/// Maximum length of a legacy field in a decoded header, in bytes.
 pub const MAX_LEGACY_FIELD: usize = 1024;
-/// Unknown bytes in one header beyond which it is refused (wire section 1.1).
+/// Maximum total size of the unknown fields in a decoded header, in bytes.
 pub const MAX_UNKNOWN_HEADER_BYTES: usize = 1024 * 1024;
 
-/// A count that is not part of what a header is: headers that differ in it alone are equal.
+/// The number of bytes in unknown fields. All values compare equal, so the count does not affect header
+/// equality.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::wire) struct UnknownBytes(usize);
 
@@ -27,7 +31,7 @@ impl PartialEq for UnknownBytes {
 
 impl Eq for UnknownBytes {}
 
-/// A block header. Fields 5, 7 and 9 of old chains are kept and written at the end.
+/// A block header. The legacy fields 5, 7 and 9 are preserved and encoded last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Header {
@@ -57,10 +61,10 @@ pub struct Header {
     /// Field 12.
     #[serde(with = "json::string", skip_serializing_if = "String::is_empty", alias = "chain_id")]
     pub chain_id: String,
-    /// Fields 5, 7 and 9; unknown to JSON.
+    /// Fields 5, 7 and 9. They have no JSON representation.
     #[serde(skip)]
     pub legacy: LegacyHeaderFields,
-    /// How many unknown bytes were met while decoding.
+    /// The size of the unknown fields found while decoding.
     #[serde(skip)]
     pub(in crate::wire) unknown: UnknownBytes,
 }
@@ -87,7 +91,7 @@ impl Header {
             Some(field) => {
                 encoding::bytes::merge(wire_type, field, buf, ctx)?;
                 if field.len() > MAX_LEGACY_FIELD {
-                    return Err(refusal(format!(
+                    return Err(decode_error(format!(
                         "legacy field {tag} has {} bytes, the limit is {MAX_LEGACY_FIELD}",
                         field.len()
                     )));
@@ -97,7 +101,7 @@ impl Header {
         }
         self.unknown.0 += encoding::key_len(tag) + (before - buf.remaining());
         if self.unknown.0 > MAX_UNKNOWN_HEADER_BYTES {
-            return Err(refusal(format!(
+            return Err(decode_error(format!(
                 "more than {MAX_UNKNOWN_HEADER_BYTES} bytes of unknown header fields"
             )));
         }
@@ -106,7 +110,7 @@ impl Header {
 }
 
 #[allow(deprecated, reason = "prost has no other way to build an error of one's own")]
-fn refusal(reason: String) -> DecodeError {
+fn decode_error(reason: String) -> DecodeError {
     DecodeError::new(reason)
 }
 
@@ -191,15 +195,15 @@ impl Message for Header {
     }
 }
 
-/// The legacy payload of a header: all fields in ascending order (wire section 2.2).
+/// The encoding that legacy chains hashed and signed: all header fields in ascending tag order.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(in crate::wire) struct LegacyPayload {
     #[prost(message, optional, tag = "1")]
     pub version: Option<Version>,
-    /// Written even when zero.
+    /// Encoded even if zero.
     #[prost(uint64, optional, tag = "2")]
     pub height: Option<u64>,
-    /// Written even when zero.
+    /// Encoded even if zero.
     #[prost(uint64, optional, tag = "3")]
     pub time: Option<u64>,
     #[prost(bytes = "bytes", tag = "4")]
