@@ -1,7 +1,7 @@
-//! Apps: what executes the blocks of a chain, and what it serves to its users.
+//! Apps, which execute a chain's blocks and serve its users.
 //!
-//! The key-value app is built in. Every other one comes in through [`App`], the EVM as well as yours: with the command
-//! line, the settings, the cluster, the guard and the metrics of a node around it. `baton::run_with` shows one.
+//! The key-value app is built in. Every other app, including the EVM, implements [`App`]. The node provides
+//! the command line, settings, cluster, guard and metrics around it. See `baton::run_with` for an example.
 
 #[cfg(feature = "evm")]
 pub mod engine_api;
@@ -34,76 +34,80 @@ use crate::init::args::InitArgs;
 pub use crate::kv_http::Admit;
 use crate::wiring::Make;
 
-/// Where the store says whose state it holds; the key-value app says nothing.
+/// Store key for the name of the app that owns the state. The key-value app does not write this key.
 const OWNER: &[u8] = b"app";
 
-/// Where the key-value app keeps its position.
+/// Store key for the key-value app's position.
 const KV_HEAD: &[u8] = b"head";
 
-/// An app: one kind of engine, and what is around it.
+/// An execution engine, together with its settings, files and servers.
 pub trait App: Send + Sync + 'static {
-    /// What `engine.kind` calls it.
+    /// Returns the app's name in `engine.kind`.
     fn name(&self) -> &'static str;
 
-    /// Opens the engine over a node's store. Nothing else is open yet.
+    /// Opens the engine on the node's store. This is called before anything else is opened.
     ///
     /// # Errors
     ///
-    /// What the operator has to correct, with the code for the service manager.
+    /// Returns an error if the app cannot start. The error should describe what the operator must fix, and
+    /// carries the exit code.
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError>;
 
-    /// Says why `engine.options` does not fit this app. Not asked of a node without an engine.
+    /// Validates `engine.options`. This is not called on nodes without an engine.
     ///
     /// # Errors
     ///
-    /// The rule that is broken.
+    /// Returns a description of the violated rule if the options are invalid.
     fn check_options(&self, settings: &Settings) -> Result<(), String> {
         let _ = settings;
         Ok(())
     }
 
-    /// Whether the state is in the node's store alone: then it can be in snapshots, and old blocks can be removed.
+    /// Returns whether the app keeps all of its state in the node's store. Snapshots and the removal of old
+    /// blocks require this.
     fn keeps_state_in_store(&self) -> bool {
         true
     }
 
-    /// Makes valid transactions for `baton store generate`; `None`: the blocks of a generated chain are empty.
+    /// Returns a generator of valid transactions for `baton store generate`. With `None`, the generated
+    /// blocks are empty.
     ///
     /// # Errors
     ///
-    /// What is missing or refused.
+    /// Returns an error if a required file or setting is missing or invalid.
     fn make_tx(&self, files: &Home, settings: &Settings) -> Result<Option<MakeTx>, ExitError> {
         let _ = (files, settings);
         Ok(None)
     }
 
-    /// Makes the files that the app needs in a new home (`baton init`). Called before the store is made.
+    /// Creates the app's files in a new home. `baton init` calls this before it creates the store.
     ///
     /// # Errors
     ///
-    /// What is missing or refused.
+    /// Returns an error if a required file or setting is missing or invalid.
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
         let _ = (files, settings, args);
         Ok(())
     }
 }
 
-/// Makes the transaction with this number in the block of this height of a generated chain.
+/// A transaction generator. It takes the block height and the transaction's index in the block.
 pub type MakeTx = Box<dyn FnMut(Height, u32) -> Tx>;
 
-/// Where an app is opened.
+/// The node resources that an app receives when it is opened.
 #[derive(Clone)]
 pub struct Site<'a> {
     /// The node's files.
     pub files: &'a Home,
-    /// Every setting; `engine.options` is the app's own.
+    /// All settings. `engine.options` is reserved for the app.
     pub settings: &'a Settings,
-    /// The chain.
     pub genesis: &'a Genesis,
-    /// The node's store. The families `KvState`, `KvTree`, `KvUndo` and `KvMeta` are the app's: what is written there
-    /// follows the blocks in one write-ahead log, so after a crash the app may be behind the chain, never ahead of it.
+    /// The node's store. The column families `KvState`, `KvTree`, `KvUndo` and `KvMeta` belong to the app.
+    ///
+    /// The app's writes share a write-ahead log with the blocks. After a crash, the app may therefore be
+    /// behind the chain, but never ahead of it.
     pub store: Arc<dyn Backend>,
-    /// What waits in the durable queue from before this start, for an app that shows what is pending.
+    /// Transactions left in the durable queue by the previous run, for apps that show pending transactions.
     pub queued: Vec<Tx>,
 }
 
@@ -113,26 +117,30 @@ impl fmt::Debug for Site<'_> {
     }
 }
 
-/// An app that is open.
+/// An opened app: its engine and its optional servers and hooks.
 pub struct Opened {
-    /// Makes the engine on the thread where it runs.
+    /// A factory that creates the engine on the engine's own thread.
     pub engine: Make<Box<dyn Execution>>,
-    /// Routes beside `POST /tx` at `kv.listen`.
+    /// Extra routes to serve at `kv.listen`, next to `POST /tx`.
     pub routes: Option<Serve>,
-    /// A server of its own, and where it listens.
+    /// The listen address and routes of the app's own server.
     pub server: Option<(String, Serve)>,
-    /// In what all members must agree: a member that differs is not chosen to lead.
+    /// A summary of the app settings that must be equal on all members. A member with a different value is
+    /// not chosen as leader.
     pub agreement: String,
-    /// Checks what users post at `POST /tx`; `None`: everything is accepted, and the engine filters it.
+    /// The admission check for transactions sent to `POST /tx`. With `None`, all are accepted, and the engine
+    /// filters them later.
     pub admit: Option<Admit>,
-    /// Makes what the app adds to the explorer on the node's page, once the node runs.
+    /// A factory for the app's part of the explorer on the node's web page. It is called once the node is
+    /// running.
     pub explorer: Option<MakeExplorer>,
-    /// The engine needs a later second for each block.
+    /// Whether the engine requires each block's timestamp, in whole seconds, to exceed the previous block's.
     pub rising_seconds: bool,
-    /// The engine verifies a built block faster than it builds one: members share what the leader's engine builds
-    /// (`Execution::execute_shared`).
+    /// Whether the leader shares the blocks that its engine builds with the other members
+    /// (`Execution::execute_shared`). This helps engines that verify a block faster than they build it.
     pub shares_builds: bool,
-    /// The engine has a pool of its own that users reach: the leader's reaper takes transactions from there.
+    /// Whether users can submit transactions to the engine's own pool. The leader's reaper moves them to the
+    /// queue.
     pub has_pool: bool,
 }
 
@@ -142,14 +150,14 @@ impl fmt::Debug for Opened {
     }
 }
 
-/// Makes the app's part of the explorer.
+/// A factory for the app's part of the explorer.
 pub type MakeExplorer = Box<dyn FnOnce(&Intake) -> Arc<dyn Explorer> + Send>;
 
-/// Makes routes once the node runs.
+/// A factory for HTTP routes, called once the node is running.
 pub type Serve = Box<dyn FnOnce(&Intake) -> Router + Send>;
 
 impl Opened {
-    /// An app that has an engine and nothing else.
+    /// Creates an app that consists of an engine only.
     #[must_use]
     pub fn engine(engine: impl Execution + Send) -> Self {
         let engine: Make<Box<dyn Execution>> = Box::new(move || Box::new(engine));
@@ -174,30 +182,31 @@ impl Opened {
     }
 }
 
-/// How an app's server reaches the node.
+/// The handles through which an app's server accesses the node.
 #[derive(Clone, Debug)]
 pub struct Intake {
-    /// Takes transactions into the durable queue; they go to each new leader until they are in a block.
+    /// Adds transactions to the durable queue. They are forwarded to each new leader until a block contains
+    /// them.
     pub post: Recipient<PostTxs>,
-    /// Says how far a transaction came.
+    /// Reports the progress of a transaction.
     pub await_tx: Recipient<AwaitTx>,
-    /// Says what still waits in the queue; `None` where there is no queue.
+    /// Reports which transactions are still queued. `None` on nodes without a queue.
     pub which_wait: Option<Recipient<WhichWait>>,
-    /// The chain.
+    /// Read access to the chain.
     pub reader: Reader,
 }
 
-/// The apps of this program.
+/// The registered apps.
 static APPS: OnceLock<Vec<Box<dyn App>>> = OnceLock::new();
 
-/// Makes apps known to this program, once.
+/// Registers the built-in apps and `more`. Only the first call has an effect.
 pub fn register(more: Vec<Box<dyn App>>) {
     let mut apps: Vec<Box<dyn App>> = vec![];
     #[cfg(feature = "evm")]
     apps.extend([Box::new(evm::EvmApp) as Box<dyn App>, Box::new(engine_api::EngineApi)]);
     apps.push(Box::new(grpc::GrpcEngine));
     apps.extend(more);
-    // A second call comes from tests; the apps are the same.
+    // Only tests call this twice, and they pass the same apps.
     if APPS.set(apps).is_ok() {
         let known = |app: &'static dyn App| engines::Known {
             name: app.name(),
@@ -207,23 +216,24 @@ pub fn register(more: Vec<Box<dyn App>>) {
     }
 }
 
-/// The app of a name.
+/// Returns the registered app with this name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static dyn App> {
     APPS.get()?.iter().find(|app| app.name() == name).map(AsRef::as_ref)
 }
 
-/// As [`App::keeps_state_in_store`], of a name in `engine.kind`.
+/// Returns [`App::keeps_state_in_store`] for the app that `kind` names.
 #[must_use]
 pub fn keeps_state_in_store(kind: &str) -> bool {
     find(kind).is_none_or(App::keeps_state_in_store)
 }
 
-/// Refuses a store that holds the state of another app, and marks a new one.
+/// Checks that the store belongs to the app `name`. A store without an owner is marked as belonging to that
+/// app.
 ///
 /// # Errors
 ///
-/// The name of the other app.
+/// Returns an error if the store holds the state of another app, or cannot be accessed.
 pub fn claim(store: &dyn Backend, name: &str) -> Result<(), ExitError> {
     let owner = store.get(Family::KvMeta, OWNER)?;
     let owner = match &owner {
@@ -245,11 +255,11 @@ pub fn claim(store: &dyn Backend, name: &str) -> Result<(), ExitError> {
     }
 }
 
-/// The engine of a stopped node, for commands that look at it or move it.
+/// Opens the engine of a stopped node, for commands that inspect or change its state.
 ///
 /// # Errors
 ///
-/// As a start.
+/// Returns an error if the store belongs to another app or the engine cannot be opened.
 pub fn engine(
     files: &Home,
     settings: &Settings,
@@ -267,11 +277,12 @@ pub fn engine(
     }
 }
 
-/// Makes transactions for `baton store generate`. Those of the key-value app have at least so many bytes.
+/// Returns the transaction generator for `baton store generate`. The key-value app pads each transaction to
+/// at least `bytes` bytes.
 ///
 /// # Errors
 ///
-/// As [`App::make_tx`].
+/// Returns an error if [`App::make_tx`] fails.
 pub fn make_tx(files: &Home, settings: &Settings, bytes: usize) -> Result<Option<MakeTx>, ExitError> {
     match find(&settings.text("engine.kind")) {
         None => Ok(Some(Box::new(move |height, number| {

@@ -1,9 +1,10 @@
-//! A restored sequencer continues its chain instead of starting a second one.
+//! Lets a restored sequencer continue its chain instead of starting a second one.
 //!
-//! Where `node.catchup_timeout` is set, a node that would produce and whose store belongs to no
-//! cluster yet follows its chain first, from peers and DA. It produces once it holds everything
-//! that any of them shows, no new block has appeared for a while, and no source contradicts its chain
-//! (`docs/adr/0017-catching-up-before-producing.md`). What must hold is in [`plan`].
+//! If `node.catchup_timeout` is set and the store belongs to no cluster yet, a sequencer first follows its
+//! chain from peers and DA. It starts producing once it has every block that these sources have, the chain
+//! has been idle for a while, and no source contradicts its chain.
+//!
+//! The conditions are in [`plan`], and the rationale in `docs/adr/0017-catching-up-before-producing.md`.
 
 pub mod plan;
 
@@ -22,34 +23,33 @@ use plan::{Guarded, Heads, Look, Plan, Seen};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
-/// Time between two looks.
-const EVERY: Duration = Duration::from_millis(500);
-/// For each answer.
-const WITHIN: Duration = Duration::from_secs(10);
-/// Minimum time between two log lines about what it waits for.
-const SAY_EVERY: Duration = Duration::from_secs(5);
+/// Interval between checks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout of each request to another actor.
+const REPLY_WITHIN: Duration = Duration::from_secs(10);
+/// Minimum interval between log lines about unmet conditions.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The actors it queries and notifies.
+/// The actors that the catch-up task queries and notifies.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// How the node is.
+    /// Reports the node's health.
     pub observer: Recipient<GetObserverView>,
-    /// How following goes.
+    /// Reports the sync progress.
     pub sync: Recipient<GetSyncView>,
-    /// How far peers are; `None` without a network.
+    /// Requests the peers' latest headers; `None` without a network.
     pub heads: Option<Recipient<FetchHead>>,
-    /// Hears what production waits for.
+    /// Receives the reasons why production cannot start yet.
     pub waits: Recipient<ProductionWaits>,
 }
 
-/// A sequencer that catches up.
+/// The task that waits until a restored sequencer has caught up.
 #[derive(Debug)]
 pub struct CatchUp<G> {
-    /// When it may produce.
+    /// The conditions for starting production.
     pub plan: Plan,
-    /// Other actors.
     pub links: Links,
-    /// What is here.
+    /// Read access to the store.
     pub reader: Reader,
     /// The double-sign guard.
     pub guard: G,
@@ -58,11 +58,12 @@ pub struct CatchUp<G> {
 }
 
 impl<G: GuardStore> CatchUp<G> {
-    /// Waits until the node may continue the chain, and reports what it waits for. Returns the last block. After the
-    /// time-out it logs an error and keeps waiting.
+    /// Waits until the node may continue the chain, and returns the last block.
+    ///
+    /// Meanwhile it reports the unmet conditions. After the timeout, it logs an error and keeps waiting.
     pub async fn done(mut self) -> (Height, Hash) {
         let began = Instant::now();
-        let (mut said, mut late) = (None::<(Instant, Vec<String>)>, false);
+        let (mut last_logged, mut late) = (None::<(Instant, Vec<String>)>, false);
         loop {
             let seen = self.seen().await;
             let now = began.elapsed();
@@ -79,24 +80,24 @@ impl<G: GuardStore> CatchUp<G> {
                     "node.catchup_timeout has passed and this node still produces nothing: it keeps waiting. If you are certain \
                      which block is the last one, stop it and run `baton import --finish --at HEIGHT --unreachable-ok`"
                 );
-                said = Some((Instant::now(), waits.clone()));
+                last_logged = Some((Instant::now(), waits.clone()));
             }
-            if said.as_ref().is_none_or(|(at, before)| *before != waits && at.elapsed() >= SAY_EVERY) {
+            if last_logged.as_ref().is_none_or(|(at, before)| *before != waits && at.elapsed() >= LOG_INTERVAL) {
                 warn!(tip = seen.tip.height.0, ?waits, "catching up: no production yet");
-                said = Some((Instant::now(), waits.clone()));
+                last_logged = Some((Instant::now(), waits.clone()));
             }
             self.links.waits.do_send(ProductionWaits { reasons: waits });
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
     async fn seen(&mut self) -> Seen {
         let (observer, sync, peers) = futures::join!(
-            self.links.observer.send(GetObserverView).timeout(WITHIN),
-            self.links.sync.send(GetSyncView).timeout(WITHIN),
+            self.links.observer.send(GetObserverView).timeout(REPLY_WITHIN),
+            self.links.sync.send(GetSyncView).timeout(REPLY_WITHIN),
             self.peers(),
         );
-        // After the answers: what has entered meanwhile is seen next time.
+        // Read the tip after the replies. A block that is stored later is seen in the next check.
         let tip = self.reader.tip();
         let mut troubles = vec![];
         let observer = observer.unwrap_or_else(|error| {
@@ -122,17 +123,18 @@ impl<G: GuardStore> CatchUp<G> {
         Seen { tip, signed, executed, highest, troubles, da, peers, guarded: self.guarded() }
     }
 
-    /// The heads that peers report. Only headers signed by the proposer count.
+    /// Collects the peers' latest headers. Only headers signed by the proposer count.
     async fn peers(&self) -> Result<Heads, String> {
         let Some(heads) = &self.links.heads else {
             return Err("p2p is off: p2p.listen_address is empty".to_owned());
         };
-        let given = heads.send(FetchHead).timeout(WITHIN).await.map_err(|error| error.to_string())?;
+        let given = heads.send(FetchHead).timeout(REPLY_WITHIN).await.map_err(|error| error.to_string())?;
         let (genesis, now) = (self.reader.genesis(), self.world.wall());
         let mut heads = Heads::default();
         for given in given.map_err(|error| error.to_string())? {
             let signed = &given.item.signed;
-            // One from the future is signed all the same: this node's clock may be behind.
+            // Count a validly signed header even if its time is in the future, because this node's clock may
+            // be behind.
             if rules::header(genesis, signed, now).is_err_and(|wrong| !wrong.may_pass()) {
                 continue;
             }
@@ -154,7 +156,7 @@ impl<G: GuardStore> CatchUp<G> {
         let guard = Guard::open(&slots, &chain).map_err(|refusal| refusal.to_string())?;
         let Some(guard) = guard else { return Ok(None) };
         let (height, hash) = (guard.record().height, guard.record().hash);
-        // One that was made with the home is below the first block.
+        // A guard below the first block is the initial guard of a new home, and records no signature.
         if height < genesis.initial_height {
             return Ok(None);
         }

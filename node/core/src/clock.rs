@@ -1,15 +1,15 @@
-//! The clock of this machine.
+//! The system clock.
 
 use std::time::Duration;
 
 use baton_actors::world::Clock;
 use baton_messages::types::Timestamp;
 
-/// The wall clock of this machine, off by so many nanoseconds where a test wants it.
+/// The system's wall clock, plus an offset in nanoseconds that tests can set.
 pub(crate) struct SystemClock(pub(crate) i64);
 
 impl Clock for SystemClock {
-    #[allow(clippy::disallowed_methods)] // The one place where the wall clock comes in.
+    #[allow(clippy::disallowed_methods)] // The only place that reads the wall clock.
     fn now(&self) -> Timestamp {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let now = since.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX));

@@ -1,6 +1,7 @@
-//! The configuration: ev-node's `evnode.yaml` as it is, and settings of our own.
+//! The node configuration: ev-node's `evnode.yaml` format, extended with Baton's own settings.
 //!
-//! Everything is checked before anything is opened. An error names key, value, rule and source.
+//! All settings are validated before the node opens its store or a port. An error names the key, the value,
+//! the violated rule and the source of the value.
 
 pub(crate) mod celestia;
 pub mod cluster;
@@ -35,85 +36,88 @@ pub use crate::config::cluster::{Cluster, First, Peer};
 pub use crate::config::file::Misfit;
 pub use crate::config::settings::{Env, Flags, Settings, Source};
 
-/// The configuration of a node. Made by [`Config::load`], so every rule holds.
+/// The validated configuration of a node, built by [`Config::load`].
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The home and where its files are (`db_path`, `signer.signer_path`, `audit.path`).
+    /// The home directory and the paths of its files (`db_path`, `signer.signer_path`, `audit.path`).
     pub files: Home,
     /// Block production.
     pub node: Node,
-    /// The DA layer.
+    /// The connection to the DA layer.
     pub da: Da,
-    /// Gossip and exchange.
+    /// Peer-to-peer gossip and block exchange.
     pub p2p: P2p,
     /// RPC, health and metrics.
     pub rpc: Rpc,
-    /// HTTP of the key-value engine.
+    /// The HTTP server of the key-value app.
     pub kv: Kv,
     /// The execution engine.
     pub engine: Engine,
-    /// The queue of the sequencer.
+    /// Limits of the sequencer's queue.
     pub queue: Queue,
-    /// Blocks of the replay window (`sequencer.replay_window`).
+    /// Length of the replay window, in blocks (`sequencer.replay_window`).
     pub replay_window: u64,
-    /// Most bytes of transactions in a block (`block.max_bytes`).
+    /// Maximum bytes of transactions per block (`block.max_bytes`).
     pub max_block_bytes: usize,
-    /// The records of what was signed and of what happened.
+    /// Rotation of the audit files.
     pub audit: Audit,
-    /// Free bytes below which production stops (`disk.min_free`).
+    /// Free disk space, in bytes, below which production stops (`disk.min_free`).
     pub min_free_disk: u64,
     /// Snapshots of the engine's state.
     pub snapshot: SnapshotSettings,
-    /// Metrics at an address of their own; `None` unless `instrumentation.prometheus`.
+    /// The dedicated metrics server. `None` unless `instrumentation.prometheus` is set.
     pub metrics: Option<Metrics>,
-    /// First part of the names of ev-node's metrics.
+    /// Name prefix of the metrics that ev-node also exports.
     pub metrics_namespace: String,
     /// Logging.
     pub log: Log,
-    /// File with the passphrase of the key; `-` is stdin.
+    /// The file with the key's passphrase; `-` means stdin.
     pub passphrase_file: Option<PathBuf>,
     /// Consensus.
     pub raft: Raft,
-    /// Every value and its source.
+    /// All raw values, each with its source.
     pub settings: Settings,
 }
 
-/// Block production, and what a node that follows does instead.
+/// The node's role, and the settings for producing or following blocks.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// It produces blocks, alone or in a cluster; otherwise it follows a chain.
+    /// Whether the node produces blocks, alone or in a cluster. If `false`, it follows a chain.
     pub aggregator: bool,
-    /// It follows headers only.
+    /// Whether the node follows headers only.
     pub light: bool,
-    /// Follow the chain before producing where the store belongs to no cluster, and say so with more
-    /// weight after this time; `None`: begin.
+    /// The catch-up timeout. If set, a node whose store belongs to no cluster follows the chain before it
+    /// produces blocks, and logs an error once this time has passed. If `None`, the node starts producing at
+    /// once.
     pub catch_up: Option<Duration>,
-    /// So many of the last blocks are kept; `None`: all (`node.keep_blocks`).
+    /// Number of recent blocks to keep; `None` keeps all (`node.keep_blocks`).
     pub keep_blocks: Option<u64>,
-    /// Most blocks that a node that follows and is ready lags behind.
+    /// Maximum lag, in blocks, at which a full or light node is still ready.
     pub readiness_max_behind: u64,
-    /// Most seconds since the last block of a node that follows and is ready; zero: not looked at.
+    /// Maximum age of the last block, in seconds, at which a full or light node is still ready. Zero disables
+    /// the check.
     pub readiness_window: u64,
-    /// A node that follows has a DA layer to read.
+    /// Whether a full or light node has a DA node to read from.
     pub reads_da: bool,
-    /// A node that follows has peers to ask.
+    /// Whether a full or light node has peers to request blocks from.
     pub asks_peers: bool,
     /// Time between two blocks.
     pub block_time: Duration,
-    /// Most blocks that wait for DA; never zero.
+    /// Maximum number of blocks waiting for DA inclusion; never zero.
     pub max_pending: u64,
-    /// Make blocks only for transactions.
+    /// Whether blocks are produced only when there are transactions.
     pub lazy_mode: bool,
-    /// Longest time between two blocks in lazy mode.
+    /// Maximum time between two blocks in lazy mode.
     pub lazy_block_interval: Duration,
     /// Time between two rounds of the reaper.
     pub scrape_interval: Duration,
-    /// How far clocks may differ before block times are held back; `Duration::MAX` is off.
+    /// Maximum clock drift before the advance of block times is limited. `Duration::MAX` disables the limit.
     pub max_clock_drift: Duration,
 }
 
 impl Node {
-    /// What the node does, in a word: `sequencer`, or what it follows.
+    /// Returns the node's mode: `sequencer`, `light`, or a full node's block source (`da`, `p2p`, or `full`
+    /// for both).
     #[must_use]
     pub const fn mode(&self) -> &'static str {
         match (self.aggregator, self.reads_da, self.asks_peers) {
@@ -126,77 +130,77 @@ impl Node {
     }
 }
 
-/// The DA layer.
+/// Settings of the DA layer.
 #[derive(Clone, Debug)]
 pub struct Da {
-    /// A node that follows reads from here on, if that is above where the chain begins.
+    /// First DA height that a full or light node reads, if it is above the chain's first DA height.
     pub start_height: u64,
-    /// JSON-RPC endpoint; empty is refused at start.
+    /// The JSON-RPC endpoint. A node that needs DA refuses to start if this is empty.
     pub address: String,
     /// Bearer token.
     pub auth_token: Option<Secret>,
-    /// JSON object merged into the options of each submission; empty: none.
+    /// JSON object merged into the options of each submission; may be empty.
     pub submit_options: String,
-    /// Accounts used in turn.
+    /// DA accounts that pay for submissions in turn.
     pub signing_addresses: Vec<String>,
-    /// Submissions that each of these accounts may have under way.
+    /// Maximum number of submissions in flight per account.
     pub submits_per_account: usize,
-    /// When blobs are posted.
+    /// The policy that decides when blobs are posted.
     pub batching: Batching,
-    /// The text from which the namespace of headers is made.
+    /// The string from which the header namespace is derived.
     pub namespace: String,
-    /// The text from which the namespace of data is made; `namespace` when none was given.
+    /// The string from which the data namespace is derived. Defaults to `namespace`.
     pub data_namespace: String,
-    /// The text from which the namespace of forced transactions is made; `None` where nobody can
-    /// force any.
+    /// The string from which the namespace of forced transactions is derived. `None` disables forced
+    /// inclusion.
     pub forced_namespace: Option<String>,
-    /// Unit of polling and back-off.
+    /// The DA block time, which is the base interval for polling and backoff.
     pub block_time: Duration,
-    /// DA blocks for which its pool keeps a submission.
+    /// Number of DA blocks for which the DA layer's mempool keeps a submission.
     pub pool_blocks: u64,
-    /// Longest time for one call.
+    /// Timeout of one call.
     pub request_timeout: Duration,
-    /// Largest blob, and largest sum of blobs in one submission.
+    /// Maximum size of a blob, and of all blobs in one submission, in bytes.
     pub max_blob_bytes: usize,
-    /// Longest answer read.
+    /// Maximum size of a response, in bytes.
     pub max_response_bytes: usize,
 }
 
-/// RPC, health and metrics.
+/// Addresses of the server for RPC, health and metrics.
 #[derive(Clone, Debug)]
 pub struct Rpc {
     /// `host:port` to bind.
     pub address: String,
-    /// Where clients reach it, `host:port`.
+    /// The `host:port` advertised to clients.
     pub advertise: String,
 }
 
-/// HTTP of the key-value engine.
+/// Addresses of the key-value app's HTTP server.
 #[derive(Clone, Debug)]
 pub struct Kv {
-    /// `host:port` to bind; `None` is off. A witness has none.
+    /// `host:port` to bind. `None` if the server is disabled, as it always is on a witness.
     pub listen: Option<String>,
-    /// Where clients reach it, `host:port`; empty when it is off.
+    /// The `host:port` advertised to clients; empty if the server is disabled.
     pub advertise: String,
 }
 
-/// When snapshots of the engine's state are taken, and how many are kept.
+/// Schedule and retention of snapshots of the engine's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotSettings {
-    /// Blocks between two; zero: only when asked for.
+    /// Number of blocks between snapshots. If zero, snapshots are taken only on request.
     pub interval: u64,
-    /// Most complete ones that are kept.
+    /// Maximum number of complete snapshots to keep.
     pub keep: usize,
-    /// So many blocks behind one, the engine continues from it; zero: never.
+    /// Lag behind a snapshot, in blocks, at which the engine continues from that snapshot. Zero means never.
     pub join_blocks: u64,
 }
 
-/// The records of what was signed and of what happened.
+/// Rotation settings of the two audit files, for signatures and for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Audit {
-    /// Bytes at which a record is put aside and begun anew.
+    /// File size, in bytes, that triggers a rotation.
     pub max_bytes: u64,
-    /// Files of each that are kept put aside.
+    /// Number of rotated files to keep per audit file.
     pub keep: u32,
 }
 
@@ -204,61 +208,64 @@ pub struct Audit {
 pub enum EngineKind {
     /// The embedded key-value app.
     Kv,
-    /// An app that this program was built with, by its name.
+    /// An app compiled into this program, identified by its name.
     App(&'static str),
 }
 
-/// The execution engine.
+/// Settings of the execution engine.
 #[derive(Clone, Debug)]
 pub struct Engine {
-    /// Which one.
     pub kind: EngineKind,
-    /// What the key-value app's state roots are.
+    /// The format of the key-value app's state roots.
     pub kv_roots: Roots,
-    /// Whether the key-value app keeps a pool of its own, in memory.
+    /// Whether the key-value app keeps its own in-memory transaction pool.
     pub kv_pool: bool,
-    /// How long one call may take.
+    /// Timeout of one engine call.
     pub call_timeout: Duration,
 }
 
-/// Metrics at an address of their own.
+/// Settings of the dedicated metrics server.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// `host:port` to bind.
     pub address: String,
-    /// Most scrapes at a time.
+    /// Maximum number of concurrent scrapes.
     pub max_connections: usize,
 }
 
-/// Consensus. The relations between the times hold: interval < min < max, max > 3 intervals.
+/// Raft settings.
+///
+/// Validation guarantees that `heartbeat_interval < election_timeout_min < election_timeout_max`, and that
+/// `election_timeout_max` exceeds three heartbeat intervals.
 #[derive(Clone, Debug)]
 pub struct Raft {
     /// The node's name in the cluster.
     pub node_id: String,
-    /// How the other members are reached and found; `None`: there are none, and none can be added.
+    /// Settings for connecting to other members. If `None`, the node is the only member and none can be
+    /// added.
     pub cluster: Option<Cluster>,
-    /// It votes and has neither engine nor key.
+    /// Whether the node is a witness: a voter without engine and key.
     pub witness: bool,
     /// Time between two heartbeats.
     pub heartbeat_interval: Duration,
-    /// Shortest election time-out.
+    /// Minimum election timeout.
     pub election_timeout_min: Duration,
-    /// Longest election time-out and the leader's lease.
+    /// Maximum election timeout, which is also the leader's lease.
     pub election_timeout_max: Duration,
-    /// Log entries after which a snapshot is taken.
+    /// Number of log entries between Raft snapshots.
     pub snapshot_threshold: u64,
-    /// Log entries kept after a snapshot.
+    /// Number of log entries kept after a Raft snapshot.
     pub trailing_logs: u64,
     /// Certificates (`raft.tls`).
     pub tls: TlsSettings,
 }
 
-/// Text that is neither shown nor left in memory.
+/// A string that is hidden in debug output and zeroed when dropped.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<String>);
 
 impl Secret {
-    /// The text.
+    /// Returns the secret in plain text.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
@@ -271,12 +278,12 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Something was accepted but has no effect, or not the one it has in ev-node.
+/// A warning about a setting that is accepted but has no effect, or a different effect than in ev-node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// The value and its source.
+    /// The setting's value and source.
     pub said: Said,
-    /// Why it has no effect.
+    /// The reason why the setting has no effect.
     pub text: String,
 }
 
@@ -286,11 +293,11 @@ impl fmt::Display for Warning {
     }
 }
 
-/// A value and its source, for messages.
+/// A setting's key, value and source, for use in error messages and warnings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Said {
     pub key: &'static str,
-    /// The value as it may be shown.
+    /// The value, with secrets redacted.
     pub value: String,
     pub source: Source,
 }
@@ -301,76 +308,73 @@ impl fmt::Display for Said {
     }
 }
 
-/// Why a configuration is refused. Nothing was opened.
+/// An invalid configuration. It is detected before the store or any port is opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// A file that must be there is not.
+    /// A required file does not exist.
     #[error("{} does not exist, so there is no {what}: run `baton init`, or correct --home", path.display())]
     Missing {
-        /// Where it should be.
+        /// The expected path.
         path: PathBuf,
-        /// What it holds.
+        /// A description of the file's contents.
         what: &'static str,
     },
-    /// The configuration is beside where it should be, under a name that documents and old releases of ev-node use.
+    /// The configuration file has a name from ev-node's documentation or older releases instead of the
+    /// expected name.
     #[error("{} does not exist, but {} does: rename it", path.display(), found.display())]
     OtherName {
-        /// Where it should be.
+        /// The expected path.
         path: PathBuf,
-        /// What is there.
+        /// The file that exists instead.
         found: PathBuf,
     },
-    /// The file is empty, and so something is missing.
+    /// The configuration file is empty, so a required setting is missing.
     #[error("{} is empty, so every setting has its default. {missing}", path.display())]
     Empty {
-        /// The file.
         path: PathBuf,
-        /// What is missing.
+        /// The error for the missing setting.
         missing: Box<Self>,
     },
     /// A file cannot be read.
     #[error("cannot read {what} {}: {reason}", path.display())]
     Unreadable {
-        /// The file.
         path: PathBuf,
-        /// What it holds.
+        /// A description of the file's contents.
         what: &'static str,
         reason: String,
     },
-    /// The file is not YAML.
+    /// The file is not valid YAML.
     #[error("{}{} is not YAML: {reason}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
     Syntax {
-        /// The file.
         path: PathBuf,
         line: Option<usize>,
         /// The parser's error.
         reason: String,
     },
-    /// There is no such key.
+    /// The key is unknown.
     #[error("unknown key {key} ({from}); `baton config reference` lists all keys")]
     UnknownKey { key: String, from: Source },
-    /// A value breaks its rule.
+    /// A value violates its rule.
     #[error("{key} = {value:?} ({from}): {rule}")]
     BadValue {
         key: String,
-        /// The value as it may be shown.
+        /// The value, with secrets redacted.
         value: String,
         rule: String,
         from: Source,
     },
-    /// Two values do not go together.
+    /// Two values conflict.
     #[error("{one} and {other}: {rule}")]
     Contradiction {
-        /// One of them.
         one: Box<Said>,
         other: Box<Said>,
-        /// The rule between them.
+        /// The rule that the combination violates.
         rule: String,
     },
-    /// A value that ev-node takes and we do not yet.
+    /// A value that ev-node accepts but Baton does not support yet.
     #[error("{key} = {value:?} ({from}) is not supported: {why}")]
     NotSupported { key: &'static str, value: String, from: Source, why: &'static str },
-    /// A value that a start needs is not given.
+    /// A required setting is not set.
     #[error("{key} is not set: {rule}")]
     NotSet { key: &'static str, rule: &'static str },
 }
@@ -382,22 +386,22 @@ impl From<ConfigError> for ExitError {
 }
 
 impl Config {
-    /// Reads `<home>/config/evnode.yaml`, the environment and the flags, and checks everything
-    /// that can be checked without opening anything else.
+    /// Reads `<home>/config/evnode.yaml`, the environment and the flags, and runs all checks that need no
+    /// other file.
     ///
     /// # Errors
     ///
-    /// `ConfigError` naming key, value, rule and source.
+    /// Returns an error if the file cannot be read or a setting is invalid.
     pub fn load(home: &Path, flags: &Flags, env: &Env) -> Result<(Self, Vec<Warning>), ConfigError> {
         let settings = Settings::gather(Some(&config_file(home)), flags, env)?;
         rules::build(home, settings)
     }
 
-    /// As `load`, with another home's file.
+    /// Like `load`, but reads `file`, which may belong to another home.
     ///
     /// # Errors
     ///
-    /// `ConfigError` naming key, value, rule and source.
+    /// Returns an error if the file cannot be read or a setting is invalid.
     pub fn load_file(
         file: &Path,
         home: &Path,
@@ -407,28 +411,31 @@ impl Config {
         rules::build(home, Settings::gather(Some(file), flags, env)?)
     }
 
-    /// What a new home gets: environment and flags over the defaults, without a file.
+    /// Builds the configuration of a new home from the defaults, the environment and the flags.
     ///
     /// # Errors
     ///
-    /// `ConfigError` naming key, value, rule and source.
+    /// Returns an error if a setting is invalid.
     pub fn without_file(home: &Path, flags: &Flags, env: &Env) -> Result<(Self, Vec<Warning>), ConfigError> {
         rules::build(home, Settings::gather(None, flags, env)?)
     }
 
-    /// Checks what only a start needs: where DA is, which namespace, which passphrase. A witness
-    /// needs none of it, a node that follows no passphrase.
+    /// Checks the settings that are only required to start the node: the DA address, the namespace and the
+    /// passphrase file.
+    ///
+    /// A witness needs none of them. A full or light node needs no passphrase.
     ///
     /// # Errors
     ///
-    /// `ConfigError::NotSet` naming the key; `ConfigError::Empty` when the file is empty.
+    /// Returns `ConfigError::NotSet` if a setting is missing, or `ConfigError::Empty` if the configuration
+    /// file is also empty.
     pub fn check_start(&self) -> Result<(), ConfigError> {
         let needs = self.check_needs();
         let Some(path) = self.settings.empty_file() else { return needs };
-        // A home with a key had `node.aggregator: true` in its file.
-        let forgets = !self.settings.is_said("node.aggregator") && self.files.signer().exists();
+        // If the home has a key, the file contained `node.aggregator: true` before it was emptied.
+        let lost_role = !self.settings.is_said("node.aggregator") && self.files.signer().exists();
         let missing = match needs {
-            Ok(()) if forgets => ConfigError::NotSet {
+            Ok(()) if lost_role => ConfigError::NotSet {
                 key: "node.aggregator",
                 rule: "this home has a sequencer's key: restore the file, or set node.aggregator again",
             },
@@ -471,7 +478,7 @@ impl Config {
     }
 }
 
-/// Where the configuration of a home is.
+/// Returns the path of the configuration file in `home`.
 #[must_use]
 pub fn config_file(home: &Path) -> PathBuf {
     home.join("config").join("evnode.yaml")

@@ -1,8 +1,10 @@
-//! Watches the free space of the store's file system, and keeps a reserve file.
+//! Watches the free space on the store's file system, and maintains a reserve file.
 //!
-//! Production stops at a limit well before the disk is full, and resumes with hysteresis (P9,
-//! hazard S2). At half of the limit the reserve file is removed, so that the store can still
-//! finish its writes.
+//! `DiskWatch` polls a `Prober`, which runs on its own thread, and sends `DiskHealthChanged` to its
+//! listeners.
+//!
+//! Production stops at a limit well before the disk is full, and resumes with hysteresis (P9, hazard S2). At
+//! half of the limit, the reserve file is removed so that the store can still finish its writes.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,25 +24,26 @@ use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
-/// A look that takes so long is reported.
+/// Time after which an unfinished probe is reported as a hanging file system.
 const HANGS_AFTER: Duration = Duration::from_secs(5);
 
-/// Where and how much.
+/// Settings of the disk watch.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// A directory on the file system to watch.
     pub directory: PathBuf,
-    /// Production stops when fewer bytes are free.
+    /// Free space, in bytes, below which production stops.
     pub min_free: u64,
-    /// Bytes held back in a file; zero for none.
+    /// Size of the reserve file, in bytes; zero disables it.
     pub reserve: u64,
-    /// How often to look.
+    /// Interval between probes.
     pub interval: Duration,
-    /// Removes what the node can do without, while there is too little room.
+    /// A callback that removes expendable files while space is low.
     pub relief: Option<Relief>,
 }
 
-/// Frees some room. Returns what it removed, in words; `None`: there is nothing left to remove.
+/// A callback that frees disk space. It returns a description of the removed item, or `None` if nothing is
+/// left to remove.
 #[derive(Clone)]
 pub struct Relief(pub Arc<dyn Fn() -> io::Result<Option<String>> + Send + Sync>);
 
@@ -50,7 +53,7 @@ impl std::fmt::Debug for Relief {
     }
 }
 
-/// What the watch measures.
+/// Metrics of the disk watch.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// Free bytes.
@@ -58,23 +61,24 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register("disk_free_bytes", "Free bytes on the store's file system", self.free.clone());
     }
 }
 
-/// What follows from the room that is left.
+/// The level of free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
     Enough,
-    /// Below the mark: nothing new.
+    /// Below `min_free`: production stops.
     Low,
-    /// Below half the mark: the reserve is needed.
+    /// Below half of `min_free`: the reserve file is removed.
     Critical,
 }
 
-/// Decides with hysteresis: what was low is enough again at one and a half marks.
+/// Classifies the free space, with hysteresis: after a shortage, space is sufficient again only at 1.5 times
+/// `min_free`.
 #[must_use]
 pub fn room(free: u64, min_free: u64, before: Room) -> Room {
     let enough = match before {
@@ -94,7 +98,7 @@ const fn enough_again(min_free: u64) -> u64 {
     min_free.saturating_add(min_free / 2)
 }
 
-/// Why nothing is known of the free space.
+/// Returns the health message for an unresponsive file system.
 fn hangs(directory: &Path) -> String {
     format!(
         "the file system of {} has not responded for {HANGS_AFTER:?}: check its mount",
@@ -102,13 +106,13 @@ fn hangs(directory: &Path) -> String {
     )
 }
 
-/// Looks at the disk once. The caller waits on a thread of its own: on a mount that hangs it takes
-/// as long as that lasts.
+/// A request to measure the free space once. On a hanging mount it blocks indefinitely, so it is handled on a
+/// dedicated thread.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<(Room, u64)>")]
-struct Look;
+struct Probe;
 
-/// Touches the file system.
+/// The actor that makes the blocking file system calls.
 #[derive(Debug)]
 struct Prober {
     config: Config,
@@ -122,8 +126,9 @@ impl Prober {
         Self { config, metrics, room: Room::Enough, quiet: LogThrottle::default() }
     }
 
-    /// Whether there is enough space, and the free bytes; `None` when they cannot be read.
-    fn look(&mut self) -> Option<(Room, u64)> {
+    /// Measures the free space and manages the reserve file. Returns the level and the free bytes, or `None`
+    /// if they cannot be read.
+    fn probe(&mut self) -> Option<(Room, u64)> {
         let free = match free_bytes(&self.config.directory) {
             Ok(free) => free,
             Err(error) => {
@@ -207,79 +212,79 @@ impl Actor for Prober {
     type Context = Context<Self>;
 }
 
-impl Handler<Look> for Prober {
-    type Result = MessageResult<Look>;
+impl Handler<Probe> for Prober {
+    type Result = MessageResult<Probe>;
 
-    fn handle(&mut self, _: Look, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(self.look())
+    fn handle(&mut self, _: Probe, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(self.probe())
     }
 }
 
-/// The watch: reports the free space, and a file system that does not respond.
+/// The actor that reports low disk space and an unresponsive file system.
 #[derive(Debug)]
 pub struct DiskWatch {
     config: Config,
-    prober: Recipient<Look>,
+    prober: Recipient<Probe>,
     listeners: Vec<Recipient<DiskHealthChanged>>,
     room: Room,
-    /// The last reported reason, while there is too little space.
+    /// The last reported reason, while space is low.
     low: Option<String>,
-    /// Since when a look is under way.
-    looking: Option<Instant>,
+    /// The start time of the probe in flight.
+    probing_since: Option<Instant>,
     hangs: bool,
 }
 
 impl DiskWatch {
-    /// Begins to watch. The disk is touched on a thread of its own: what hangs there stops
+    /// Starts the watch. The file system is accessed on a dedicated thread, so that a hanging call blocks
     /// nothing else (hazard E3).
     pub fn start(
         config: Config,
         listeners: Vec<Recipient<DiskHealthChanged>>,
         metrics: Metrics,
     ) -> Addr<Self> {
-        let told = config.clone();
-        let prober = Prober::start_in_arbiter(&Arbiter::new().handle(), move |_| Prober::new(told, metrics));
+        let prober_config = config.clone();
+        let prober = Prober::start_in_arbiter(&Arbiter::new().handle(), move |_| Prober::new(prober_config, metrics));
         Self::over(config, prober.recipient(), listeners).start()
     }
 
     const fn over(
         config: Config,
-        prober: Recipient<Look>,
+        prober: Recipient<Probe>,
         listeners: Vec<Recipient<DiskHealthChanged>>,
     ) -> Self {
-        Self { config, prober, listeners, room: Room::Enough, low: None, looking: None, hangs: false }
+        Self { config, prober, listeners, room: Room::Enough, low: None, probing_since: None, hangs: false }
     }
 
-    fn begin_look(&mut self, ctx: &mut Context<Self>) {
-        match self.looking {
+    fn begin_probe(&mut self, ctx: &mut Context<Self>) {
+        match self.probing_since {
             None => {
-                self.looking = Some(Instant::now());
-                // No time-out, and no second request until this one returns.
-                let look = self.prober.send(Look).into_actor(self);
-                ctx.spawn(look.map(|seen, this, _| this.end_look(seen.ok().flatten())));
+                self.probing_since = Some(Instant::now());
+                // The probe has no timeout, and no second probe is sent until it returns.
+                let probe = self.prober.send(Probe).into_actor(self);
+                ctx.spawn(probe.map(|seen, this, _| this.end_probe(seen.ok().flatten())));
             }
             Some(since) if since.elapsed() >= HANGS_AFTER && !self.hangs => {
                 self.hangs = true;
                 let directory = self.config.directory.display();
                 error!(%directory, "the file system does not respond");
-                self.tell(Some(hangs(&self.config.directory)));
+                self.notify_listeners(Some(hangs(&self.config.directory)));
             }
             Some(_) => {}
         }
     }
 
-    fn end_look(&mut self, seen: Option<(Room, u64)>) {
-        self.looking = None;
+    fn end_probe(&mut self, seen: Option<(Room, u64)>) {
+        self.probing_since = None;
         let hung = std::mem::take(&mut self.hangs);
         let (now, free) = match seen {
             Some(seen) => seen,
-            // The free space is unknown: the last known state holds.
-            None if hung => return self.tell(self.low.clone()),
+            // The free space is unknown, so report the last known state.
+            None if hung => return self.notify_listeners(self.low.clone()),
             None => return,
         };
         if now != std::mem::replace(&mut self.room, now) || hung {
             self.low = self.describe(now, free);
-            self.tell(self.low.clone());
+            self.notify_listeners(self.low.clone());
         }
     }
 
@@ -299,7 +304,7 @@ impl DiskWatch {
         }
     }
 
-    fn tell(&self, trouble: Option<String>) {
+    fn notify_listeners(&self, trouble: Option<String>) {
         for listener in &self.listeners {
             listener.do_send(DiskHealthChanged { trouble: trouble.clone() });
         }
@@ -310,8 +315,8 @@ impl Actor for DiskWatch {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        self.begin_look(ctx);
-        ctx.run_interval(self.config.interval, Self::begin_look);
+        self.begin_probe(ctx);
+        ctx.run_interval(self.config.interval, Self::begin_probe);
     }
 }
 
@@ -350,17 +355,17 @@ mod tests {
         assert!(!watch.reserve_file().exists());
     }
 
-    /// A file system that answers after a while.
+    /// A fake prober whose first reply is delayed.
     struct Slow(Duration);
 
     impl Actor for Slow {
         type Context = Context<Self>;
     }
 
-    impl Handler<Look> for Slow {
+    impl Handler<Probe> for Slow {
         type Result = ResponseFuture<Option<(Room, u64)>>;
 
-        fn handle(&mut self, _: Look, _: &mut Context<Self>) -> Self::Result {
+        fn handle(&mut self, _: Probe, _: &mut Context<Self>) -> Self::Result {
             let pause = std::mem::take(&mut self.0);
             Box::pin(async move {
                 tokio::time::sleep(pause).await;
@@ -370,13 +375,13 @@ mod tests {
     }
 
     #[derive(Default)]
-    struct Heard(Arc<Mutex<Vec<Option<String>>>>);
+    struct Recorder(Arc<Mutex<Vec<Option<String>>>>);
 
-    impl Actor for Heard {
+    impl Actor for Recorder {
         type Context = Context<Self>;
     }
 
-    impl Handler<DiskHealthChanged> for Heard {
+    impl Handler<DiskHealthChanged> for Recorder {
         type Result = ();
 
         fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
@@ -387,8 +392,8 @@ mod tests {
     #[actix::test]
     async fn a_mount_that_hangs_is_reported_once_and_that_it_is_back() {
         tokio::time::pause();
-        let heard = Heard::default();
-        let told = heard.0.clone();
+        let recorder = Recorder::default();
+        let reports = recorder.0.clone();
         let config = Config {
             directory: "/data".into(),
             min_free: 100,
@@ -397,13 +402,13 @@ mod tests {
             relief: None,
         };
         let prober = Slow(Duration::from_secs(20)).start().recipient();
-        let _watch = DiskWatch::over(config, prober, vec![heard.start().recipient()]).start();
+        let _watch = DiskWatch::over(config, prober, vec![recorder.start().recipient()]).start();
         tokio::time::sleep(Duration::from_secs(15)).await;
         {
-            assert_eq!(*told.lock().unwrap(), [Some(hangs(Path::new("/data")))]);
+            assert_eq!(*reports.lock().unwrap(), [Some(hangs(Path::new("/data")))]);
         }
         tokio::time::sleep(Duration::from_secs(15)).await;
-        assert_eq!(told.lock().unwrap().last(), Some(&None));
-        assert_eq!(told.lock().unwrap().len(), 2);
+        assert_eq!(reports.lock().unwrap().last(), Some(&None));
+        assert_eq!(reports.lock().unwrap().len(), 2);
     }
 }

@@ -1,4 +1,4 @@
-//! The engines of this program, by name: what `engine.kind` can be.
+//! The registry of engine names that are valid in `engine.kind`.
 
 use std::sync::OnceLock;
 
@@ -8,28 +8,28 @@ use crate::config::settings::Settings;
 
 type Check = Box<dyn Fn(&Settings) -> Result<(), String> + Send + Sync>;
 
-/// An engine beside the built-in key-value app.
+/// A registered engine other than the built-in key-value app.
 pub(crate) struct Known {
     pub(crate) name: &'static str,
-    /// Says why `engine.options` does not fit it.
+    /// The engine's validator for `engine.options`.
     pub(crate) check: Check,
 }
 
 static KNOWN: OnceLock<Vec<Known>> = OnceLock::new();
 
-/// Makes them known, once.
+/// Registers the engines. Only the first call has an effect.
 pub(crate) fn register(engines: Vec<Known>) {
-    // A second call comes from tests; the engines are the same.
+    // Only tests call this twice, and they pass the same engines.
     let _ = KNOWN.set(engines);
 }
 
-/// What `engine.kind` may say in this program.
+/// Returns the valid values of `engine.kind`.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
     std::iter::once(KV).chain(KNOWN.get().into_iter().flatten().map(|known| known.name)).collect()
 }
 
-/// The engine of a name; `None` for the key-value app.
+/// Returns the registered engine with this name, or `None` for the key-value app.
 pub(crate) fn find(name: &str) -> Option<&'static Known> {
     KNOWN.get()?.iter().find(|known| known.name == name)
 }

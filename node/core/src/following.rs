@@ -1,9 +1,11 @@
-//! The wiring of a node that follows a chain: no Raft, no key, no producers.
+//! Connects the actors of a full or light node, which follows a chain without Raft, a key or producers.
 //!
-//! The retriever and the peers offer, the syncer checks and holds the `Writer`, the engine executes,
-//! the observer knows how everything is. A light node is the same without an engine: the syncer keeps
-//! headers, and nobody asks for data. As in [`crate::wiring`], what is outside comes in as parts,
-//! so that a simulation runs the same actors.
+//! The DA retriever and peer sync offer blocks to the syncer, which verifies and stores them. The engine
+//! executes them, and the observer tracks the node's health. A light node has no engine: it stores headers
+//! and never requests block data.
+//!
+//! As in [`crate::wiring`], external dependencies are injected as `Parts`, so that a simulation runs the same
+//! actors.
 
 use std::fmt;
 use std::rc::Rc;
@@ -31,32 +33,31 @@ pub use crate::wiring::PeerPorts;
 use crate::wiring::{EnginePorts, Make, Threads, context, port, start_blocking};
 use crate::witness::Absent;
 
-/// How the actors behave, one part each.
+/// The configuration of each actor.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The engine actor.
     pub engine: engine::Config,
-    /// The DA adapter's actor.
     pub da: da::Config,
-    /// The DA retriever; `from` is set from the store when that is further.
+    /// The DA retriever's configuration. Its `from` is raised to the stored DA position if that is higher.
     pub retriever: da_retriever::Config,
     pub syncer: syncer::Config,
-    /// Following. Where it says that headers alone are kept, the syncer must not be told to execute.
+    /// The syncer's configuration for following. If `headers_only` is set, `syncer.executes` must be `false`.
     pub follow: follow::Config,
-    /// Asking peers.
+    /// The configuration of peer sync.
     pub gatherer: peer_sync::Config,
-    /// The peer-to-peer actor; used where [`Parts::p2p`] is set.
+    /// The peer-to-peer actor's configuration, used if [`Parts::p2p`] is set.
     pub p2p: Option<p2p::Config>,
-    /// Checking forced inclusion, where DA is followed; `None` where the chain has none.
+    /// The configuration for verifying forced inclusion, used if the node reads DA. `None` if the chain has
+    /// no forced inclusion.
     pub forced: Option<forced::Config>,
-    /// So many of the last blocks are kept; `None`: all.
+    /// Number of recent blocks to keep; `None` keeps all.
     pub keep_blocks: Option<u64>,
-    /// When this node takes a snapshot of a peer; `None`: never. A node that checks forced inclusion takes none: it needs
-    /// every block.
+    /// The conditions for downloading a snapshot from a peer; `None` disables downloads. A node that verifies
+    /// forced inclusion needs every block, so it never downloads a snapshot.
     pub snapshots: Option<syncer::snapshots::Config>,
 }
 
-/// What every actor counts.
+/// The metrics of each actor.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     pub engine: engine::Metrics,
@@ -69,7 +70,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes all of them visible.
+    /// Registers all metrics.
     pub fn register(&self, registry: &mut Registry) {
         self.engine.register(registry);
         self.da.register(registry);
@@ -81,22 +82,23 @@ impl Metrics {
     }
 }
 
-/// What is outside of the actors.
+/// The external dependencies of the actors.
 pub struct Parts {
-    /// Time and chance.
+    /// The clock and the source of randomness.
     pub world: World,
     pub store: Store,
     /// The execution engine; `None` on a light node.
     pub execution: Option<Make<Box<dyn Execution>>>,
-    /// The DA layer; `None` where only peers are followed.
+    /// The DA layer; `None` if the node follows only peers.
     pub da: Option<Rc<dyn DaLayer>>,
-    /// The network of peers; `None` where only DA is followed.
+    /// The peer-to-peer network; `None` if the node follows only DA.
     pub p2p: Option<p2p::Parts>,
-    /// Instead of the peer-to-peer actor.
+    /// A replacement for the peer-to-peer actor.
     pub peers: Option<PeerPorts>,
-    /// Snapshots of the engine's state that this node writes, takes and serves to peers, if it does.
+    /// The state snapshots that this node creates, downloads and serves to peers; `None` if snapshots are
+    /// disabled.
     pub snapshots: Option<engine::SnapshotPlan>,
-    /// Where blocking actors run.
+    /// The threading mode for blocking actors.
     pub threads: Threads,
 }
 
@@ -106,66 +108,63 @@ impl fmt::Debug for Parts {
     }
 }
 
-/// The newest header of the chain that was found on DA, and where.
+/// Returns the DA height and the hash of the newest header that is included on DA.
 fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreError> {
     let included = reader.da_progress().included;
     Ok(reader.da_height(Lane::Header, included)?.zip(reader.hash(included)?))
 }
 
-/// A following node before it starts.
+/// A full or light node before it starts.
 #[derive(Debug)]
 pub struct Following {
-    /// How the actors behave.
     pub settings: Settings,
-    /// What they count.
     pub metrics: Metrics,
-    /// What is outside.
     pub parts: Parts,
-    /// Hear that a block entered the store.
+    /// Recipients that are notified of each stored block.
     pub applied: Vec<Recipient<Applied>>,
-    /// Hear that the proposer signed two chains, beside the observer.
+    /// Recipients, in addition to the observer, that are notified if the proposer signed two chains.
     pub forks: Vec<Recipient<ForkFound>>,
-    /// Hears that a person is needed and the process must end.
+    /// The recipient of integrity errors, which end the process and require manual intervention.
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// A running node, as its RPC and its tests see it.
+/// Handles to a running full or light node, for its servers and for tests.
 #[derive(Clone, Debug)]
 pub struct FullNode {
-    /// The engine; on a light node one that is away.
+    /// The engine. On a light node, this is a stub that refuses all requests.
     pub engine: EnginePorts,
-    /// How the node is.
+    /// Reports the node's health.
     pub observer: Recipient<GetObserverView>,
-    /// How following goes.
+    /// Reports the sync progress.
     pub sync: Recipient<GetSyncView>,
-    /// Takes headers and data, whoever found them.
+    /// Accepts headers and data from any source.
     pub offer: Recipient<Offer>,
-    /// Judges what peers gossip.
+    /// Validates gossip from peers.
     pub gossiped: Recipient<Gossiped>,
-    /// Hears who comes and goes among peers; `None` where only DA is followed.
+    /// Receives peer connects and disconnects; `None` if the node follows only DA.
     pub peers: Option<Recipient<PeerChanged>>,
-    /// Says who is connected; `None` without a network.
+    /// Reports the connected peers; `None` without a network.
     pub net_info: Option<Recipient<GetNetInfo>>,
-    /// Asks peers how far they are; `None` where only DA is followed.
+    /// Requests the peers' latest headers; `None` if the node follows only DA.
     pub heads: Option<Recipient<FetchHead>>,
-    /// Hears what keeps a sequencer that catches up from producing.
+    /// Receives the reasons why a restored sequencer that is catching up cannot produce yet.
     pub waits: Recipient<ProductionWaits>,
-    /// Hears where on DA blocks may be; `None` where DA is not followed.
+    /// Receives hints about the DA heights of blocks; `None` if the node does not read DA.
     pub hint: Option<Recipient<DaHint>>,
-    /// Hear how the disk is.
+    /// Recipients of disk health changes.
     pub disk: Vec<Recipient<DiskHealthChanged>>,
-    /// End the node, in this order; each answers when it has.
+    /// The actors to shut down, in order. Each replies once it has stopped.
     pub shutdown: Vec<Recipient<Shutdown>>,
-    /// The store, to read.
+    /// Read access to the store.
     pub reader: Reader,
 }
 
 impl Following {
-    /// Starts the actors. Must be called in a `LocalSet`, or on an actix `System`'s thread.
+    /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
     ///
     /// # Errors
     ///
-    /// `FollowError` when the store belongs to a node of another kind, or fails.
+    /// Returns an error if the store fails or belongs to a different kind of node.
     pub async fn start(self) -> Result<FullNode, FollowError> {
         let Self { settings, metrics, parts, applied, forks, integrity_stop } = self;
         let Parts { world, store, execution, da, p2p, peers, snapshots, threads } = parts;
@@ -175,8 +174,8 @@ impl Following {
         let syncer_ctx = context::<Syncer>();
         let (observer, syncer) = (observer_ctx.address(), syncer_ctx.address());
 
-        let gatherer_ctx = context::<PeerSync>();
-        let gatherer = gatherer_ctx.address();
+        let peer_sync_ctx = context::<PeerSync>();
+        let gatherer = peer_sync_ctx.address();
         let p2p = p2p.zip(settings.p2p).map(|(parts, config)| {
             let links = p2p::Links {
                 gossiped: Some(syncer.clone().recipient()),
@@ -208,7 +207,7 @@ impl Following {
         let links = engine::Links {
             executed: vec![observer.clone().recipient()],
             health: observer.clone().recipient(),
-            // A full node receives a block long after the leader has built it.
+            // Hints are of no use here: a full node receives a block long after the leader has built it.
             hints: None,
         };
         let (config, engine_metrics) = (settings.engine, metrics.engine);
@@ -250,7 +249,7 @@ impl Following {
         };
 
         let evidence = reader.evidence();
-        // The lowest: from there on nothing becomes final.
+        // Report the lowest fork, because no block becomes final from that height on.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
         let fork = lowest.map(|evidence| follow::forks::said(evidence, headers_only));
         observer_ctx.run(Observer::new(observer::Links { integrity_stop }, fork, left_out));
@@ -271,7 +270,7 @@ impl Following {
                 filler: filler.clone(),
                 queue,
                 engine: prune,
-                // Peers continue from the newest one, where there is one.
+                // Keep the blocks after the newest snapshot, if there is one, because peers continue from it.
                 snapshots: snapshots.filter(|plan| plan.every > 0).map(|plan| plan.snapshots),
                 needs_snapshot: false,
             }),
@@ -305,7 +304,7 @@ impl Following {
                 report: peers.report,
                 hint: hint.clone(),
             };
-            gatherer_ctx.run(PeerSync::new(settings.gatherer, links, metrics.gatherer, reader.clone()));
+            peer_sync_ctx.run(PeerSync::new(settings.gatherer, links, metrics.gatherer, reader.clone()));
             gatherer.recipient()
         });
         Ok(FullNode {
@@ -330,7 +329,7 @@ impl Following {
     }
 }
 
-/// Stands where a following node has no sequencer, and says where transactions go instead.
+/// A stub for the sequencer on a full node. It refuses transactions and directs clients to a cluster member.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoIntake;
 

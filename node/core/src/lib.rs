@@ -1,4 +1,5 @@
-//! The node itself: settings, wiring, start and end, and the commands that work on the files of a stopped node.
+//! The core of a node: settings, actor wiring, startup and shutdown, and the commands that work on the files
+//! of a stopped node.
 
 pub mod app;
 pub mod catch_up;
@@ -27,18 +28,18 @@ use baton_web::reports;
 use baton_web::{admin, explorer, kv_http, metrics, rpc, status};
 use exit::ExitError;
 
-/// The version of the program and, where the build knows it, of its source.
+/// Returns the program version, followed by the Git commit if the build recorded one.
 #[must_use]
 pub fn version() -> String {
     let source = option_env!("BATON_GIT_SHA").map(|sha| format!(" ({sha})")).unwrap_or_default();
     format!("{}{source}", env!("CARGO_PKG_VERSION"))
 }
 
-/// What runs questions to others on this thread, in a command that does little else.
+/// Builds a single-threaded runtime, for commands that only make a few network requests.
 ///
 /// # Errors
 ///
-/// When the system gives no more resources.
+/// Returns an error if the operating system cannot provide the runtime's resources.
 pub fn this_thread() -> Result<tokio::runtime::Runtime, ExitError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| ExitError::other(format!("cannot start a runtime: {error}")))

@@ -1,7 +1,8 @@
-//! A chain stays where it is on DA unless an operator moves it.
+//! Prevents accidental changes to a chain's DA namespaces.
 //!
-//! Full nodes read blocks in the namespaces that they know. A sequencer that was started with other ones, because a flag
-//! was forgotten or a variable holds quotes, would post there without an error, and every full node would stop.
+//! Full nodes read only their configured namespaces. If a sequencer started with different namespaces, for
+//! example because a flag was forgotten, it would post without errors while every full node stalled. Only
+//! `baton da move` may change the namespaces.
 
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use baton_storage::{Namespaces, Store};
 use crate::config::Settings;
 use crate::exit::ExitError;
 
-/// The settings name another namespace than the one that holds the chain.
+/// A configured namespace differs from the namespace that holds the chain.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{key} is {now:?}, but the blocks up to {on_da} are on DA in {before:?}, where full nodes read: set it back to \
@@ -24,20 +25,21 @@ struct Moved {
     on_da: Height,
 }
 
-/// The kind of node: a full node may omit what a sequencer must set.
+/// The kind of node. Unlike a sequencer, a full node may omit the namespace of forced transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Posts blocks, and takes what is forced.
+    /// Posts blocks and includes forced transactions.
     Sequencer,
-    /// Reads them. It may follow a chain without judging what is forced (docs/guides/forced-inclusion.md).
+    /// Reads blocks. It may follow a chain without verifying forced inclusion
+    /// (`docs/guides/forced-inclusion.md`).
     FullNode,
 }
 
-/// Refuses other namespaces than before, once there are blocks on DA. Records them otherwise.
+/// Compares the configured namespaces with those in the store, and records them if they may be used.
 ///
 /// # Errors
 ///
-/// `Config` when a namespace is another one; when the store fails.
+/// Returns an error if a namespace has changed although blocks are already on DA, or if the store fails.
 pub async fn check(store: &Store, role: Role, now: Namespaces) -> Result<(), ExitError> {
     let before = store.namespaces()?;
     let now = with_forced(role, now, before.as_ref());
@@ -46,19 +48,19 @@ pub async fn check(store: &Store, role: Role, now: Namespaces) -> Result<(), Exi
     }
     let (reader, progress) = (store.reader(), store.reader().da_progress());
     if let Some(before) = before {
-        judge(&before, &now, progress.headers.max(progress.included), reader.initial_height())?;
+        check_unchanged(&before, &now, progress.headers.max(progress.included), reader.initial_height())?;
     }
     Ok(store.use_namespaces(&now).await?)
 }
 
-/// As `check`, of a store that may be in use, and without a change to it.
+/// Like `check`, but read-only, so it also works on the store of a running node.
 ///
 /// # Errors
 ///
-/// As `check`.
+/// Returns an error in the same cases as `check`.
 pub fn check_stored(path: &Path, role: Role, now: Namespaces, first: Height) -> Result<(), ExitError> {
     let Some((before, on_da)) = Namespaces::of_store(path)? else { return Ok(()) };
-    judge(&before, &with_forced(role, now, Some(&before)), on_da, first)
+    check_unchanged(&before, &with_forced(role, now, Some(&before)), on_da, first)
 }
 
 fn with_forced(role: Role, mut now: Namespaces, before: Option<&Namespaces>) -> Namespaces {
@@ -68,8 +70,8 @@ fn with_forced(role: Role, mut now: Namespaces, before: Option<&Namespaces>) -> 
     now
 }
 
-/// The chain may move as long as none of it is on DA.
-fn judge(before: &Namespaces, now: &Namespaces, on_da: Height, first: Height) -> Result<(), ExitError> {
+/// Refuses a change of namespace if any block is already on DA.
+fn check_unchanged(before: &Namespaces, now: &Namespaces, on_da: Height, first: Height) -> Result<(), ExitError> {
     let refusal = refusal(before, now, on_da).filter(|_| on_da >= first);
     refusal.map_or(Ok(()), |refusal| Err(ExitError::config(refusal)))
 }
@@ -81,13 +83,13 @@ fn refusal(before: &Namespaces, now: &Namespaces, on_da: Height) -> Option<Moved
         ("da.data_namespace", before.data.clone(), now.data.clone()),
         ("da.forced_inclusion_namespace", forced(before), forced(now)),
     ];
-    // Turning on forced inclusion moves nothing.
+    // Enabling forced inclusion does not count as a change.
     let differs = |(_, before, now): &(&str, String, String)| before != now && !before.is_empty();
     let (key, before, now) = settings.into_iter().find(differs)?;
     Some(Moved { key, before, now, on_da })
 }
 
-/// The namespaces that settings name.
+/// Returns the namespaces in the settings.
 #[must_use]
 pub fn configured(settings: &Settings) -> Namespaces {
     let set = |key| Some(settings.text(key)).filter(|text| !text.is_empty());

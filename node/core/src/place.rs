@@ -1,4 +1,4 @@
-//! Where a command works: the home, its files, and the settings that say where they are.
+//! Locates the home directory of a command, and gives access to the files of a stopped node.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -25,28 +25,29 @@ pub struct NodeArgs {
     pub flags: Flags,
 }
 
-/// The home directory: `--home`, else `BATON_HOME`, else `~/.baton`. Absolute, so that messages
-/// can be pasted.
+/// Returns the home directory: `--home`, else `BATON_HOME`, else `~/.baton`. The path is absolute, so that
+/// paths in messages work from any directory.
 ///
 /// # Errors
 ///
-/// When one is empty, or nothing is said and there is no `HOME`.
-pub fn home(said: Option<&Path>) -> Result<PathBuf, ExitError> {
+/// Returns an error if the flag or the variable is empty, or if neither is set and there is no `HOME`.
+pub fn home(flag: Option<&Path>) -> Result<PathBuf, ExitError> {
     let environment = std::env::var_os("BATON_HOME");
-    let home = chosen(said, environment.as_deref().map(Path::new), std::env::home_dir().as_deref())?;
-    // An environment file may hold `~/x` or quotes, which only a shell replaces.
+    let home = chosen(flag, environment.as_deref().map(Path::new), std::env::home_dir().as_deref())?;
+    // A value from an environment file may contain `~/` or quotes, because no shell has processed it.
     let home = home.to_str().map_or_else(|| home.clone(), text::path);
     std::path::absolute(&home)
         .map_err(|error| ExitError::usage(format!("the home {}: {error}", home.display())))
 }
 
-/// The home of a command that writes into it.
+/// Returns the home directory for a command that writes to it.
 ///
 /// # Errors
 ///
-/// As `home`, and when root runs it in the home of another user, who could not read what root leaves there.
-pub fn home_to_write(said: Option<&Path>) -> Result<PathBuf, ExitError> {
-    let home = home(said)?;
+/// Returns an error if `home` fails, or if root runs the command in another user's home. That user could not
+/// read the files that root creates.
+pub fn home_to_write(flag: Option<&Path>) -> Result<PathBuf, ExitError> {
+    let home = home(flag)?;
     if let Ok(metadata) = std::fs::metadata(&home) {
         refuse_root(&home, metadata.uid(), rustix::process::geteuid().as_raw())?;
     }
@@ -65,12 +66,12 @@ fn refuse_root(home: &Path, owner: u32, user: u32) -> Result<(), ExitError> {
 }
 
 fn chosen(
-    said: Option<&Path>,
+    flag: Option<&Path>,
     environment: Option<&Path>,
     of_user: Option<&Path>,
 ) -> Result<PathBuf, ExitError> {
     let is_empty = |path: &&Path| path.as_os_str().is_empty();
-    match (said, environment, of_user.filter(|path| !is_empty(path))) {
+    match (flag, environment, of_user.filter(|path| !is_empty(path))) {
         (Some(home), ..) if is_empty(&home) => Err(ExitError::usage("--home is empty")),
         (Some(home), ..) => Ok(home.to_owned()),
         (None, Some(home), _) if is_empty(&home) => {
@@ -82,31 +83,32 @@ fn chosen(
     }
 }
 
-/// What a command on the files of a stopped node needs to know.
+/// The files and settings of a stopped node.
 #[derive(Clone, Debug)]
 pub struct StoppedNode {
-    /// The files.
     pub files: Home,
-    /// The settings; from the file only where there is one.
+    /// The settings, including those from the configuration file if it exists.
     pub settings: Settings,
 }
 
 impl StoppedNode {
-    /// Reads the settings that say where files are. Tools work also where a start would be
-    /// refused, so only what is said is checked, not what it means together.
+    /// Locates the home and reads its settings.
+    ///
+    /// Each value is validated, but combinations are not, so that tools also work on a node that would refuse
+    /// to start.
     ///
     /// # Errors
     ///
-    /// A value that breaks its rule, an unknown key, a file that cannot be read.
+    /// Returns an error if the file cannot be read, a key is unknown or a value is invalid.
     pub fn of(args: &NodeArgs) -> Result<Self, ExitError> {
         Self::at(&home(args.home.as_deref())?, args)
     }
 
-    /// As `of`, for a command that writes into the home.
+    /// Like `of`, for a command that writes to the home.
     ///
     /// # Errors
     ///
-    /// As `of` and `home_to_write`.
+    /// Returns an error if `of` or `home_to_write` would fail.
     pub fn to_write(args: &NodeArgs) -> Result<Self, ExitError> {
         Self::at(&home_to_write(args.home.as_deref())?, args)
     }
@@ -118,20 +120,20 @@ impl StoppedNode {
         Ok(Self { files: settings.files(root), settings })
     }
 
-    /// The genesis.
+    /// Loads the genesis.
     ///
     /// # Errors
     ///
-    /// When it is missing or breaks a rule.
+    /// Returns an error if the genesis is missing or invalid.
     pub fn genesis(&self) -> Result<Genesis, ExitError> {
         Ok(genesis::load(&self.files.genesis())?)
     }
 
-    /// The file of the passphrase.
+    /// Returns the path of the passphrase file.
     ///
     /// # Errors
     ///
-    /// When nobody said it.
+    /// Returns an error if `signer.passphrase_file` is not set.
     pub fn passphrase_file(&self) -> Result<PathBuf, ExitError> {
         self.settings.passphrase_file().ok_or_else(|| {
             ExitError::config(
@@ -144,7 +146,7 @@ impl StoppedNode {
     ///
     /// # Errors
     ///
-    /// As `Store::open`.
+    /// Returns an error if `Store::open` fails.
     pub fn open_store(&self, genesis: &Genesis) -> Result<Store, ExitError> {
         Ok(Store::open(open_options(&self.files, genesis))?)
     }
@@ -153,14 +155,15 @@ impl StoppedNode {
     ///
     /// # Errors
     ///
-    /// When one is missing, open to others or wrong.
+    /// Returns an error if either file is missing or accessible to other users, or if the passphrase is
+    /// wrong.
     pub fn key(&self) -> Result<baton_actors::signer::key::FileKey, ExitError> {
         let passphrase = keys::read_passphrase(&self.passphrase_file()?)?;
         Ok(keys::open(&self.files, &passphrase)?)
     }
 }
 
-/// How the store of a home is opened.
+/// Returns the options for opening the store of a home.
 #[must_use]
 pub fn open_options(files: &Home, genesis: &Genesis) -> OpenOptions {
     OpenOptions {
@@ -171,7 +174,7 @@ pub fn open_options(files: &Home, genesis: &Genesis) -> OpenOptions {
     }
 }
 
-/// Files that are given relative to where the command runs are found from anywhere.
+/// Makes the flags' paths to secret files absolute, so that they stay valid in another working directory.
 pub(crate) fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
     for key in ["signer.passphrase_file", "evm.jwt_secret_file"] {
         if let Some(file) = flags.0.get_mut(key).filter(|file| !matches!(file.as_str(), "" | "-")) {
@@ -183,7 +186,8 @@ pub(crate) fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Puts a file in place; the same one may be there already, as after an init that was cut short.
+/// Writes a new file. An existing file with the same contents is accepted, because an interrupted `init` may
+/// have left it.
 pub(crate) fn put_file(to: &Path, bytes: &[u8], from: &Path) -> Result<(), ExitError> {
     if std::fs::read(to).is_ok_and(|there| there == bytes) {
         return Ok(());
@@ -214,7 +218,7 @@ mod tests {
     #[test]
     fn the_home_flag_overrides_the_environment_and_the_default() {
         let path = |text: &'static str| Some(Path::new(text));
-        let home = |said, environment, of_user| chosen(said, environment, of_user).ok();
+        let home = |flag, environment, of_user| chosen(flag, environment, of_user).ok();
         assert_eq!(home(path("/b"), path("/a"), path("/u")), Some("/b".into()));
         assert_eq!(home(None, path("/a"), path("/u")), Some("/a".into()));
         assert_eq!(home(None, None, path("/u")), Some("/u/.baton".into()));

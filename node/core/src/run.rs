@@ -1,7 +1,7 @@
-//! `baton start`: one node, from checked configuration to clean exit.
+//! `baton start`: runs one node, from a validated configuration to a clean exit.
 //!
-//! Opens store, guard, key and ports, wires the actors, and waits for a signal or for the news
-//! that a person is needed. The actors never end the process; this does.
+//! This module opens the store, guard, key and ports, wires the actors, and waits for a signal, a stop
+//! command or an integrity error. Only this module ends the process; the actors never do.
 
 mod catch_up;
 mod compared;
@@ -31,7 +31,7 @@ use baton_messages::chain::Signer;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use ending::{Alarm, Signals, close, stop};
-use outside::{Outside, Running, rotation};
+use outside::{Resources, Running, rotation};
 use ports::Servers;
 use settings::settings;
 use tokio::sync::Notify;
@@ -53,11 +53,12 @@ use crate::status::{self, Board};
 use crate::wiring::{Node, Parts, Threads, Wiring};
 use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2p};
 
-/// Runs the node until it is told to stop.
+/// Runs the node until it receives a signal or a stop command.
 ///
 /// # Errors
 ///
-/// Why it ended before that, with the code for the service manager.
+/// Returns an error, with the exit code for the service manager, if the node fails to start or has to stop
+/// early.
 pub fn run(start: Start) -> Result<(), ExitError> {
     fail_stop_on_panic();
     let runtime = || {
@@ -71,21 +72,22 @@ pub fn run(start: Start) -> Result<(), ExitError> {
         }
         full::serve(start).await
     });
-    // Dropping the system would wait for threads that ask a silent name server, or a disk.
+    // Dropping the system would wait for threads that may be blocked on a DNS lookup or on the disk.
     let _running = ManuallyDrop::new(system);
     exit::leave_soon(match &ended {
         Ok(false) => ExitCode::Clean,
-        // Should it not start anew.
+        // The exit code in case the restart below hangs.
         Ok(true) => ExitCode::RetryLater,
         Err(error) => error.code,
     });
     match ended? {
-        true => Err(catch_up::start_anew()),
+        true => Err(catch_up::restart()),
         false => Ok(()),
     }
 }
 
-/// A panic leaves state nobody vouches for: the process ends and starts anew from the disk.
+/// Installs a panic hook that ends the process. In-memory state cannot be trusted after a panic, so the node
+/// must restart from disk.
 fn fail_stop_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -97,7 +99,7 @@ fn fail_stop_on_panic() {
     }));
 }
 
-/// Runs a member of a cluster, maybe the only one.
+/// Runs a cluster member, which may be the only member.
 async fn serve(start: Start) -> Result<(), ExitError> {
     let Start { config, genesis, key } = start;
     let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
@@ -117,10 +119,10 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
     let signer = match &key {
         Some(key) => Signer::ed25519(&signer::key::Key::public(key)),
-        // A witness knows the proposer's address from the genesis, and not its public key.
+        // A witness knows the proposer's address from the genesis, but not the proposer's public key.
         None => Signer { address: genesis.proposer_address.clone(), ..Signer::default() },
     };
-    let opened = Outside::open(config, genesis, store.clone(), signer, clock.clone(), limits, false);
+    let opened = Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, false);
     let (mut outside, for_actors) = opened.await?;
     let (config, journal) = (outside.config.clone(), outside.journal.clone());
     let signer_metrics = signer::Metrics::default();
@@ -131,9 +133,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     cluster_metrics.register(outside.registry.registry());
     let certificate_expiry = cluster_metrics.certificate_expiry.clone();
     let world = World::bounded(clock, seed(), config.node.max_clock_drift);
-    let heard = journal.clone().recipient();
+    let refusals = journal.clone().recipient();
     let transport =
-        members::listen(&config, &outside.genesis, &store, &world, cluster_metrics, heard).await?;
+        members::listen(&config, &outside.genesis, &store, &world, cluster_metrics, refusals).await?;
 
     let (alarm, alarmed) = Alarm::new();
     let mut settings = settings(&config, &outside.genesis, &store, &outside.signer, outside.app.as_ref());
@@ -173,8 +175,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
             false => config.node.block_time * 5,
         }),
     };
-    let stop_asked = Arc::new(Notify::new());
-    let links = admin_links(&node, board, journal, stop_asked.clone());
+    let stop_requested = Arc::new(Notify::new());
+    let links = admin_links(&node, board, journal, stop_requested.clone());
     let desk = Desk { node: config.raft.node_id.clone(), links, patience: Patience::default() };
     let mut servers = Servers::new();
     servers.add(|closed| socket.serve(desk, closed));
@@ -196,7 +198,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     };
     let reports = outside.serve(ports, running, &mut servers);
 
-    let ended = signals.told_to_stop(alarmed, &stop_asked).await;
+    let ended = signals.wait_for_stop(alarmed, &stop_requested).await;
     reports.stop();
     servers.close();
     stop(&node.shutdown).await;
@@ -206,7 +208,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     ended
 }
 
-/// Refuses a store that this node cannot produce on. Returns the last block of a chain that was taken over.
+/// Checks that this node may produce blocks on the store. If the chain was taken over by an import, returns
+/// the last imported block.
 async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, Hash)>, ExitError> {
     check_queue(store, config.max_block_bytes)?;
     if !config.raft.witness {
@@ -227,7 +230,7 @@ fn bind_admin(config: &Config, registry: &mut metrics::Builder) -> Result<admin:
     metrics.register(registry.registry());
     let socket = admin::Config::new(config.files.admin_socket());
     admin::Admin::bind(socket, metrics).map_err(|error| match error.source.kind() {
-        // Something else is in its place, and stays there.
+        // Another file occupies the socket's path, so a retry would not help.
         std::io::ErrorKind::AlreadyExists => ExitError::config(error),
         _ => ExitError::retry_later(error),
     })
@@ -261,7 +264,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
     }
 }
 
-/// Where transactions enter: the sequencer's queue, or the pool of the key-value app.
+/// Builds the intake, which sends transactions to the sequencer's queue or to the key-value app's pool.
 fn intake(node: &Node, has_pool: bool) -> Intake {
     let pool = node.engine.pool.clone().filter(|_| has_pool);
     let post = match pool {
@@ -281,8 +284,8 @@ fn intake(node: &Node, has_pool: bool) -> Intake {
     }
 }
 
-/// Refuses a start with a transaction in the queue that fits into no block any more: it was
-/// accepted, so it is not dropped (P3), and nothing may overtake it.
+/// Refuses to start if a queued transaction no longer fits into a block. An accepted transaction must not be
+/// dropped (P3) or overtaken.
 fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
     let room = max_block_bytes.saturating_sub(TX_FRAME);
     let largest = store.queue().load()?.into_iter().map(|(_, tx)| tx.0.len()).max().unwrap_or(0);
@@ -296,9 +299,12 @@ fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
     }
 }
 
-/// What the guard is compared with before Raft has applied everything again: a guard ahead of
-/// this is refused only until then. Signatures in the log are this member's own since nobody else
-/// votes; its guard may be behind all others, and follows (docs/adr/0007-double-sign-guard.md).
+/// Reads the chain progress with which the guard is compared until Raft has reapplied its log. A guard that
+/// is ahead of this progress is refused only during that time.
+///
+/// `last_signed` covers only blocks since this member became the sole voter, because only those signatures
+/// are certainly its own. The guard may lag behind signatures made by other members, and is advanced later
+/// (`docs/adr/0007-double-sign-guard.md`).
 fn progress(reader: &Reader) -> Result<Progress, ExitError> {
     let mut height = reader.tip().height;
     let last_block = height;
@@ -326,8 +332,8 @@ fn signer_parts(
     Ok(signer::Parts { key: Box::new(key), guard: Box::new(guard), audit: Box::new(audit), now, metrics })
 }
 
-/// Where this life's chance comes from.
-#[allow(clippy::disallowed_methods)] // The one place where entropy comes in.
+/// Returns the random seed for this run.
+#[allow(clippy::disallowed_methods)] // The only place that reads entropy.
 fn seed() -> u64 {
     rand::random()
 }

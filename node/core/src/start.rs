@@ -1,4 +1,4 @@
-//! `baton start`: everything is checked before anything is opened.
+//! The checks that `baton start` runs before it opens the store, the guard or a port.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,22 +19,22 @@ use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
 use crate::{failpoints, genesis, keys, logging};
 
-/// Why a node does not produce on its store, although its settings ask for it.
+/// The reason why a node that is configured to produce blocks must not do so on its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoProducer {
-    /// The store is that of a full node.
+    /// The store belongs to a full node.
     #[error(
         "node.aggregator is true, but this store belongs to a full node: set node.catchup_timeout to take over the chain \
          once this node has caught up, or set node.aggregator to false to keep following it"
     )]
     Follows,
-    /// The home was made to restore a sequencer, and a start without catching up would begin a second chain.
+    /// The home was created to restore a sequencer. Starting without catching up would begin a second chain.
     #[error(
         "node.catchup_timeout is not set, but this home was created with it to restore a sequencer: set it again in \
          evnode.yaml or as a flag, or the node would start a second chain"
     )]
     Restores,
-    /// The home was made for a member, and alone it would begin a second chain.
+    /// The home was created for a cluster member. Starting alone would begin a second chain.
     #[error(
         "this home was created for a cluster member (`baton init --member`) that has not joined a cluster yet: set --join to \
          HOST:PORT of a member, or raft.peers to all first members; alone, the node would start a second chain"
@@ -48,22 +48,21 @@ impl From<NoProducer> for ExitError {
     }
 }
 
-/// What a start has checked and read. Nothing is open yet: no store, no guard, no port.
+/// The validated inputs for starting a node. The store, the guard and the ports are not open yet.
 #[derive(Debug)]
 pub struct Start {
-    /// The configuration.
     pub config: Config,
-    /// The genesis; its proposer is the key.
+    /// The genesis. If there is a key, it matches the genesis' proposer.
     pub genesis: Genesis,
-    /// The key; a witness and a node that follows have none.
+    /// The signing key. Witnesses, full nodes and light nodes have none.
     pub key: Option<FileKey>,
 }
 
-/// Reads and checks everything a start needs, and starts logging.
+/// Reads and validates the configuration, the genesis and the key, and initialises logging.
 ///
 /// # Errors
 ///
-/// What is refused, with exit code 78; 75 when a certificate is not valid yet.
+/// Returns an error with exit code 78 if an input is invalid, or 75 if a certificate is not valid yet.
 pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
     let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
@@ -71,9 +70,9 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     for warning in warnings {
         warn!("{warning}");
     }
-    // In a container it may be meant.
-    if let Err(stranger) = home_to_write(args.home.as_deref()) {
-        warn!("{stranger}");
+    // Only warn: in a container, the home may deliberately belong to another user.
+    if let Err(other_owner) = home_to_write(args.home.as_deref()) {
+        warn!("{other_owner}");
     }
     config.check_start()?;
     check_certificates(&config)?;
@@ -98,11 +97,11 @@ fn check_certificates(config: &Config) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Checks as `prepare` does but does not decrypt the key: for `config check`.
+/// Runs the checks of `prepare` for `baton config check`, without decrypting the key.
 ///
 /// # Errors
 ///
-/// What a start would refuse.
+/// Returns the error with which `baton start` would fail.
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     config.check_start()?;
     check_certificates(config)?;
@@ -116,27 +115,28 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
         return Ok(genesis);
     }
     genesis::check_proposer(&files.genesis(), &genesis, &files.signer(), keys::address(files)?)?;
-    // Stdin can be read once only, and here it is not for us.
+    // Skip stdin: it can be read only once, and the passphrase there is meant for `baton start`.
     if let Some(file) = config.passphrase_file.as_deref().filter(|file| *file != Path::new("-")) {
         keys::read_passphrase(file)?;
     }
     Ok(genesis)
 }
 
-/// Refuses to produce on top of what a node that follows has collected.
+/// Checks that the node may produce blocks on this store.
 ///
 /// # Errors
 ///
-/// When the store is one of a node that follows.
+/// Returns an error if the store belongs to a full or light node.
 pub fn check_produces(store: &Store) -> Result<(), ExitError> {
     if store.reader().follow().is_some() { Err(NoProducer::Follows.into()) } else { Ok(()) }
 }
 
-/// Refuses a node that would form a cluster alone although it was made to be one of several.
+/// Prevents a node from forming a new single-node cluster if its home was created to join a cluster or to
+/// restore a sequencer. `belongs` is true if the store already belongs to a cluster.
 ///
 /// # Errors
 ///
-/// When its store belongs to no cluster and the settings name no other member.
+/// Returns an error if such a node belongs to no cluster and its settings would make it start a second chain.
 pub fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
     let alone = config.raft.cluster.as_ref().is_none_or(|cluster| cluster.first == First::Alone);
     if !belongs && alone && config.node.catch_up.is_none() && config.files.restored_mark().exists() {

@@ -1,4 +1,4 @@
-//! Looking at a store, and filling one with a long valid chain for tests.
+//! Inspects a store, and fills an empty store with a long valid chain for tests.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -48,71 +48,70 @@ pub struct GenerateArgs {
     pub node: NodeArgs,
 }
 
-/// Blocks that are appended and committed together.
-const TOGETHER: u64 = 256;
+/// Number of blocks that are appended and committed in one batch.
+const BATCH_BLOCKS: u64 = 256;
 
-/// Between the times of two blocks of a generated chain: short, so that none is in the future.
-const APART: Duration = Duration::from_micros(1);
+/// Time between generated blocks. It is short so that no block time is in the future.
+const BLOCK_INTERVAL: Duration = Duration::from_micros(1);
 
-/// The term in which a generated chain was made.
+/// The Raft term of all generated blocks.
 const TERM: u64 = 1;
 
-/// What a store holds.
+/// A summary of a store's contents.
 #[derive(Clone, Debug, Serialize)]
 pub struct View {
     /// The store's identity.
     pub storage: String,
-    /// How often it was opened, this time included.
+    /// Number of times the store was opened, including this time.
     pub boot: u64,
-    /// The chain.
     pub chain_id: String,
     /// The genesis hash in hex.
     pub genesis_hash: String,
     /// The last block.
     pub tip: TipView,
-    /// The first height whose transactions are here.
+    /// The first height whose transactions are stored.
     pub first_height_with_body: u64,
     /// A height whose transactions are missing.
     pub missing: Option<u64>,
-    /// The last applied log entry and its term.
+    /// The index and term of the last applied log entry.
     pub applied: Option<(u64, u64)>,
-    /// Members by identity, with name.
+    /// Member names by member id.
     pub members: BTreeMap<String, String>,
-    /// The last height of which everything is on DA.
+    /// The height up to which all blocks are included on DA.
     pub da_included: u64,
-    /// Transactions that were accepted and are in no block yet.
+    /// Number of accepted transactions that are not yet in a block.
     pub queued: usize,
-    /// The last height that the key-value engine executed.
+    /// The last height that the engine executed.
     pub engine_height: Option<u64>,
     /// The engine's state root in hex.
     pub engine_root: Option<String>,
-    /// Free bytes beside the store.
+    /// Free bytes on the store's file system.
     pub free_space: Option<u64>,
 }
 
-/// The last block.
+/// A summary of the last block.
 #[derive(Clone, Debug, Serialize)]
 pub struct TipView {
-    /// Its height.
     pub height: u64,
-    /// Its header hash in hex.
+    /// The header hash in hex.
     pub hash: String,
-    /// Its time in nanoseconds since the Unix epoch.
+    /// The block time, in nanoseconds since the Unix epoch.
     pub time: u64,
-    /// Whether its signature is here.
+    /// Whether the block's signature is stored.
     pub signed: bool,
 }
 
-/// Looks at an open store.
+/// Summarises an open store.
 ///
 /// # Errors
 ///
-/// When it cannot be read.
+/// Returns an error if the store cannot be read or the engine cannot be opened.
 pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<View, ExitError> {
     let (reader, identity) = (store.reader(), store.identity());
     let tip = reader.tip();
     let mut engine = app::engine(&place.files, &place.settings, genesis, store)?;
-    // An engine that never ran has no position, which is no error. One in another process needs a runtime for its connection.
+    // An engine that never ran has no position, which is not an error. An external engine needs a runtime for
+    // its connection.
     let position = this_thread()?.block_on(engine.position()).ok();
     let membership = reader.membership();
     let members = membership.membership().nodes();
@@ -139,11 +138,11 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
     })
 }
 
-/// `baton store generate`.
+/// Runs `baton store generate`.
 ///
 /// # Errors
 ///
-/// When the store holds blocks already, or a file is refused.
+/// Returns an error if the store already holds blocks, or a file in the home is invalid.
 pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
     let genesis = place.genesis()?;
@@ -171,7 +170,7 @@ pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
     print(&format!("generated a chain up to block {}, {}\n", committed.tip.height, committed.tip.hash))
 }
 
-/// Says on a terminal how far it is.
+/// Returns a callback that prints the progress if stderr is a terminal.
 fn progress(blocks: u64) -> impl FnMut(u64) {
     let terminal = io::stderr().is_terminal();
     move |done| {
@@ -182,7 +181,7 @@ fn progress(blocks: u64) -> impl FnMut(u64) {
     }
 }
 
-/// Makes blocks as the node does: body and entry into the log, commit, execution, signature.
+/// Generates blocks with the same steps as a node: append to the log, commit, execute and sign.
 struct Generator<'a> {
     store: &'a Store,
     log: LogStore,
@@ -236,7 +235,7 @@ impl<'a> Generator<'a> {
         Ok(generator)
     }
 
-    /// A cluster of one voter, as the first start makes it.
+    /// Forms a single-voter cluster, as a node's first start does.
     fn form_cluster(&mut self, name: &str) -> Result<(), ExitError> {
         let storage = self.store.identity().storage;
         let member = Member { name: name.to_owned(), storage, ..Member::default() };
@@ -245,7 +244,7 @@ impl<'a> Generator<'a> {
             .map_err(|error| ExitError::other(format!("cannot create the membership: {error}")))?;
         let vote = Vote::new_committed(TERM, self.id);
         block_on(self.log.save_vote(&vote)).map_err(storage_failed)?;
-        // The first entry is always of the term before the first.
+        // The initial membership entry always has term 0.
         let entry = Entry { log_id: log_id(0, 0), payload: Payload::Membership(membership) };
         self.take(vec![entry])
     }
@@ -268,7 +267,7 @@ impl<'a> Generator<'a> {
             entries.push(self.entry(Command::Block(entry)));
             let executed = block_on(self.engine.execute_block(block.clone()))?;
             self.follow(&block, &executed.root)?;
-            if number % TOGETHER == 0 || number == blocks {
+            if number % BATCH_BLOCKS == 0 || number == blocks {
                 self.take(std::mem::take(&mut entries))?;
                 progress(number);
             }
@@ -285,7 +284,7 @@ impl<'a> Generator<'a> {
         let height = self.state.last_block_height.next();
         let begin = self.state.last_block_time.unwrap_or(self.genesis.start_time);
         let first = height == self.genesis.initial_height;
-        let time = if first { begin } else { begin.plus(APART) };
+        let time = if first { begin } else { begin.plus(BLOCK_INTERVAL) };
         let chain_id = self.genesis.chain_id.clone();
         let last_data_hash = self.last_data_hash.clone();
         let metadata = Metadata { chain_id: chain_id.clone(), height, time, last_data_hash };
@@ -304,7 +303,7 @@ impl<'a> Generator<'a> {
         Block::shared(header, data)
     }
 
-    /// Signs a block and goes on from it.
+    /// Signs a block and advances the chain state past it.
     fn follow(&mut self, block: &Block, root: &StateRoot) -> Result<(), ExitError> {
         let [payload, _] = block.header().signature_payloads();
         let signature = self.key.sign(&payload).map_err(ExitError::other)?;

@@ -1,8 +1,8 @@
-//! The only place that knows every actor: who hears what from whom.
+//! Connects the actors of a cluster member. This is the only module that refers to all of them.
 //!
-//! Addresses first, actors second: the long-lived actors of this thread are contexts made early
-//! and run late. [`Wiring`] is public before anything starts, so that a test replaces any actor
-//! or outside link by its own.
+//! The contexts of the long-lived actors are created first and run later, so that each actor can be given the
+//! others' addresses. The fields of [`Wiring`] are public, so a test can replace any actor or external
+//! dependency before the node starts.
 
 mod ports;
 mod producers;
@@ -39,33 +39,31 @@ pub use ports::{
 pub use producers::{checking_producer, finishing_producer, producer};
 pub(crate) use producers::{context, start_blocking};
 
-/// How the actors behave, one part each.
+/// The configuration of each actor.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub raft: raft::Config,
     pub sequencer: sequencer::Config,
-    /// The engine actor.
     pub engine: engine::Config,
     pub executor: executor::Config,
-    /// The reaper; `None` for engines without a pool of their own.
+    /// The reaper's configuration; `None` if the engine has no transaction pool.
     pub reaper: Option<reaper::Config>,
-    /// The DA adapter's actor.
     pub da: da::Config,
     pub da_submitter: da_submitter::Config,
     pub syncer: syncer::Config,
     pub supervisor: supervisor::Config,
     pub signer: signer::Config,
-    /// The peer-to-peer actor; used where [`Parts::p2p`] is set.
+    /// The peer-to-peer actor's configuration, used if [`Parts::p2p`] is set.
     pub p2p: Option<p2p::Config>,
-    /// Forced inclusion; `None` where the chain has none.
+    /// The configuration of forced inclusion; `None` if the chain does not use it.
     pub inbox: Option<inbox::Config>,
-    /// When this node takes a snapshot of another one; `None`: never.
+    /// The conditions for downloading a snapshot from another node; `None` disables downloads.
     pub snapshots: Option<syncer::snapshots::Config>,
-    /// So many of the last blocks are kept; `None`: all.
+    /// Number of recent blocks to keep; `None` keeps all.
     pub keep_blocks: Option<u64>,
 }
 
-/// What every actor counts.
+/// The metrics of each actor.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     pub raft: raft::Metrics,
@@ -83,7 +81,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes all of them visible.
+    /// Registers all metrics.
     pub fn register(&self, registry: &mut Registry) {
         self.raft.register(registry);
         self.sequencer.register(registry);
@@ -100,38 +98,38 @@ impl Metrics {
     }
 }
 
-/// Whether actors that block get threads of their own.
+/// The threading mode for actors that make blocking calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Threads {
-    /// Engine and signer run on arbiters of their own; needs an actix `System`.
+    /// Each blocking actor runs on its own arbiter. This requires an actix `System`.
     Dedicated,
-    /// Everything runs on the caller's thread, in order: simulation.
+    /// All actors run on the caller's thread, in a deterministic order. Simulations use this mode.
     Shared,
 }
 
-/// Makes an adapter on the thread that will use it.
+/// A factory that creates an adapter on the thread that will use it.
 pub type Make<T> = Box<dyn FnOnce() -> T + Send>;
 
-/// What is outside of the actors.
+/// The external dependencies of the actors.
 pub struct Parts {
-    /// Time and chance.
+    /// The clock and the source of randomness.
     pub world: World,
     pub store: Store,
-    /// The way to other members.
+    /// The transport to the other members.
     pub transport: Arc<dyn Transport>,
     /// The execution engine; a witness has none.
     pub execution: Option<Make<Box<dyn Execution>>>,
     /// The DA layer; a witness has none.
     pub da: Option<Rc<dyn DaLayer>>,
-    /// Key, guard and audit record; a witness has none.
+    /// The key, the guard and the audit file; a witness has none.
     pub signer: Option<signer::Parts>,
-    /// What the guard is compared with first.
+    /// The chain's progress at startup, for the signer's first check of the guard.
     pub progress: signer::guard::Progress,
-    /// Where blocking actors run.
+    /// The threading mode for blocking actors.
     pub threads: Threads,
-    /// The peer-to-peer network; `None` where it is off.
+    /// The peer-to-peer network; `None` if it is disabled.
     pub p2p: Option<p2p::Parts>,
-    /// Snapshots of the engine's state; `None` where none are taken.
+    /// The location and schedule of state snapshots; `None` if snapshots are disabled.
     pub snapshots: Option<engine::SnapshotPlan>,
 }
 
@@ -141,13 +139,13 @@ impl fmt::Debug for Parts {
     }
 }
 
-/// What an engine does with its whole state, where it can. An engine that a test puts in does none of it.
+/// Optional engine operations on the whole state. All are `None` if a test replaces the engine actor.
 #[derive(Clone, Debug, Default)]
 pub struct StatePorts {
-    /// Replaces the state by a snapshot.
+    /// Replaces the state with a snapshot.
     pub import: Option<Recipient<ImportState>>,
     pub snapshot: Option<Recipient<TakeSnapshot>>,
-    /// Removes what is stored of old blocks.
+    /// Removes the engine's data for old blocks.
     pub prune: Option<Recipient<Prune>>,
 }
 
@@ -157,95 +155,94 @@ impl StatePorts {
     }
 }
 
-/// A node before it starts. `None` is the real actor; whoever is set takes its place.
+/// A cluster member before it starts.
+///
+/// Tests set the optional fields to replace or intercept actors. `None` selects the real actor.
 #[derive(Debug)]
 pub struct Wiring {
-    /// How the actors behave.
     pub settings: Settings,
-    /// What they count.
     pub metrics: Metrics,
-    /// What is outside.
     pub parts: Parts,
-    /// Instead of Raft.
+    /// A replacement for the Raft actor.
     pub raft: Option<RaftPorts>,
-    /// Between Raft and the producers.
+    /// An interceptor between the producers and Raft.
     pub proposals: Option<Between<RaftPorts>>,
-    /// Hears how other members are, instead of the supervisor.
+    /// A recipient of other members' status reports, in place of the supervisor.
     pub told: Option<Recipient<MemberTold>>,
-    /// Hear that the membership is another, beside the supervisor.
+    /// Recipients of membership changes, in addition to the supervisor.
     pub members: Vec<Recipient<MembersChanged>>,
-    /// Keep a record of every block.
+    /// Recipients that record every applied block.
     pub blocks: Vec<Recipient<BlocksApplied>>,
-    /// Instead of the sequencer.
+    /// A replacement for the sequencer.
     pub sequencer: Option<SequencerPorts>,
-    /// Instead of the engine actor.
+    /// A replacement for the engine actor.
     pub engine: Option<EnginePorts>,
-    /// Instead of the signer.
+    /// A replacement for the signer.
     pub signer: Option<SignerPorts>,
-    /// Instead of the DA adapter.
+    /// A replacement for the DA adapter.
     pub da: Option<DaPorts>,
-    /// Instead of the syncer.
+    /// A replacement for the syncer.
     pub syncer: Option<SyncerPorts>,
-    /// Between the supervisor and those who talk to it; the real one runs in any case, and starts
-    /// the producers when it hears that it may.
+    /// An interceptor for messages to the supervisor. The real supervisor always runs, and starts the
+    /// producers based on the messages that reach it.
     pub supervisor: Option<Between<SupervisorPorts>>,
-    /// Instead of the peer-to-peer actor.
+    /// A replacement for the peer-to-peer actor.
     pub p2p: Option<P2pPorts>,
-    /// Instead of the executor.
+    /// A replacement for the executor.
     pub executor: Option<Producer>,
-    /// Instead of the reaper.
+    /// A replacement for the reaper.
     pub reaper: Option<Producer>,
-    /// Instead of the DA submitter.
+    /// A replacement for the DA submitter.
     pub da_submitter: Option<Producer>,
-    /// Hears that a person is needed and the process must end.
+    /// The recipient of integrity errors, which end the process and require manual intervention.
     pub integrity_stop: Recipient<IntegrityStop>,
-    /// Keep the record of who led when.
+    /// Recipients that record leadership changes.
     pub leadership_audit: Vec<Recipient<LeadershipAudited>>,
-    /// Keep what members post to DA; without any, members do not report it to each other.
+    /// Recipients that record the members' DA submissions. If this is empty, members do not send DA reports
+    /// to each other.
     pub da_reports: Vec<Recipient<DaReported>>,
 }
 
-/// A running node, as its RPC and its tests see it.
+/// Handles to a running member, for its servers and for tests.
 #[derive(Clone, Debug)]
 pub struct Node {
     pub raft: RaftPorts,
-    /// Raft, about the cluster.
+    /// The Raft actor's ports for cluster management.
     pub cluster: ClusterPorts,
     pub sequencer: SequencerPorts,
-    /// Says what still waits in the queue.
+    /// Reports which transactions are still queued.
     pub which_wait: Recipient<WhichWait>,
-    /// Takes several posts at a time: the sequencer.
+    /// Submits several posts to the sequencer in one message.
     pub post_each: Recipient<PostEach>,
     pub engine: EnginePorts,
-    /// What its engine does with its whole state.
+    /// The engine's snapshot and pruning operations.
     pub state: StatePorts,
     pub signer: SignerPorts,
-    /// The DA adapter.
     pub da: DaPorts,
-    /// The peer-to-peer actor; `None` where the network is off.
+    /// The peer-to-peer actor; `None` if the network is disabled.
     pub p2p: Option<P2pPorts>,
-    /// End the node, in this order; each answers when it has.
+    /// The actors to shut down, in order. Each replies once it has stopped.
     pub shutdown: Vec<Recipient<Shutdown>>,
-    /// What the supervisor does.
+    /// Reports the supervisor's state.
     pub supervisor: Recipient<GetSupervisorView>,
-    /// Gives leadership away.
+    /// Transfers leadership to another member.
     pub hand_off: Recipient<HandOff>,
-    /// Posts to DA again what it does not hold any more.
+    /// Reposts blobs that the DA layer has lost.
     pub repost: Recipient<Repost>,
     /// Stops production until it is resumed.
     pub pause: Recipient<Pause>,
     /// Resumes production.
     pub resume: Recipient<Resume>,
-    /// Says whether the others can do without this node.
+    /// Reports whether the cluster can continue without this node.
     pub prepare_stop: Recipient<PrepareStop>,
-    /// Hear how the disk is.
+    /// Recipients of disk health changes.
     pub disk: Vec<Recipient<DiskHealthChanged>>,
-    /// The store, to read.
+    /// Read access to the store.
     pub reader: Reader,
 }
 
 impl Wiring {
-    /// A node of real actors around these parts.
+    /// Creates a wiring that uses only real actors.
     #[must_use]
     pub fn new(settings: Settings, parts: Parts, integrity_stop: Recipient<IntegrityStop>) -> Self {
         Self {

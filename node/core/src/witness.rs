@@ -1,7 +1,7 @@
-//! What stands where a witness has nothing: no engine, no key, no DA layer.
+//! A stub for the engine, the signer and the DA client, which a witness does not have.
 //!
-//! A witness never holds a grant, so nobody asks any of this; whoever does gets a refusal that
-//! says why.
+//! A witness never holds a grant, so the stub should receive no requests. It refuses any request that does
+//! arrive, with an error that names the missing component.
 
 use actix::{Actor, Context, Handler, MessageResult};
 use baton_messages::da::{DaError, GetBlobs, GetDaHead, SubmitBlobs};
@@ -13,7 +13,7 @@ use baton_messages::signer::{
     SignerView,
 };
 
-/// Refuses everything that an engine, a signer or a DA layer does.
+/// An actor that refuses all engine, signer and DA requests.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Absent;
 
@@ -66,7 +66,7 @@ refuses! {
 impl Handler<NoteSigned> for Absent {
     type Result = Result<(), SignError>;
 
-    /// There is no guard to move.
+    /// Succeeds without effect, because a witness has no guard to advance.
     fn handle(&mut self, _: NoteSigned, _: &mut Context<Self>) -> Self::Result {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! An Ethereum client beside the node as an app: `engine.kind: engine-api`.
+//! The app for `engine.kind: engine-api`: an external Ethereum client that runs next to the node.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -23,17 +23,17 @@ use crate::home::Home;
 use crate::import::record::Record;
 use crate::init::args::InitArgs;
 
-/// The longest file with a secret, in bytes.
-const LONGEST: u64 = 4 << 10;
+/// Maximum size of the JWT secret file, in bytes.
+const MAX_SECRET_BYTES: u64 = 4 << 10;
 
-/// Where wallets reach the node when no setting names another address: the client has the usual one.
+/// Default listen address for wallets. It avoids the standard port 8545, which the Ethereum client uses.
 const ADDRESS: &str = "127.0.0.1:8547";
 
-/// `engine.kind: engine-api`.
+/// The app for `engine.kind: engine-api`.
 #[derive(Clone, Copy, Debug)]
 pub struct EngineApi;
 
-/// A setting that must be given.
+/// Parses a required setting. `what` describes the expected value in error messages.
 fn needed<T: FromStr>(settings: &Settings, key: &str, what: &str) -> Result<T, ExitError> {
     let setting = settings.get(key);
     match settings.text(key).trim() {
@@ -53,16 +53,16 @@ fn secret(files: &Home, settings: &Settings) -> Result<Secret, ExitError> {
         )));
     }
     let path = files.root().join(text::path(&given));
-    let bytes = read_public(&path, LONGEST).map_err(|error| ExitError::config(format!("{key}: {error}")))?;
+    let bytes = read_public(&path, MAX_SECRET_BYTES).map_err(|error| ExitError::config(format!("{key}: {error}")))?;
     Secret::read(&String::from_utf8_lossy(&bytes))
         .map_err(|rule| ExitError::config(format!("{key}: {}: {rule}", path.display())))
 }
 
-/// Reads what the engine needs from the settings.
+/// Builds the engine's configuration from the settings.
 ///
 /// # Errors
 ///
-/// The setting that is missing or wrong.
+/// Returns an error if a setting is missing or invalid.
 pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitError> {
     let genesis: B256 =
         needed(settings, "evm.genesis_hash", "the hash of the client's block 0: 32 bytes in hex with 0x")?;
@@ -71,8 +71,8 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
         _ => needed(settings, "evm.fee_recipient", "an address: 20 bytes in hex with 0x")?,
     };
     let dialect: Dialect = settings.text("evm.dialect").parse().map_err(ExitError::config)?;
-    // The engine actor reports a call that takes too long. A large block on a slow client is finished all the same: cut short, it
-    // would begin anew each time.
+    // The engine actor already reports calls that exceed `engine.call_timeout`. Allow more time here, so that
+    // a slow client can still finish a large block. A cancelled call would start from scratch on every retry.
     let within = match settings.get("engine.call_timeout").value {
         Value::Duration(within) => within.saturating_mul(3),
         _ => Duration::from_secs(30),
@@ -93,11 +93,11 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
     })
 }
 
-/// Where wallets reach this node; `None`: nowhere.
+/// Returns the listen address for wallets, or `None` if that server is disabled.
 ///
 /// # Errors
 ///
-/// When that is the client's own address.
+/// Returns an error if the Ethereum client uses the same address.
 fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitError> {
     let key = "eth.address";
     let address = match settings.is_said(key) {
@@ -117,7 +117,7 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
     Ok(Some(address).filter(|address| !address.is_empty()))
 }
 
-/// The server for wallets.
+/// Builds the JSON-RPC gateway for wallets.
 fn serve(config: &remote::Config, settings: &Settings, shared: Shared, queued: Vec<Tx>) -> Serve {
     let limits = Limits { origins: settings.list("eth.origins"), ..Limits::default() };
     let client = Client::new(&config.eth_url, None, limits.within);
@@ -135,7 +135,7 @@ impl App for EngineApi {
         "engine-api"
     }
 
-    /// The client keeps it; the node's store has records about it.
+    /// The Ethereum client holds the state. The node's store only has records of the executed blocks.
     fn keeps_state_in_store(&self) -> bool {
         false
     }
@@ -163,7 +163,7 @@ impl App for EngineApi {
         Ok(Opened { server, agreement, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }
 
-    /// Refuses a home that could not be started.
+    /// Validates the settings, so that `baton init` does not create a home that cannot start.
     fn init(&self, files: &Home, settings: &Settings, _: &InitArgs) -> Result<(), ExitError> {
         config(files, settings).map(drop)
     }

@@ -1,4 +1,4 @@
-//! The EVM as an app: its genesis file, its settings and its JSON-RPC.
+//! The built-in EVM as an app: its genesis file, settings and JSON-RPC server.
 
 mod explorer;
 mod member;
@@ -26,20 +26,20 @@ use crate::init::args::InitArgs;
 use crate::keys::KeysError;
 use crate::logging::note;
 
-/// The longest genesis file that is read, in bytes.
-const LONGEST: u64 = 1 << 30;
+/// Maximum size of the genesis file, in bytes.
+const MAX_GENESIS_BYTES: u64 = 1 << 30;
 
-/// The most that a transaction of a generated chain pays for a unit of gas, in wei.
+/// Maximum fee per gas of generated transactions, in wei.
 const MAX_FEE: u128 = 10_000_000_000;
 
-/// `engine.kind: evm`.
+/// The app for `engine.kind: evm`.
 #[derive(Clone, Copy, Debug)]
 pub struct EvmApp;
 
 fn path(files: &Home, settings: &Settings) -> PathBuf {
     match settings.text("eth.genesis").as_str() {
         "" => files.root().join("config/eth-genesis.json"),
-        said => files.root().join(said),
+        configured => files.root().join(configured),
     }
 }
 
@@ -53,8 +53,8 @@ fn read(path: &Path) -> Result<Chain, ExitError> {
         )),
         _ => refuse(&error),
     })?;
-    if metadata.len() > LONGEST {
-        return Err(refuse(&format!("the file is larger than {LONGEST} bytes")));
+    if metadata.len() > MAX_GENESIS_BYTES {
+        return Err(refuse(&format!("the file is larger than {MAX_GENESIS_BYTES} bytes")));
     }
     let text = std::fs::read_to_string(path).map_err(|error| refuse(&error))?;
     Chain::read(&text).map_err(|error| refuse(&error))
@@ -116,7 +116,7 @@ impl App for EvmApp {
         };
         let serve = |store: Arc<dyn Backend>, queued: Vec<Tx>| -> Serve {
             Box::new(move |intake| {
-                // A node without a queue follows the chain.
+                // Only a full node has no queue. It forwards transactions to the members.
                 let submission = match intake.which_wait {
                     Some(_) => Submission::Queue(intake.post.clone()),
                     None => Submission::Forward(Forward::new(members)),
@@ -132,7 +132,7 @@ impl App for EvmApp {
         Ok(Opened { server, agreement, admit, explorer, ..Opened::engine(engine) })
     }
 
-    /// Transfers from the first development account, each to a new account.
+    /// Generates transfers from the first development account, each to a new account.
     fn make_tx(&self, files: &Home, settings: &Settings) -> Result<Option<MakeTx>, ExitError> {
         let chain = read(&path(files, settings))?;
         let key = Key::new(FIRST_KEY).expect("a constant is a key");
@@ -181,7 +181,8 @@ impl App for EvmApp {
                  --fund-dev-accounts for the known accounts of development tools",
             ));
         }
-        // Signatures are bound to this number: two chains need two.
+        // Signatures are bound to the Ethereum chain id, so derive a different default id for each chain
+        // name.
         let name = args.chain_id.as_deref().unwrap_or("baton");
         let of_name = Hash::of(name.as_bytes()).0;
         let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;

@@ -1,7 +1,7 @@
-//! An engine in another process, in any language, as an app: `engine.kind: grpc`.
+//! The app for `engine.kind: grpc`: an engine in another process, written in any language.
 //!
-//! The engine serves ev-node's `ExecutorService`, and `baton.v1.EngineService` if it can report its position and go back
-//! (`messages/proto/`).
+//! The engine serves ev-node's `ExecutorService`. If it can report its position and roll back, it also serves
+//! `baton.v1.EngineService`. Both services are defined in `messages/proto/`.
 
 pub mod connection;
 pub mod execution;
@@ -23,18 +23,18 @@ use crate::config::Settings;
 use crate::config::value::Value;
 use crate::exit::ExitError;
 
-/// `engine.kind: grpc`.
+/// The app for `engine.kind: grpc`.
 #[derive(Clone, Copy, Debug)]
 pub struct GrpcEngine;
 
 /// The name in `engine.kind`.
 pub const NAME: &str = baton_base::engines::GRPC;
 
-/// Where the engine listens, by `engine.options`.
+/// Parses the engine's address from `engine.options`.
 ///
 /// # Errors
 ///
-/// The rule that is broken.
+/// Returns a description of the expected format if the address is invalid.
 pub fn address(settings: &Settings) -> Result<Address, String> {
     settings.text("engine.options").trim().parse().map_err(|rule| {
         format!(
@@ -45,7 +45,8 @@ pub fn address(settings: &Settings) -> Result<Address, String> {
 }
 
 fn config(settings: &Settings, genesis: &Genesis) -> Result<Config, ExitError> {
-    // The engine actor reports a call that takes too long. A large block in a slow engine is finished all the same.
+    // The engine actor already reports calls that exceed `engine.call_timeout`. Allow more time here, so that
+    // a slow engine can still finish a large block.
     let within = match settings.get("engine.call_timeout").value {
         Value::Duration(within) => within.saturating_mul(3),
         _ => Duration::from_secs(30),
@@ -72,7 +73,7 @@ impl App for GrpcEngine {
         address(settings).map(drop)
     }
 
-    /// The engine keeps it; the node's store has records about it.
+    /// The engine holds the state. The node's store only has records of the executed blocks.
     fn keeps_state_in_store(&self) -> bool {
         false
     }

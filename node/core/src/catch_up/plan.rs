@@ -1,96 +1,98 @@
-//! What must hold before a restored sequencer produces. Pure; what is known comes in.
+//! The conditions that must hold before a restored sequencer produces blocks.
+//!
+//! This module does no I/O. It takes an observation (`Seen`) and returns a decision (`Look`).
 
 use std::time::Duration;
 
 use baton_messages::follow::DaRead;
 use baton_messages::types::{DaHeight, Hash, Height, Tip};
 
-/// The heads that peers report.
+/// A summary of the peers' latest headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Heads {
-    /// How many have answered with a header of the proposer.
+    /// Number of peers that replied with a header signed by the proposer.
     pub answered: usize,
-    /// The highest height of those.
+    /// The highest height among those headers.
     pub highest: Height,
-    /// A height at which one of them has another header than this node.
+    /// A height at which a peer's header differs from this node's.
     pub differs: Option<Height>,
 }
 
-/// What is known at a moment.
+/// An observation of the node and its sources at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The last block here.
+    /// The last stored block.
     pub tip: Tip,
-    /// Its signature is here.
+    /// Whether the tip's signature is stored.
     pub signed: bool,
-    /// The engine is that far.
+    /// The last executed height.
     pub executed: Height,
-    /// The highest header of the proposer that was seen anywhere.
+    /// The height of the highest header signed by the proposer, from any source.
     pub highest: Height,
     /// Problems of this node, including forks.
     pub troubles: Vec<String>,
-    /// How far DA was read, or why that is not known.
+    /// The progress of reading DA, or the reason why it is unknown.
     pub da: Result<DaRead, String>,
-    /// The heads of peers, or why none is known.
+    /// The peers' latest headers, or the reason why they are unknown.
     pub peers: Result<Heads, String>,
-    /// The last header in the double-sign guard, and this chain's block at its height.
+    /// The guard's last header and the stored block at that height, or the reason why the guard is unusable.
     pub guarded: Result<Option<Guarded>, String>,
 }
 
 /// The double-sign guard, compared with the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guarded {
-    /// The height of the guard.
+    /// The height of the guard's last header.
     pub height: Height,
-    /// That header.
+    /// The hash of the guard's last header.
     pub hash: Hash,
-    /// This chain's block at that height; `None`: there is none.
+    /// The hash of the stored block at that height, if there is one.
     pub here: Option<Hash>,
 }
 
-/// What follows.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Look {
     /// The node may continue the chain.
     Ready,
-    /// It may not; every reason.
+    /// The node must keep waiting, for all of these reasons.
     Waits(Vec<Wait>),
 }
 
-/// Why a restored sequencer does not produce yet.
+/// A reason why a restored sequencer does not produce yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
     /// The node itself has a problem.
     #[error("{0}")]
     Trouble(String),
-    /// The DA node does not report how far DA is.
+    /// The DA node does not report its head.
     #[error("cannot read the chain's height from DA: {0}")]
     NoDa(String),
-    /// Not all of DA was read.
+    /// The node has not yet read DA up to its head.
     #[error("DA blocks are read up to {read} of {head}")]
     ReadingDa {
-        /// The last block that was read.
+        /// The last DA block that was read.
         read: u64,
-        /// DA's newest block.
+        /// The newest DA block.
         head: DaHeight,
     },
-    /// No peer was queried.
+    /// No peer could be queried.
     #[error("no peer reports the chain's height: {0}")]
     NoPeers(String),
-    /// Peers have nothing.
+    /// No peer has a header of this chain.
     #[error("no peer has a header of this chain")]
     NoHeader,
-    /// A peer has another chain.
+    /// A peer has a conflicting header.
     #[error(
         "a peer has another header at height {0}: the sequencer's key signed two chains; find out which one is right"
     )]
     PeerDiffers(Height),
-    /// A peer has more.
+    /// A peer is ahead of this node.
     #[error("a peer has block {highest}, the last block here is {tip}")]
     PeerAhead {
         /// The peer's last block.
         highest: Height,
-        /// The last block here.
+        /// This node's last block.
         tip: Height,
     },
     /// There is no chain to continue.
@@ -99,116 +101,117 @@ pub enum Wait {
          (`baton unsafe-clean --yes`, then `baton init`)"
     )]
     NoBlock,
-    /// A later header was seen.
+    /// A header above this node's tip was seen.
     #[error("a header of block {highest} exists, the last block here is {tip}")]
     Behind {
         /// The height of that header.
         highest: Height,
-        /// The last block here.
+        /// This node's last block.
         tip: Height,
     },
-    /// The engine is behind.
+    /// The engine has not executed the tip yet.
     #[error("block {0} is not executed yet")]
     NotExecuted(Height),
-    /// The last block has no signature here.
+    /// The tip's signature is not stored.
     #[error("the signature of the last block, {0}, is missing")]
     Unsigned(Height),
     /// The guard cannot be used.
     #[error("double-sign guard: {0}")]
     Guard(String),
-    /// The key signed a block that was not found.
+    /// The guard records a signed block that no source has.
     #[error(
         "the double-sign guard shows that block {0} was signed, but neither DA nor a peer has it: connect a peer or a DA \
          node that does"
     )]
     SignedBlockMissing(Height),
-    /// The key signed another block.
+    /// The guard records a different header than the chain has at that height.
     #[error(
         "the double-sign guard has header {guarded} at height {height}, the chain found here has {here}: the key signed two \
          chains; find out which one is right"
     )]
     GuardDiffers {
-        /// The height of both.
+        /// The height of both headers.
         height: Height,
         /// The guard's header.
         guarded: Hash,
         /// The chain's header.
         here: Hash,
     },
-    /// Another sequencer may still produce.
+    /// Another sequencer may still be producing.
     #[error("no new block for {idle}s, {quiet}s required: another sequencer may still be producing")]
     NotIdle {
-        /// Seconds without a block.
+        /// Seconds since the last new block.
         idle: u64,
-        /// Seconds that it takes.
+        /// Required idle time, in seconds.
         quiet: u64,
     },
-    /// A DA node without its network cannot show what another sequencer posts.
+    /// The DA head has not advanced enough. A DA node that is cut off from its network would not show another
+    /// sequencer's blocks.
     #[error(
         "the DA node is at block {head} and must reach {missing} more: without a connection to its network, it would not \
          show another sequencer's blocks"
     )]
     DaStandsStill {
-        /// DA's newest block.
+        /// The newest DA block.
         head: DaHeight,
-        /// So many more.
+        /// Number of further DA blocks required.
         missing: u64,
     },
 }
 
-/// When a restored sequencer may produce.
+/// Decides when a restored sequencer may start producing.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// No block may have appeared for so long: otherwise the old sequencer may still run.
+    /// Required time without a new block. Before that, the old sequencer may still be running.
     quiet: Duration,
-    /// After so long the node logs an error.
-    patience: Duration,
-    /// The end of the chain as it was seen last.
-    still: Option<Still>,
+    /// Time after which the node logs an error.
+    timeout: Duration,
+    /// The current idle period of the chain.
+    still: Option<IdlePeriod>,
 }
 
-/// An end of the chain that does not move.
+/// A period during which the chain's height has not changed.
 #[derive(Clone, Copy, Debug)]
-struct Still {
+struct IdlePeriod {
     height: Height,
     since: Duration,
-    /// The newest DA block when it answered first since then.
+    /// The DA head in the DA node's first reply during this period.
     da: Option<DaHeight>,
 }
 
-/// DA blocks that must appear while the chain is idle: a DA node that has lost its network still replies, but does not
-/// show what another sequencer posts.
+/// Number of DA blocks that must appear while the chain is idle. A DA node that is cut off from its network
+/// still replies, but does not show another sequencer's blocks.
 const DA_BLOCKS: u64 = 2;
 
 impl Plan {
-    /// A plan with these times.
+    /// Creates a plan with the required idle time and the catch-up timeout.
     #[must_use]
-    pub const fn new(quiet: Duration, patience: Duration) -> Self {
-        Self { quiet, patience, still: None }
+    pub const fn new(quiet: Duration, timeout: Duration) -> Self {
+        Self { quiet, timeout, still: None }
     }
 
-    /// Whether `node.catchup_timeout` has passed. The node logs an error and keeps waiting: time does not show which blocks
-    /// were signed (P2).
+    /// Returns whether `node.catchup_timeout` has passed. The node then logs an error but keeps waiting,
+    /// because elapsed time proves nothing about which blocks were signed (P2).
     #[must_use]
     pub fn is_late(&self, now: Duration) -> bool {
-        now >= self.patience
+        now >= self.timeout
     }
 
-    /// Looks; `now` is time since the beginning.
+    /// Checks all conditions. `now` is the time since catching up began.
     pub fn look(&mut self, now: Duration, seen: &Seen) -> Look {
         let end = seen.tip.height.max(seen.highest);
-        let mut waits = of_sources(seen);
-        // Time without a source does not count as idle.
+        let mut waits = source_waits(seen);
+        // Time during which a source is unavailable does not count as idle.
         let head = seen.da.as_ref().ok().map(|read| read.head);
         let begun = match self.still {
             Some(still) if still.height == end && waits.is_empty() => {
-                Still { da: still.da.or(head), ..still }
+                IdlePeriod { da: still.da.or(head), ..still }
             }
-            _ => Still { height: end, since: now, da: head },
+            _ => IdlePeriod { height: end, since: now, da: head },
         };
         self.still = Some(begun);
-        waits.extend(of_chain(seen));
-        waits.extend(of_guard(seen));
+        waits.extend(chain_waits(seen));
+        waits.extend(guard_wait(seen));
         let still = now.saturating_sub(begun.since);
         if waits.is_empty() && still < self.quiet {
             waits.push(Wait::NotIdle { idle: still.as_secs(), quiet: self.quiet.as_secs() });
@@ -222,7 +225,7 @@ impl Plan {
     }
 }
 
-fn of_sources(seen: &Seen) -> Vec<Wait> {
+fn source_waits(seen: &Seen) -> Vec<Wait> {
     let mut waits: Vec<_> = seen.troubles.iter().cloned().map(Wait::Trouble).collect();
     match &seen.da {
         Err(why) => waits.push(Wait::NoDa(why.clone())),
@@ -243,7 +246,7 @@ fn of_sources(seen: &Seen) -> Vec<Wait> {
     waits
 }
 
-fn of_chain(seen: &Seen) -> Vec<Wait> {
+fn chain_waits(seen: &Seen) -> Vec<Wait> {
     let (tip, mut waits) = (seen.tip.height, vec![]);
     if tip == Height(0) {
         return vec![Wait::NoBlock];
@@ -260,7 +263,7 @@ fn of_chain(seen: &Seen) -> Vec<Wait> {
     waits
 }
 
-fn of_guard(seen: &Seen) -> Option<Wait> {
+fn guard_wait(seen: &Seen) -> Option<Wait> {
     match &seen.guarded {
         Err(why) => Some(Wait::Guard(why.clone())),
         Ok(Some(Guarded { height, here: None, .. })) => Some(Wait::SignedBlockMissing(*height)),
@@ -285,8 +288,8 @@ mod tests {
         Ok(DaRead { next: DaHeight(next), head: DaHeight(head), strict_from: None })
     }
 
-    /// Everything is here, up to a height.
-    fn level(height: u64) -> Seen {
+    /// Returns the observation of a node that is caught up at `height`.
+    fn caught_up(height: u64) -> Seen {
         Seen {
             tip: Tip { height: Height(height), ..Tip::default() },
             signed: true,
@@ -299,7 +302,7 @@ mod tests {
         }
     }
 
-    /// Looks at a second; DA has one more block in each.
+    /// Runs a check at second `at`. The DA layer grows by one block per second.
     fn look(plan: &mut Plan, at: u64, seen: &Seen) -> Look {
         let mut seen = seen.clone();
         if let Ok(read) = &mut seen.da
@@ -310,7 +313,7 @@ mod tests {
         plan.look(second(at), &seen)
     }
 
-    /// What it waits for, once nothing has moved for long.
+    /// Returns the conditions that are still unmet after a long idle period.
     fn waits(seen: &Seen) -> Vec<Wait> {
         let mut plan = Plan::new(QUIET, second(60));
         look(&mut plan, 0, seen);
@@ -324,69 +327,69 @@ mod tests {
     fn a_caught_up_node_starts_producing_once_the_chain_is_idle() {
         let mut plan = Plan::new(QUIET, second(60));
         let idle = Wait::NotIdle { idle: 0, quiet: 10 };
-        assert_eq!(look(&mut plan, 1, &level(7)), Look::Waits(vec![idle]));
-        assert!(matches!(look(&mut plan, 9, &level(7)), Look::Waits(_)));
-        assert!(matches!(look(&mut plan, 10, &level(8)), Look::Waits(_)), "somebody still makes blocks");
-        assert!(matches!(look(&mut plan, 19, &level(8)), Look::Waits(_)));
-        assert_eq!(look(&mut plan, 20, &level(8)), Look::Ready);
+        assert_eq!(look(&mut plan, 1, &caught_up(7)), Look::Waits(vec![idle]));
+        assert!(matches!(look(&mut plan, 9, &caught_up(7)), Look::Waits(_)));
+        assert!(matches!(look(&mut plan, 10, &caught_up(8)), Look::Waits(_)), "somebody still makes blocks");
+        assert!(matches!(look(&mut plan, 19, &caught_up(8)), Look::Waits(_)));
+        assert_eq!(look(&mut plan, 20, &caught_up(8)), Look::Ready);
     }
 
     #[test]
     fn time_with_an_unreachable_source_does_not_count_as_idle() {
         let mut plan = Plan::new(QUIET, second(60));
-        let nobody = Seen { peers: Err("no peer to ask".to_owned()), ..level(7) };
-        let no_da = Seen { da: Err("away".to_owned()), ..level(7) };
-        look(&mut plan, 0, &level(7));
-        for (blind, at) in [(nobody, 100), (no_da, 200)] {
+        let no_peers = Seen { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
+        let no_da = Seen { da: Err("away".to_owned()), ..caught_up(7) };
+        look(&mut plan, 0, &caught_up(7));
+        for (blind, at) in [(no_peers, 100), (no_da, 200)] {
             look(&mut plan, at, &blind);
-            assert!(matches!(look(&mut plan, at + 9, &level(7)), Look::Waits(_)));
-            assert_eq!(look(&mut plan, at + 11, &level(7)), Look::Ready);
+            assert!(matches!(look(&mut plan, at + 9, &caught_up(7)), Look::Waits(_)));
+            assert_eq!(look(&mut plan, at + 11, &caught_up(7)), Look::Ready);
         }
     }
 
-    /// All sources depend on a DA node that has lost its network.
+    /// All sources depend on a DA node that is cut off from its network.
     #[test]
     fn a_stalled_da_layer_does_not_prove_the_chain_is_idle() {
         let mut plan = Plan::new(QUIET, second(60));
         for at in [0, 100, 3600] {
-            assert!(matches!(plan.look(second(at), &level(7)), Look::Waits(_)), "P2");
-            // It starts again, and is still cut off.
-            plan.look(second(at + 1), &Seen { da: Err("away".to_owned()), ..level(7) });
+            assert!(matches!(plan.look(second(at), &caught_up(7)), Look::Waits(_)), "P2");
+            // The DA node restarts, and is still cut off.
+            plan.look(second(at + 1), &Seen { da: Err("away".to_owned()), ..caught_up(7) });
         }
-        assert!(matches!(plan.look(second(3620), &level(7)), Look::Waits(_)), "P2");
+        assert!(matches!(plan.look(second(3620), &caught_up(7)), Look::Waits(_)), "P2");
         let why = Wait::DaStandsStill { head: DaHeight(8), missing: 1 };
-        let seen = Seen { da: read(9, 8), ..level(7) };
+        let seen = Seen { da: read(9, 8), ..caught_up(7) };
         assert_eq!(plan.look(second(3621), &seen), Look::Waits(vec![why]), "P2");
-        assert_eq!(plan.look(second(3622), &Seen { da: read(10, 9), ..level(7) }), Look::Ready);
+        assert_eq!(plan.look(second(3622), &Seen { da: read(10, 9), ..caught_up(7) }), Look::Ready);
     }
 
     #[test]
     fn what_any_source_shows_and_this_node_lacks_is_waited_for() {
-        let behind = Seen { highest: Height(9), ..level(7) };
+        let behind = Seen { highest: Height(9), ..caught_up(7) };
         assert_eq!(waits(&behind), [Wait::Behind { highest: Height(9), tip: Height(7) }]);
         let peers = Ok(Heads { answered: 2, highest: Height(8), differs: None });
         let ahead = Wait::PeerAhead { highest: Height(8), tip: Height(7) };
-        assert_eq!(waits(&Seen { peers, ..level(7) }), [ahead]);
+        assert_eq!(waits(&Seen { peers, ..caught_up(7) }), [ahead]);
         let reading = Wait::ReadingDa { read: 6, head: DaHeight(7) };
-        assert_eq!(waits(&Seen { da: read(7, 7), ..level(7) }), [reading]);
-        assert_eq!(waits(&Seen { executed: Height(6), ..level(7) }), [Wait::NotExecuted(Height(7))]);
-        assert_eq!(waits(&Seen { signed: false, ..level(7) }), [Wait::Unsigned(Height(7))]);
+        assert_eq!(waits(&Seen { da: read(7, 7), ..caught_up(7) }), [reading]);
+        assert_eq!(waits(&Seen { executed: Height(6), ..caught_up(7) }), [Wait::NotExecuted(Height(7))]);
+        assert_eq!(waits(&Seen { signed: false, ..caught_up(7) }), [Wait::Unsigned(Height(7))]);
     }
 
     #[test]
     fn silence_of_a_source_is_no_word_that_there_is_nothing() {
-        let silent = Seen { da: Err("away".to_owned()), peers: Err("no peer to ask".to_owned()), ..level(7) };
+        let silent = Seen { da: Err("away".to_owned()), peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
         let reasons = [Wait::NoDa("away".to_owned()), Wait::NoPeers("no peer to ask".to_owned())];
         assert_eq!(waits(&silent), reasons);
-        let nobody = Seen { peers: Ok(Heads::default()), ..level(7) };
-        assert_eq!(waits(&nobody), [Wait::NoHeader]);
-        assert_eq!(waits(&level(0)), [Wait::NoBlock], "there is no chain to continue");
+        let no_peers = Seen { peers: Ok(Heads::default()), ..caught_up(7) };
+        assert_eq!(waits(&no_peers), [Wait::NoHeader]);
+        assert_eq!(waits(&caught_up(0)), [Wait::NoBlock], "there is no chain to continue");
     }
 
     #[test]
     fn patience_that_is_over_makes_no_block() {
         let mut plan = Plan::new(QUIET, second(60));
-        let silent = Seen { peers: Err("no peer to ask".to_owned()), ..level(7) };
+        let silent = Seen { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
         assert!(!plan.is_late(second(59)) && plan.is_late(second(60)));
         for at in [0, 60, 3600, 1_000_000] {
             assert!(matches!(look(&mut plan, at, &silent), Look::Waits(_)));
@@ -399,22 +402,22 @@ mod tests {
             let here = here.map(|byte| Hash([byte; 32]));
             Seen {
                 guarded: Ok(Some(Guarded { height: Height(height), hash: Hash([1; 32]), here })),
-                ..level(7)
+                ..caught_up(7)
             }
         };
         assert_eq!(waits(&guarded(5, Some(1))), []);
         assert_eq!(waits(&guarded(9, None)), [Wait::SignedBlockMissing(Height(9))], "P2");
         let differs = Wait::GuardDiffers { height: Height(5), guarded: Hash([1; 32]), here: Hash([2; 32]) };
         assert_eq!(waits(&guarded(5, Some(2))), [differs], "P2");
-        let damaged = Seen { guarded: Err("damaged".to_owned()), ..level(7) };
+        let damaged = Seen { guarded: Err("damaged".to_owned()), ..caught_up(7) };
         assert_eq!(waits(&damaged), [Wait::Guard("damaged".to_owned())]);
     }
 
     #[test]
     fn a_fork_and_any_trouble_of_the_node_keep_it_from_producing() {
-        let fork = Seen { troubles: vec!["a fork".to_owned()], ..level(7) };
+        let fork = Seen { troubles: vec!["a fork".to_owned()], ..caught_up(7) };
         assert_eq!(waits(&fork), [Wait::Trouble("a fork".to_owned())]);
         let peers = Ok(Heads { answered: 1, highest: Height(7), differs: Some(Height(6)) });
-        assert_eq!(waits(&Seen { peers, ..level(7) }), [Wait::PeerDiffers(Height(6))]);
+        assert_eq!(waits(&Seen { peers, ..caught_up(7) }), [Wait::PeerDiffers(Height(6))]);
     }
 }

@@ -1,15 +1,15 @@
-//! How the DA node of the settings is reached.
+//! Builds the Celestia client's configuration from the node's settings.
 
 use baton_actors::da::celestia::{self, AuthToken};
 
 use crate::config::Config;
 use crate::exit::ExitError;
 
-/// The DA client's configuration.
+/// Returns the DA client's configuration.
 ///
 /// # Errors
 ///
-/// When `da.submit_options` cannot be read.
+/// Returns an error if `da.submit_options` cannot be parsed.
 pub(crate) fn celestia_config(config: &Config) -> Result<celestia::Config, ExitError> {
     let options = match config.da.submit_options.trim() {
         "" => "{}",

@@ -1,5 +1,4 @@
-//! The settings of a cluster of several: who the others are, how they reach this node, how it
-//! finds them first.
+//! Settings of a multi-node cluster: this node's addresses, and how it first finds the other members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,21 +7,21 @@ use crate::config::settings::contradiction;
 use crate::config::text::bindable;
 use crate::config::{ConfigError, Source};
 
-/// How a member reaches the others, and they it.
+/// The addresses through which this node and the other members connect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
     /// `host:port` to bind.
     pub listen: String,
-    /// `host:port` that the others dial.
+    /// `host:port` that the other members dial.
     pub advertise: String,
-    /// What a node does that belongs to no cluster yet.
+    /// The bootstrap mode, used while the node belongs to no cluster.
     pub first: First,
-    /// Where this node dials members, by name, instead of where the membership has them.
+    /// Dial addresses by member name. They override the addresses in the Raft membership.
     pub dial: BTreeMap<String, String>,
 }
 
 impl Cluster {
-    /// Every address that is bound or dialled.
+    /// Returns all addresses that are bound or dialled.
     pub fn addresses(&self) -> impl Iterator<Item = &str> {
         let others: Vec<&str> = match &self.first {
             First::Alone => vec![],
@@ -34,48 +33,49 @@ impl Cluster {
     }
 }
 
-/// What a node does that belongs to no cluster yet. Says nothing to one that does.
+/// The bootstrap mode of a node that belongs to no cluster yet. It is ignored once the node is a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum First {
-    /// Form a cluster of one. Others are added to it.
+    /// Form a single-node cluster. Other members can be added later.
     Alone,
-    /// Form one with these, itself among them, or join the one that some of them have.
+    /// Form a cluster with these peers, which include this node. If a peer already has a cluster, join that
+    /// cluster.
     Peers(Vec<Peer>),
-    /// Join the cluster of whoever answers at one of these addresses.
+    /// Join the cluster of any member that replies at one of these addresses.
     Join(Vec<String>),
 }
 
-/// One of the first members.
+/// An initial member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
     pub name: String,
-    /// Where it is reached, `host:port`.
+    /// The member's `host:port`.
     pub address: String,
 }
 
-/// Why a list of `name@host:port` is none of members.
+/// An error in a list of `name@host:port` entries.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    /// An entry has another form.
+    /// An entry is malformed.
     #[error("{0:?} must be name@host:port, like node2@10.0.0.2:5001")]
     Form(String),
-    /// The name of an entry is not one for a certificate.
+    /// An entry's name is not valid in a certificate.
     #[error("the name in {0:?} {NAME}")]
     Name(String),
-    /// Certificates do not distinguish upper and lower case.
+    /// Two entries have the same name. Case is ignored, as it is in certificates.
     #[error("two members have the name {0}")]
     SameName(String),
-    /// An address belongs to one member.
+    /// Two entries have the same address.
     #[error("two members have the address {0}")]
     SameAddress(String),
 }
 
-/// Whether the settings ask for a cluster of several.
+/// Returns whether the settings make this node a member of a multi-node cluster.
 pub(super) fn is_wanted(s: &Settings) -> bool {
     s.bool("raft.enable") || s.bool("raft.witness") || !s.list("raft.join").is_empty()
 }
 
-/// The cluster's part, when it is wanted and an address is given. [`check`] comes first.
+/// Builds the cluster settings, if clustering is enabled and a listen address is set. Call [`check`] first.
 pub(super) fn typed(s: &Settings) -> Option<Cluster> {
     let listen = s.text("raft.raft_addr");
     if !is_wanted(s) || listen.is_empty() {
@@ -100,7 +100,7 @@ pub(super) fn typed(s: &Settings) -> Option<Cluster> {
     Some(Cluster { listen: bindable(listen), advertise, first, dial })
 }
 
-/// Refuses what cannot be a member.
+/// Checks that the settings describe a valid cluster member.
 pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
     if !is_wanted(s) {
         return Ok(());
@@ -116,9 +116,10 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
     let implied_by = ["raft.join", "raft.witness"]
         .into_iter()
         .find(|key| s.get(key).value != s.get(key).key.default_value());
-    // A file says it because all settings are in it; a flag means it.
-    let meant = matches!(enable.source, Source::Flag(_) | Source::Env(_));
-    if let Some(key) = implied_by.filter(|_| meant && !s.bool("raft.enable")) {
+    // A generated file lists every setting, so `raft.enable: false` is only deliberate in a flag or the
+    // environment.
+    let is_explicit = matches!(enable.source, Source::Flag(_) | Source::Env(_));
+    if let Some(key) = implied_by.filter(|_| is_explicit && !s.bool("raft.enable")) {
         return Err(contradiction(
             s,
             key,
@@ -159,7 +160,7 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
     check_own_entry(s, &peers)
 }
 
-/// Names tell members apart, and certificates carry them.
+/// Checks the node's name, which identifies the member and appears in its certificate.
 fn check_name(s: &Settings) -> Result<(), ConfigError> {
     if s.text("raft.node_id").is_empty() && has_others(s) {
         return Err(ConfigError::NotSet {
@@ -189,7 +190,7 @@ fn check_advertised(s: &Settings) -> Result<(), ConfigError> {
     Err(bad(s, "raft.advertise", "must be a host:port that other members can dial, not a wildcard"))
 }
 
-/// The own name and the own address in the list belong together.
+/// Checks that this node's entry in `peers`, if there is one, has both its name and its advertised address.
 fn check_own_entry(s: &Settings, peers: &[Peer]) -> Result<(), ConfigError> {
     let (name, address) = (s.node_id(), advertise(s));
     for peer in peers {
@@ -213,13 +214,13 @@ fn address_key(s: &Settings) -> &'static str {
     if s.text("raft.advertise").is_empty() { "raft.raft_addr" } else { "raft.advertise" }
 }
 
-/// What the others dial.
+/// Returns the address that the other members dial.
 fn advertise(s: &Settings) -> String {
-    let said = s.text("raft.advertise");
-    if said.is_empty() { bindable(s.text("raft.raft_addr")) } else { said }
+    let configured = s.text("raft.advertise");
+    if configured.is_empty() { bindable(s.text("raft.raft_addr")) } else { configured }
 }
 
-/// The list of first members as it was given.
+/// Parses the initial members in `raft.peers`, without adding this node.
 fn peers(s: &Settings) -> Result<Vec<Peer>, EntryError> {
     if !s.bool("raft.enable") && !s.bool("raft.witness") {
         return Ok(vec![]);
@@ -227,7 +228,7 @@ fn peers(s: &Settings) -> Result<Vec<Peer>, EntryError> {
     entries(s, "raft.peers")
 }
 
-/// A list of `name@host:port` whose names and addresses tell members apart.
+/// Parses a list of `name@host:port` entries, whose names and addresses must be unique.
 fn entries(s: &Settings, key: &str) -> Result<Vec<Peer>, EntryError> {
     let peers = s.list(key).iter().map(|entry| peer(entry)).collect::<Result<Vec<_>, _>>()?;
     let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
@@ -257,7 +258,7 @@ fn peer(entry: &str) -> Result<Peer, EntryError> {
     Ok(Peer { name: name.to_owned(), address: address.to_owned() })
 }
 
-/// Whether this can be a node's name: what a certificate carries as a DNS name.
+/// Returns whether `text` is a valid node name, which must be usable as a DNS name in a certificate.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
     let edge = |letter: Option<char>| letter.is_some_and(|letter| letter.is_ascii_alphanumeric());
@@ -271,37 +272,39 @@ pub fn is_name(text: &str) -> bool {
         && edge(text.chars().last())
 }
 
-/// Whether somebody can dial this: a host that is no wildcard, and a port.
+/// Returns whether `address` can be dialled: it needs a non-wildcard host and a non-zero port.
 #[must_use]
 pub fn is_dialled(address: &str) -> bool {
     crate::config::value::is_host_port(address) && !is_wildcard(address) && !address.ends_with(":0")
 }
 
-/// Whether an address stands for every address of the machine.
+/// Returns whether `address` means all interfaces of the machine.
 fn is_wildcard(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or("", |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
     host.is_empty() || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// Whether an address is reached on this machine only.
+/// Returns whether `address` is reachable from this machine only.
 pub(crate) fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or("", |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// Where clients reach a server that is bound here: as said, or as bound; for a wildcard, the
-/// host under which the other members reach this one. Nowhere, when only this machine reaches it and the others
-/// are on other ones.
+/// Returns the address to advertise to clients for a server that listens on `bound`.
+///
+/// The setting `key` takes precedence. The default is `bound`, with a wildcard host replaced by this node's
+/// advertised Raft host. The result is empty if the server listens on loopback but the cluster spans several
+/// machines.
 pub(super) fn advertised(s: &Settings, key: &str, bound: &str) -> String {
-    let said = s.text(key);
-    if !said.is_empty() {
-        return said;
+    let configured = s.text(key);
+    if !configured.is_empty() {
+        return configured;
     }
     let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.to_owned());
     if is_loopback(bound) && is_dialled(&advertise(s)) && !is_loopback(&advertise(s)) {
-        // Whoever is told of it is on another machine.
+        // A client on another machine could not use a loopback address.
         return String::new();
     }
     let port = bound.rsplit_once(':').map_or("", |(_, port)| port);
@@ -338,7 +341,7 @@ mod tests {
         loaded.map(|(config, _)| config)
     }
 
-    /// The setting that is missing.
+    /// Returns the key that is reported as missing.
     fn missing(given: &[(&'static str, &str)]) -> &'static str {
         match load(given) {
             Err(ConfigError::NotSet { key, .. }) => key,
@@ -346,7 +349,7 @@ mod tests {
         }
     }
 
-    /// The two settings that contradict each other.
+    /// Returns the two keys that are reported as conflicting.
     fn conflict(given: &[(&'static str, &str)]) -> [&'static str; 2] {
         match load(given) {
             Err(ConfigError::Contradiction { one, other, .. }) => [one.key, other.key],
@@ -354,7 +357,7 @@ mod tests {
         }
     }
 
-    /// The setting whose value is refused, and its rule.
+    /// Returns the key whose value is refused, and the violated rule.
     fn broken(given: &[(&'static str, &str)]) -> (String, String) {
         match load(given) {
             Err(ConfigError::BadValue { key, rule, .. }) => (key, rule),
@@ -399,11 +402,11 @@ mod tests {
         for bind in ["0.0.0.0:5001", "[::]:5001", ":5001", "10.0.0.1:0"] {
             let given = [("raft.enable", "true"), ("raft.node_id", "a"), ("raft.raft_addr", bind)];
             assert_eq!(conflict(&given), ["raft.raft_addr", "raft.advertise"], "{bind}");
-            let said = [&given[..], &[("raft.advertise", "a.example:5001")]].concat();
-            assert_eq!(cluster(&said).advertise, "a.example:5001");
+            let configured = [&given[..], &[("raft.advertise", "a.example:5001")]].concat();
+            assert_eq!(cluster(&configured).advertise, "a.example:5001");
         }
-        let said = with(&[("raft.advertise", "0.0.0.0:5001")]);
-        assert_eq!(broken(&said).0, "raft.advertise");
+        let configured = with(&[("raft.advertise", "0.0.0.0:5001")]);
+        assert_eq!(broken(&configured).0, "raft.advertise");
     }
 
     #[test]
@@ -437,19 +440,19 @@ mod tests {
         let without = [&MEMBER[..], &plain, &local].concat();
         assert_eq!(missing(&without), "raft.tls.ca");
         assert!(load(&without).unwrap_err().to_string().contains("baton tls"));
-        let said = [&MEMBER[..], &plain, &local, &[("raft.tls.insecure_loopback", "true")]].concat();
-        assert!(load(&said).is_ok());
+        let configured = [&MEMBER[..], &plain, &local, &[("raft.tls.insecure_loopback", "true")]].concat();
+        assert!(load(&configured).is_ok());
         for (key, other) in [
             ("raft.peers", "b@10.0.0.2:5002"),
             ("raft.raft_addr", "0.0.0.0:5001"),
             ("raft.advertise", "a.example:5001"),
         ] {
-            let mut said = said.clone();
-            said.push((key, other));
+            let mut configured = configured.clone();
+            configured.push((key, other));
             if key == "raft.raft_addr" {
-                said.push(("raft.advertise", "127.0.0.1:5001"));
+                configured.push(("raft.advertise", "127.0.0.1:5001"));
             }
-            assert_eq!(conflict(&said), ["raft.tls.insecure_loopback", "raft.raft_addr"], "{key}");
+            assert_eq!(conflict(&configured), ["raft.tls.insecure_loopback", "raft.raft_addr"], "{key}");
         }
     }
 

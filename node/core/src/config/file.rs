@@ -1,4 +1,5 @@
-//! Reading `evnode.yaml`, also one that ev-node's older releases wrote, or a person on another system.
+//! Reads `evnode.yaml`, including files written by older ev-node releases or edited on another operating
+//! system.
 
 use std::fmt;
 use std::path::Path;
@@ -14,31 +15,31 @@ use crate::config::table::{find, is_section};
 use crate::config::value::{Kind, Rule};
 use crate::config::{ConfigError, Said, Warning, text};
 
-/// Why the file has no value for a key.
+/// The reason why a YAML entry cannot be used as the value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
-    /// A value where a section belongs.
+    /// A section was expected, but a value was found.
     #[error("must hold keys and values")]
     NoSection,
-    /// The key is there twice.
+    /// The key appears twice.
     #[error("is set twice in the file")]
     Twice,
-    /// A list or a section where one value belongs.
+    /// A single value was expected, but a list or a section was found.
     #[error("must be a single value")]
     Several,
-    /// YAML has read a fraction, which may have lost digits.
+    /// YAML parsed the value as a floating-point number, which may have lost digits.
     #[error("must be in quotes, or a whole number")]
     Unquoted,
-    /// An item of a list has a comma.
+    /// A list item contains a comma.
     #[error("must be a list of texts without commas")]
     Comma,
 }
 
-/// The longest configuration file that is read, in bytes.
+/// Maximum size of the configuration file, in bytes.
 const LONGEST_FILE: u64 = 1 << 20;
 
 impl Settings {
-    /// Takes what the file says.
+    /// Reads the file at `path` and applies its values.
     pub(super) fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let text = read_file(path)?;
         let yaml: Yaml = serde_yaml_ng::from_str(&text).map_err(|error| ConfigError::Syntax {
@@ -76,9 +77,9 @@ impl Settings {
             let Yaml::String(name) = name else {
                 return Err(file.unknown(at, &shown_yaml(name)));
             };
-            let said = if at.is_empty() { name.clone() } else { format!("{at}.{name}") };
-            // As ev-node takes them.
-            let path = said.to_lowercase();
+            let written = if at.is_empty() { name.clone() } else { format!("{at}.{name}") };
+            // Keys are case-insensitive, as in ev-node.
+            let path = written.to_lowercase();
             match (find(&path), old::find(&path)) {
                 (Some(key), _) if matches!(self.get(key.name).source, Source::File { .. }) => {
                     return Err(file.bad(&path, &redacted(key, &shown_yaml(value)), &Misfit::Twice));
@@ -89,13 +90,13 @@ impl Settings {
                     Now::Gone(why) => self.warn_of(file, old, value, why),
                 },
                 (None, None) if is_section(&path) => self.add_yaml(file, &path, value, renamed)?,
-                (None, None) => return Err(file.unknown("", &said)),
+                (None, None) => return Err(file.unknown("", &written)),
             }
         }
         Ok(())
     }
 
-    /// Takes the value of a key, which the file may call by an older name.
+    /// Applies the value of `key`. `called` is the key's name in the file, which may be an older name.
     fn add_yaml_value(
         &mut self,
         file: &File<'_>,
@@ -103,7 +104,7 @@ impl Settings {
         key: &'static Key,
         value: &Yaml,
     ) -> Result<(), ConfigError> {
-        // Without a value after the colon the key is not set.
+        // A key with nothing after the colon counts as unset.
         if value.is_null() {
             return Ok(());
         }
@@ -149,7 +150,8 @@ impl File<'_> {
         Source::File { path: self.path.to_owned(), line: line_of(self.text, key) }
     }
 
-    /// Whether the line of a value has escape sequences: then every character of it is meant.
+    /// Returns whether the value's line has escape sequences, in which case invisible characters are taken as
+    /// deliberate.
     fn escapes(&self, source: &Source) -> bool {
         let Source::File { line: Some(line), .. } = source else { return false };
         self.text.lines().nth(line - 1).is_some_and(|line| line.contains('\\'))
@@ -193,7 +195,8 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
     text.map_err(|_| unreadable("not UTF-8 text".to_owned()))
 }
 
-/// An invisible character that may be the reason why a text is not YAML: a tab, or an unusual space.
+/// Returns a hint for a YAML syntax error that names the first invisible character, such as a tab. The hint
+/// is empty if there is no such character.
 fn suspect(text: &str) -> String {
     let mut lines = text.lines().enumerate();
     let found = lines.find_map(|(index, line)| Some((index + 1, text::hidden(line)?)));
@@ -202,11 +205,11 @@ fn suspect(text: &str) -> String {
     })
 }
 
-/// A YAML value as the text of a flag.
+/// Converts a YAML value to the string that the equivalent flag would take.
 fn scalar(key: &Key, value: &Yaml) -> Result<String, Misfit> {
     match value {
         Yaml::Bool(value) => Ok(value.to_string()),
-        // The digits of such a number are lost already; in quotes they are not.
+        // Parsing as a float may already have lost digits. Quoting the value preserves them.
         Yaml::Number(value) if value.is_f64() && key.kind != Kind::Fraction => Err(Misfit::Unquoted),
         Yaml::Number(value) => Ok(value.to_string()),
         Yaml::String(text) => Ok(text.clone()),
@@ -227,7 +230,7 @@ fn shown_yaml(yaml: &Yaml) -> String {
     text.trim().chars().take(80).collect::<String>().replace('\n', " ")
 }
 
-/// The line of a key in block-style YAML, counted from one.
+/// Returns the 1-based line number of a key in block-style YAML.
 fn line_of(text: &str, key: &str) -> Option<usize> {
     let mut open: Vec<(usize, &str)> = vec![];
     for (number, line) in text.lines().enumerate() {

@@ -1,5 +1,5 @@
-//! Every setting as a flag: `--node.block_time`, `--evnode.node.block_time`, and the old
-//! `--rollkit.node.block_time`.
+//! Exposes every setting as a command-line flag, such as `--node.block_time`, with the aliases
+//! `--evnode.node.block_time` and the older `--rollkit.node.block_time`.
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
@@ -8,12 +8,12 @@ use crate::config::settings::Flags;
 use crate::config::table::KEYS;
 use crate::config::value::Kind;
 
-/// Other names of settings on the command line.
+/// Additional flag aliases, as pairs of key and alias.
 const SHORT: [(&str, &str); 8] = [
     ("kv.listen", "kv-endpoint"),
     ("raft.join", "join"),
     ("raft.witness", "witness"),
-    // As ev-node's app for Ethereum chains has them.
+    // The spellings used by ev-node's EVM app.
     ("evm.eth_url", "evm.eth-url"),
     ("evm.engine_url", "evm.engine-url"),
     ("evm.jwt_secret_file", "evm.jwt-secret-file"),
@@ -59,7 +59,7 @@ fn arg(key: &'static Key) -> Arg {
             "Settings (also with the prefix --evnode.; paths are relative to the home; see docs/config.md)",
         )
         .hide_short_help(!key.has_effect());
-    // As Go's flags have it: `--node.lazy_mode` alone means yes.
+    // As with Go's flags, `--node.lazy_mode` without a value means `true`.
     if key.kind == Kind::Bool {
         arg.num_args(0..=1).require_equals(true).default_missing_value("true")
     } else {

@@ -1,25 +1,25 @@
-//! What is known about one setting.
+//! The definition of one setting: its name, type, default and validation rule.
 
 use crate::config::text;
 use crate::config::value::{Kind, Rule, Value};
 
-/// What becomes of a key in this program.
+/// How Baton handles a key, compared with ev-node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
-    /// Not a key of ev-node.
+    /// The key exists only in Baton.
     Own,
-    /// Means what it means in ev-node.
+    /// The key has the same meaning as in ev-node.
     Same,
-    /// Has an effect of its own; the formula.
+    /// The key has a different effect than in ev-node. The text describes the difference.
     Translated(&'static str),
-    /// Has no effect; why. A value other than the default gives a warning.
+    /// The key has no effect, for the given reason. A non-default value causes a warning.
     Ignored(&'static str),
-    /// Only these values are supported yet; any other is refused, and why.
+    /// Only the listed values are supported so far. Any other value is refused with the given reason.
     Unsupported(&'static [&'static str], &'static str),
 }
 
 impl Treatment {
-    /// Its name in the documentation.
+    /// Returns the label used in the documentation.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -32,24 +32,23 @@ impl Treatment {
     }
 }
 
-/// One setting.
+/// The definition of one setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// The path in the YAML file: `node.block_time`.
+    /// The path in the YAML file, such as `node.block_time`.
     pub name: &'static str,
-    /// The kind and so the unit.
+    /// The type of the value, which implies its unit.
     pub kind: Kind,
     /// The default, written as in the file.
     pub default: &'static str,
-    /// What it has to keep.
+    /// The constraint that a value must satisfy.
     pub rule: Rule,
-    /// What becomes of it.
     pub treatment: Treatment,
-    /// The key is checked only while this one is `true`.
+    /// The name of a boolean key. If set, `treatment` applies only while that key is `true`.
     pub when: Option<&'static str>,
-    /// Never shown.
+    /// Whether the value is redacted in all output.
     pub secret: bool,
-    /// What it is for.
+    /// The description in the help text and the documentation.
     pub doc: &'static str,
 }
 
@@ -58,17 +57,17 @@ impl Key {
         Self { name, kind, default, rule: Rule::Any, treatment, when: None, secret: false, doc: "" }
     }
 
-    /// A key of this program.
+    /// Defines a key that exists only in Baton.
     pub(super) const fn own(name: &'static str, kind: Kind, default: &'static str) -> Self {
         Self::new(name, kind, default, Treatment::Own)
     }
 
-    /// A key that means what it means in ev-node.
+    /// Defines a key that has the same meaning as in ev-node.
     pub(super) const fn same(name: &'static str, kind: Kind, default: &'static str) -> Self {
         Self::new(name, kind, default, Treatment::Same)
     }
 
-    /// A key of ev-node with another effect.
+    /// Defines an ev-node key that has a different effect in Baton.
     pub(super) const fn translated(
         name: &'static str,
         kind: Kind,
@@ -78,7 +77,7 @@ impl Key {
         Self::new(name, kind, default, Treatment::Translated(formula))
     }
 
-    /// A key of ev-node without effect.
+    /// Defines an ev-node key that has no effect in Baton.
     pub(super) const fn ignored(
         name: &'static str,
         kind: Kind,
@@ -88,7 +87,7 @@ impl Key {
         Self::new(name, kind, default, Treatment::Ignored(why))
     }
 
-    /// A key of ev-node of which only some values are supported.
+    /// Defines an ev-node key for which Baton supports only some values.
     pub(super) const fn unsupported(
         name: &'static str,
         kind: Kind,
@@ -99,65 +98,67 @@ impl Key {
         Self::new(name, kind, default, Treatment::Unsupported(accepted, why))
     }
 
-    /// Adds what it is for.
+    /// Sets the description.
     pub(super) const fn doc(mut self, doc: &'static str) -> Self {
         self.doc = doc;
         self
     }
 
-    /// Adds a rule.
+    /// Sets the validation rule.
     pub(super) const fn rule(mut self, rule: Rule) -> Self {
         self.rule = rule;
         self
     }
 
-    /// Restricts the treatment to when another key is `true`.
+    /// Applies the treatment only while the key `other` is `true`.
     pub(super) const fn when(mut self, other: &'static str) -> Self {
         self.when = Some(other);
         self
     }
 
-    /// Marks it as a secret.
+    /// Marks the value as secret.
     pub(super) const fn secret(mut self) -> Self {
         self.secret = true;
         self
     }
 
-    /// Whether a value can change anything.
+    /// Returns whether the key's value affects the node's behaviour.
     #[must_use]
     pub const fn has_effect(&self) -> bool {
         matches!(self.treatment, Treatment::Own | Treatment::Same | Treatment::Translated(_))
     }
 
-    /// Whether ev-node has it.
+    /// Returns whether the key also exists in ev-node.
     #[must_use]
     pub fn is_evnode(&self) -> bool {
         self.treatment != Treatment::Own
     }
 
-    /// The environment variable: `BATON_NODE_BLOCK_TIME`.
+    /// Returns the name of the key's environment variable, such as `BATON_NODE_BLOCK_TIME`.
     #[must_use]
     pub fn env(&self) -> String {
         format!("BATON_{}", self.name.to_uppercase().replace('.', "_"))
     }
 
-    /// The part before the first dot; empty for keys at the top.
+    /// Returns the part of the name before the first dot, or an empty string for a top-level key.
     #[must_use]
     pub fn section(&self) -> &'static str {
         self.name.split_once('.').map_or("", |(section, _)| section)
     }
 
-    /// Reads a value of this key. What stands around a value and is none of it is taken off, where the value as it is
-    /// breaks the rule, or cannot hold such a thing.
+    /// Parses and validates a value of this key.
+    ///
+    /// Surrounding white space, quotes and invisible characters are always stripped from addresses. Other
+    /// values are stripped only if they are invalid as written.
     ///
     /// # Errors
     ///
-    /// The rule that the text breaks.
+    /// Returns a description of the violated rule if the value is invalid.
     pub fn read(&self, text: &str) -> Result<Value, String> {
         let tidy = text::tidy(text);
         if self.is_address() {
             let value = self.read_as_is(tidy);
-            // What separates the items of a list is gone by then.
+            // Check a list after parsing, because its separators may be tabs or line breaks.
             let left = match &value {
                 Ok(list @ Value::List(_)) => list.to_string(),
                 Ok(_) | Err(_) => tidy.to_owned(),
@@ -181,7 +182,7 @@ impl Key {
         if self.rule.holds(&value) { Ok(value) } else { Err(self.rule.broken()) }
     }
 
-    /// Whether it holds addresses: no part of one is a space, a quote or an invisible character.
+    /// Returns whether the key holds addresses, which never contain spaces, quotes or invisible characters.
     fn is_address(&self) -> bool {
         let rule = matches!(self.rule, Rule::Listen | Rule::ListenOrOff | Rule::Url | Rule::MultiaddrOrOff);
         rule || self.kind == Kind::List

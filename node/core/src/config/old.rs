@@ -1,23 +1,24 @@
-//! Keys that ev-node's releases of 2025 wrote into `evnode.yaml` and later ones do not know. Later ones read such a file
-//! all the same, and so does this program.
+//! Legacy keys that ev-node's 2025 releases wrote into `evnode.yaml`.
+//!
+//! Later ev-node releases dropped these keys but still accept files that contain them. Baton does the same.
 
-/// A key of those releases.
+/// A legacy key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Old {
-    /// Its path in the file.
+    /// The key's path in the YAML file.
     pub name: &'static str,
-    /// The default then, which says nothing now.
+    /// The former default. This value causes no warning.
     pub default: &'static str,
-    /// What it is now.
+    /// The key's current status.
     pub now: Now,
 }
 
-/// What became of a key.
+/// The current status of a legacy key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Now {
-    /// It has another name. Its value counts unless the file has the new name too.
+    /// The key was renamed. Its value applies unless the file also sets the new name.
     Called(&'static str),
-    /// It has no effect; why.
+    /// The key has no effect, for the given reason.
     Gone(&'static str),
 }
 
@@ -31,7 +32,7 @@ impl Old {
     }
 }
 
-/// All of them.
+/// All legacy keys.
 pub const OLD: &[Old] = &[
     Old::gone("chain_id", "rollkit-test", "the genesis names the chain"),
     Old::called("node.lazy_aggregator", "node.lazy_mode"),
@@ -49,7 +50,7 @@ pub const OLD: &[Old] = &[
     Old::gone("da.retrieve_batch_size", "100", "DA is read at full speed"),
 ];
 
-/// The old key with this name.
+/// Returns the legacy key with this name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Old> {
     OLD.iter().find(|old| old.name == name)

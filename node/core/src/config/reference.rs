@@ -1,4 +1,4 @@
-//! The documentation of all settings, made from the table: `docs/config.md`.
+//! Generates `docs/config.md`, the settings reference, from the table of keys.
 
 use std::fmt::Write;
 
@@ -29,7 +29,7 @@ sources, without secrets.
 ## All settings
 ";
 
-/// The sections that share a table; the empty one has the keys without a section.
+/// Groups of sections, one group per table. The empty name selects the top-level keys.
 const TABLES: [&[&str]; 7] = [
     &["", "node"],
     &["da"],
@@ -81,7 +81,7 @@ const RULES: &str = "
 [Raft's times for a network](guides/cluster.md#timing)
 ";
 
-/// The whole page.
+/// Renders the reference page as Markdown.
 #[must_use]
 pub fn page() -> String {
     let mut page = HEAD.to_owned();
@@ -89,7 +89,7 @@ pub fn page() -> String {
         let title = sections.iter().copied().filter(|section| !section.is_empty()).collect::<Vec<_>>();
         let _ = writeln!(page, "\n### {}\n\n| key | value | default | effect |", title.join(", "));
         page.push_str("| --- | --- | --- | --- |\n");
-        // What can have no effect is in the list of differences only.
+        // Keys without effect appear only in the table of differences from ev-node.
         let keys = KEYS.iter().filter(|key| sections.contains(&key.section()) && key.has_effect());
         keys.for_each(|key| row(&mut page, key));
     }
@@ -128,7 +128,7 @@ pub fn page() -> String {
 fn row(page: &mut String, key: &Key) {
     let (kind, rule) = (key.kind.unit(), key.rule.text());
     let value = match (key.kind, key.rule) {
-        // The effect names the choices.
+        // For `OneOf`, the key's description already lists the choices.
         (_, Rule::Any | Rule::OneOf(_)) => kind.to_owned(),
         (Kind::Text, _) => rule,
         _ => format!("{kind}, {rule}"),

@@ -1,4 +1,4 @@
-//! What settings mean together: treatments, contradictions, and the typed configuration.
+//! Validates combinations of settings and builds the typed configuration.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,19 +18,19 @@ use crate::config::{
 };
 use crate::engines;
 
-/// Blocks that may wait for DA when nobody says how many.
+/// Default for the maximum number of blocks waiting for DA inclusion.
 const DEFAULT_BACKLOG: u64 = 100_000;
 
-/// DA blocks for which Celestia's pool keeps a transaction.
+/// Number of DA blocks for which Celestia's mempool keeps a transaction.
 const POOL_BLOCKS: u64 = 36;
 
-/// The most that the encoding of a block adds to a transaction.
+/// Maximum number of bytes that the block encoding adds to a transaction.
 pub const TX_FRAME: usize = 16;
 
-/// Bytes of a blob that are not transactions.
+/// Bytes of a blob that are reserved for data other than transactions.
 const BLOB_OVERHEAD: usize = 64 << 10;
 
-/// Applies every rule.
+/// Validates the settings and returns the typed configuration with any warnings.
 pub(super) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
     let warnings = treat(&settings)?;
     check_app(&settings)?;
@@ -40,7 +40,7 @@ pub(super) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warn
     Ok((config, warnings))
 }
 
-/// Refuses an app that this program does not have, and one in another process without its address.
+/// Checks that `engine.kind` names a known app, and that the app accepts `engine.options`.
 fn check_app(settings: &Settings) -> Result<(), ConfigError> {
     let refuse = |key: &str, rule: String| {
         let setting = settings.get(key);
@@ -58,7 +58,7 @@ fn check_app(settings: &Settings) -> Result<(), ConfigError> {
     }
 }
 
-/// Refuses what is not supported and lists what has no effect.
+/// Refuses unsupported values, and returns warnings for values that have no effect.
 fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
     let mut warnings = settings.warnings().to_vec();
     for setting in settings.iter() {
@@ -86,7 +86,7 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
     let own = ["raft.heartbeat_interval", "raft.election_timeout_min", "raft.election_timeout_max"];
     let heartbeat_timeout = settings.get("raft.heartbeat_timeout");
     let overridden = own.iter().all(|name| !settings.duration(name).is_zero());
-    // `baton init` writes the default into evnode.yaml.
+    // Do not warn about the default value, because `baton init` writes it into `evnode.yaml`.
     if overridden && heartbeat_timeout.value != heartbeat_timeout.key.default_value() {
         warnings.push(warning(heartbeat_timeout, "the other three Raft times are set"));
     }
@@ -165,7 +165,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
         queue: Queue {
             max_txs: s.size("queue.max_txs"),
             max_bytes: max_queue_bytes,
-            // A transaction must fit into a block with its frame.
+            // A transaction and its framing must fit into one block.
             max_tx_bytes: max_block_bytes.saturating_sub(TX_FRAME).min(max_queue_bytes),
             max_waiting: s.size("queue.max_waiting"),
         },
@@ -193,7 +193,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
     }
 }
 
-/// What the state roots of the key-value engine are: a value of the table that the rule has let through.
+/// Returns the state root format of the key-value engine, from the validated `engine.kv_roots`.
 pub(crate) fn roots(s: &Settings) -> Roots {
     match s.text("engine.kv_roots").as_str() {
         "testapp" => Roots::Testapp,
@@ -201,14 +201,16 @@ pub(crate) fn roots(s: &Settings) -> Roots {
     }
 }
 
-/// `da.submit_options` as a DA node takes them. celestia-node reads `gas_price` only beside `is_gas_price_set`, because
-/// its zero means no price; whoever writes a price means it.
+/// Returns `da.submit_options` in the form that the DA node expects.
+///
+/// celestia-node ignores `gas_price` unless `is_gas_price_set` is true. That flag is added if the options
+/// contain a positive price but not the flag.
 pub fn submit_options(s: &Settings) -> String {
-    let said = s.text("da.submit_options");
-    let Ok(options) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&said) else {
-        return said;
+    let configured = s.text("da.submit_options");
+    let Ok(options) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&configured) else {
+        return configured;
     };
-    // Go's JSON knows no letter case.
+    // Go matches JSON field names case-insensitively.
     let mut options: serde_json::Map<_, _> =
         options.into_iter().map(|(name, value)| (name.to_lowercase(), value)).collect();
     let has_price =
@@ -221,13 +223,13 @@ pub fn submit_options(s: &Settings) -> String {
 
 fn batching(s: &Settings) -> Batching {
     let share = match s.fraction("da.batch_size_threshold") {
-        // ev-node's words for "as usual".
+        // In ev-node, zero selects the default.
         share if share <= 0.0 => 0.8,
         share => share,
     };
     let delay = s.duration("da.batch_max_delay");
     #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    // A share of a size is a size, and close is close enough.
+    // Rounding errors are harmless in this threshold.
     let enough_bytes = (s.size("da.max_blob_bytes") as f64 * share) as usize;
     Batching {
         strategy: match s.text("da.batching_strategy").as_str() {
@@ -243,16 +245,16 @@ fn batching(s: &Settings) -> Batching {
     }
 }
 
-/// Blocks that may wait for DA before production pauses.
+/// Returns the number of blocks that may wait for DA inclusion before production pauses.
 fn backlog(s: &Settings) -> u64 {
     or(s.number("node.max_pending_headers_and_data"), DEFAULT_BACKLOG)
 }
 
 fn raft(s: &Settings, home: &Path) -> Raft {
-    let patience = s.duration("raft.heartbeat_timeout");
+    let heartbeat_timeout = s.duration("raft.heartbeat_timeout");
     let or_share = |name: &str, fifths: u32| {
         let own = s.duration(name);
-        if own.is_zero() { patience * fifths / 5 } else { own }
+        if own.is_zero() { heartbeat_timeout * fifths / 5 } else { own }
     };
     Raft {
         node_id: s.node_id(),
@@ -283,7 +285,7 @@ fn or(number: u64, instead_of_zero: u64) -> u64 {
     if number == 0 { instead_of_zero } else { number }
 }
 
-/// Refuses values that do not go together.
+/// Refuses conflicting settings.
 fn check(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     if config.node.lazy_mode && config.node.lazy_block_interval <= config.node.block_time {
@@ -330,7 +332,7 @@ fn check(config: &Config) -> Result<(), ConfigError> {
     check_security(config)
 }
 
-/// What cannot be known after catching up, or be read twice.
+/// Refuses `node.catchup_timeout` in combination with forced inclusion or a passphrase from stdin.
 fn check_catch_up(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     if config.node.catch_up.is_none() {
@@ -347,7 +349,8 @@ fn check_catch_up(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Most Ethereum clients refuse a block in the second of its parent.
+/// Refuses block times below one second for Ethereum clients that require each block's timestamp, in seconds,
+/// to exceed its parent's.
 fn check_seconds(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     let needs_seconds =
@@ -381,7 +384,7 @@ fn check_raft(config: &Config) -> Result<(), ConfigError> {
         );
         return Err(contradiction(s, "raft.election_timeout_max", "raft.heartbeat_interval", &rule));
     }
-    // Raft counts in whole milliseconds.
+    // Raft's timers have a resolution of one millisecond.
     if interval < Duration::from_millis(1) {
         let setting = s.get("raft.heartbeat_timeout");
         return Err(ConfigError::BadValue {
@@ -408,7 +411,8 @@ fn check_tls(config: &Config) -> Result<(), ConfigError> {
     }
 }
 
-/// A cluster is encrypted, or on one machine and says so.
+/// Checks that the cluster uses TLS, unless it runs on loopback addresses and plaintext is explicitly
+/// allowed.
 fn check_security(config: &Config) -> Result<(), ConfigError> {
     let Some(cluster) = &config.raft.cluster else { return Ok(()) };
     match config.raft.tls.choose(cluster.addresses()) {

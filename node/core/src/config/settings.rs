@@ -1,4 +1,5 @@
-//! Where values come from: flags over environment over file over default.
+//! Merges settings from their sources. In order of precedence, these are flags, the environment, the file and
+//! the defaults.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,17 +14,19 @@ use crate::config::value::{Rule, Value};
 use crate::config::{ConfigError, Log, Said, Warning, text};
 use crate::home::Home;
 
-/// Values given as flags, by the name of the key.
+/// Values from command-line flags, by key name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Flags(pub BTreeMap<&'static str, String>);
 
-/// The environment variables that may be meant for this program.
+/// The environment variables that may hold settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Env(pub BTreeMap<String, String>);
 
 impl Env {
-    /// The variables of this process that start with `BATON_`. Bytes that are no UTF-8 become
-    /// replacement characters, which no rule lets through where they matter.
+    /// Collects this process's variables that start with `BATON_`.
+    ///
+    /// Invalid UTF-8 is converted to replacement characters, which validation rejects in the settings where
+    /// they matter.
     #[must_use]
     pub fn of_process() -> Self {
         let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
@@ -32,14 +35,14 @@ impl Env {
     }
 }
 
-/// Where a value comes from.
+/// The source of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
     Default,
     /// The configuration file.
     File {
         path: PathBuf,
-        /// The line, where it could be found.
+        /// The line number, if it could be determined.
         line: Option<usize>,
     },
     /// An environment variable.
@@ -68,13 +71,13 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// The value as it may be shown.
+    /// Returns the value with secrets redacted.
     #[must_use]
     pub fn shown(&self) -> String {
         redacted(self.key, &self.value.to_string())
     }
 
-    /// The value and its source, for messages.
+    /// Returns the key, the redacted value and the source, for use in messages.
     #[must_use]
     pub fn said(&self) -> Said {
         Said { key: self.key.name, value: self.shown(), source: self.source.clone() }
@@ -87,7 +90,7 @@ impl fmt::Debug for Setting {
     }
 }
 
-/// A value of every key.
+/// The values of all keys.
 #[derive(Clone, Debug)]
 pub struct Settings {
     values: BTreeMap<&'static str, Setting>,
@@ -96,11 +99,11 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Reads all sources. Every value is checked, also one that another source overrides.
+    /// Reads and merges all sources. Every value is validated, even if another source overrides it.
     ///
     /// # Errors
     ///
-    /// `ConfigError` naming key, value, rule and source.
+    /// Returns an error if the file cannot be read, a key is unknown or a value is invalid.
     pub fn gather(file: Option<&Path>, flags: &Flags, env: &Env) -> Result<Self, ConfigError> {
         let mut settings = Self::defaults();
         if let Some(path) = file {
@@ -122,8 +125,8 @@ impl Settings {
     }
 
     pub(super) fn set(&mut self, key: &'static Key, text: &str, source: Source) -> Result<(), ConfigError> {
-        let meant = self.meant(key, text, &source);
-        let value = meant.and_then(|text| key.read(text)).map_err(|rule| ConfigError::BadValue {
+        let cleaned = self.clean_name(key, text, &source);
+        let value = cleaned.and_then(|text| key.read(text)).map_err(|rule| ConfigError::BadValue {
             key: key.name.to_owned(),
             value: redacted(key, text),
             rule,
@@ -133,14 +136,16 @@ impl Settings {
         Ok(())
     }
 
-    /// A name as it is meant. What the file says is taken as it is; around what a flag or the environment says may
-    /// stand what is none of it, unless the file says the same.
-    fn meant<'a>(&self, key: &Key, said: &'a str, source: &Source) -> Result<&'a str, String> {
+    /// Cleans up the value of a key with `Rule::Name`.
+    ///
+    /// A value from the file is used verbatim. A value from a flag or the environment is stripped of
+    /// surrounding quotes and white space, unless it equals the key's current value.
+    fn clean_name<'a>(&self, key: &Key, written: &'a str, source: &Source) -> Result<&'a str, String> {
         let is_from_file = matches!(source, Source::File { .. });
-        if key.rule != Rule::Name || is_from_file || self.text(key.name) == said {
-            return Ok(said);
+        if key.rule != Rule::Name || is_from_file || self.text(key.name) == written {
+            return Ok(written);
         }
-        let tidy = text::tidy(said);
+        let tidy = text::tidy(written);
         match text::hidden(tidy) {
             Some(letter) => Err(format!("has the invisible character {}: remove it", text::name(letter))),
             None => Ok(tidy),
@@ -163,30 +168,30 @@ impl Settings {
         Ok(())
     }
 
-    /// All settings, in the order of the table.
+    /// Iterates over all settings, in table order.
     pub fn iter(&self) -> impl Iterator<Item = &Setting> {
         KEYS.iter().map(|key| self.get(key.name))
     }
 
-    /// The setting of a key.
+    /// Returns the setting with this name.
     #[must_use]
     pub fn get(&self, name: &str) -> &Setting {
         self.values.get(name).unwrap_or_else(|| panic!("{name} is not in the table of settings"))
     }
 
-    /// What the file says without effect, because only older releases of ev-node knew it.
+    /// Returns the warnings about legacy ev-node keys in the file that no longer have an effect.
     #[must_use]
     pub fn warnings(&self) -> &[Warning] {
         &self.warnings
     }
 
-    /// The file, if it is empty.
+    /// Returns the path of the configuration file if that file is empty.
     #[must_use]
     pub fn empty_file(&self) -> Option<&Path> {
         self.empty_file.as_deref()
     }
 
-    /// How to log; usable before the rest is checked.
+    /// Returns the logging settings. They can be used before the other settings are validated.
     #[must_use]
     pub fn log(&self) -> Log {
         Log {
@@ -196,7 +201,7 @@ impl Settings {
         }
     }
 
-    /// Where the files of a home are.
+    /// Returns the paths of the files in `home`.
     #[must_use]
     pub fn files(&self, home: &Path) -> Home {
         let user = std::env::home_dir();
@@ -208,26 +213,26 @@ impl Settings {
             .with_events_path(path("audit.events_path"))
     }
 
-    /// The node's name in the cluster.
+    /// Returns the node's name in the cluster.
     #[must_use]
     pub fn node_id(&self) -> String {
         Some(self.text("raft.node_id")).filter(|id| !id.is_empty()).unwrap_or_else(|| "baton".to_owned())
     }
 
-    /// The file of the passphrase, if it is set.
+    /// Returns the path of the passphrase file, if it is set.
     #[must_use]
     pub fn passphrase_file(&self) -> Option<PathBuf> {
-        let said = text::path(&self.text("signer.passphrase_file"));
-        Some(said).filter(|path| !path.as_os_str().is_empty())
+        let configured = text::path(&self.text("signer.passphrase_file"));
+        Some(configured).filter(|path| !path.as_os_str().is_empty())
     }
 
-    /// A switch of the table.
+    /// Returns the value of a boolean setting.
     #[must_use]
     pub fn bool(&self, name: &str) -> bool {
         matches!(self.get(name).value, Value::Bool(true))
     }
 
-    /// Whether it is set, by any source.
+    /// Returns whether a flag, the environment or the file sets this key.
     #[must_use]
     pub fn is_said(&self, name: &str) -> bool {
         self.get(name).source != Source::Default
@@ -240,7 +245,7 @@ impl Settings {
         }
     }
 
-    /// A number of the table.
+    /// Returns the value of a numeric setting.
     #[must_use]
     pub fn number(&self, name: &str) -> u64 {
         match self.get(name).value {
@@ -260,7 +265,7 @@ impl Settings {
         }
     }
 
-    /// A text of the table, as it was said.
+    /// Returns the value of a text setting.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
         match &self.get(name).value {
@@ -269,7 +274,7 @@ impl Settings {
         }
     }
 
-    /// A list of the table.
+    /// Returns the value of a list setting.
     #[must_use]
     pub fn list(&self, name: &str) -> Vec<String> {
         match &self.get(name).value {
@@ -279,19 +284,21 @@ impl Settings {
     }
 }
 
-/// What errors, warnings and listings show of a value.
+/// Redacts secrets and URL credentials from a value, for errors, warnings and listings.
 pub(super) fn redacted(key: &Key, text: &str) -> String {
     match key.rule {
         _ if key.secret && !text.is_empty() => "(secret)".to_owned(),
         Rule::Url => credentials::shown(text),
-        // An address where none is expected.
+        // A URL may carry credentials even in a setting that expects no URL.
         _ if text.contains("://") => text.split(',').map(credentials::shown).collect::<Vec<_>>().join(","),
         _ => text.to_owned(),
     }
 }
 
-/// Whether a variable is a misspelt key. Orchestrators set variables of their own for services
-/// called `baton…`; those are left alone.
+/// Returns whether an unknown variable is probably a misspelt key.
+///
+/// Orchestrators such as Kubernetes set their own variables for services named `baton…`. Those variables are
+/// ignored.
 fn looks_like_a_key(name: &str) -> bool {
     let Some(rest) = name.strip_prefix("BATON_") else { return false };
     let foreign = rest.contains("_SERVICE_") || rest.ends_with("_PORT") || rest.contains("_PORT_");

@@ -1,5 +1,7 @@
-//! Every setting: the keys of ev-node (features section 1.5.1) and what becomes of them, and our
-//! own. Parsing, flags, environment and documentation are made from this table.
+//! The table of all settings: ev-node's keys, with how Baton handles each, and Baton's own keys.
+//!
+//! The file parser, the flags, the environment variables and the documentation are all derived from this
+//! table.
 
 use baton_messages::codec::MAX_BLOCK_BYTES;
 
@@ -255,13 +257,13 @@ pub const KEYS: &[Key] = &[
     Key::ignored("pruning.pruning_interval", Duration, "15m", NO_PRUNING).doc("Time between two rounds."),
 ];
 
-/// The key with this name.
+/// Returns the key with this name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// Whether some key lies below this path.
+/// Returns whether `path` is a section, that is, the parent path of at least one key.
 #[must_use]
 pub fn is_section(path: &str) -> bool {
     KEYS.iter().any(|key| key.name.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))

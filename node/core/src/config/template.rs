@@ -1,4 +1,4 @@
-//! The configuration file of a new home: every setting that has an effect, with comments.
+//! Generates the commented configuration file of a new home.
 
 use std::fmt::Write;
 
@@ -7,7 +7,8 @@ use serde_yaml_ng::Value as Yaml;
 use crate::config::settings::{Setting, Settings, Source};
 use crate::config::value::Value;
 
-/// The file's text. It loads to the same values, but for secrets that only the environment says.
+/// Renders the configuration file. Loading it yields the same values, except for secrets that came from the
+/// environment.
 #[must_use]
 pub fn template(settings: &Settings) -> String {
     let mut text = "# Settings of a Baton node. Paths are relative to the home; `baton config reference` has more details.\n".to_owned();
@@ -24,7 +25,7 @@ pub fn template(settings: &Settings) -> String {
         }
         let indent = "  ".repeat(path.len());
         let _ = writeln!(text, "{indent}# {}", setting.key.doc);
-        // A secret of the environment is there on purpose: this file is copied and backed up.
+        // Keep secrets from the environment out of the file, because the file gets copied and backed up.
         let stays_out = setting.key.secret && matches!(setting.source, Source::Env(_));
         let value = if stays_out { setting.key.default_value() } else { setting.value.clone() };
         let _ = writeln!(text, "{indent}{name}: {}", yaml(&value));
@@ -33,7 +34,8 @@ pub fn template(settings: &Settings) -> String {
     text
 }
 
-/// What has no effect, or only one value, is left out unless somebody says it.
+/// Returns whether the setting belongs in the file. Ignored and unsupported keys are omitted if they have
+/// their default value.
 fn has_effect(setting: &Setting) -> bool {
     setting.key.has_effect() || setting.value != setting.key.default_value()
 }
@@ -47,14 +49,14 @@ fn yaml(value: &Value) -> String {
             return format!("[{}]", values.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(", "));
         }
         Value::Duration(_) => Yaml::from(value.to_string()),
-        // Standard input of this command is not that of the next.
+        // `-` refers to this command's stdin, which a later command cannot read.
         Value::Text(text) if text == "-" => return quoted(""),
         Value::Text(text) => return quoted(text),
     };
     serde_yaml_ng::to_string(&value).unwrap_or_default().trim_end().to_owned()
 }
 
-/// A JSON string is a YAML string.
+/// Quotes `text` as a JSON string, which is also a valid YAML string.
 fn quoted(text: &str) -> String {
     serde_json::to_string(text).expect("text is valid JSON")
 }

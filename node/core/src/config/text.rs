@@ -1,9 +1,11 @@
-//! Text as people type, paste and save it: with spaces, quotes and characters that nobody sees.
+//! Cleans up typed or pasted input, which may contain stray spaces, quotes and invisible characters.
 
 use std::path::{Path, PathBuf};
 
-/// Takes off what stands around a value and is none of it: white space, invisible characters, and quotes. `docker run
-/// --env-file` hands on the quotes of `NAME="value"`, a file from Windows a carriage return.
+/// Strips surrounding white space, invisible characters and quotes from a value.
+///
+/// For example, `docker run --env-file` keeps the quotes of `NAME="value"`, and a file from Windows adds a
+/// carriage return.
 #[must_use]
 pub fn tidy(text: &str) -> &str {
     let bare = text.trim_matches(|letter: char| letter.is_whitespace() || is_hidden(letter));
@@ -14,13 +16,13 @@ pub fn tidy(text: &str) -> &str {
     }
 }
 
-/// The first character that nobody sees, or takes for a usual space.
+/// Returns the first character that is invisible or looks like an ordinary space.
 #[must_use]
 pub fn hidden(text: &str) -> Option<char> {
     text.chars().find(|letter| is_hidden(*letter))
 }
 
-/// Joiners (U+200C, U+200D) are not among them: scripts and emoji need them.
+/// Joiners (U+200C, U+200D) do not count as hidden, because some scripts and emoji need them.
 fn is_hidden(letter: char) -> bool {
     letter.is_control()
         || matches!(
@@ -36,7 +38,7 @@ fn is_hidden(letter: char) -> bool {
         )
 }
 
-/// A character as an error names it: `U+200B (zero-width space)`.
+/// Describes a character for an error message, such as `U+200B (zero-width space)`.
 #[must_use]
 pub fn name(letter: char) -> String {
     let words = match letter {
@@ -51,16 +53,18 @@ pub fn name(letter: char) -> String {
     format!("U+{:04X}{words}", u32::from(letter))
 }
 
-/// The path that is meant: as it is written when that exists, otherwise without quotes and with `~` as the user's home,
-/// which a shell replaces in `--home ~/x` and not in `--home=~/x`.
+/// Resolves a user-supplied path.
+///
+/// A path that exists is used literally. Otherwise quotes are stripped and `~` expands to the user's home
+/// directory. A shell expands `~` in `--home ~/x`, but not in `--home=~/x`.
 #[must_use]
 pub fn path(written: &str) -> PathBuf {
     path_in(Path::new(""), written, std::env::home_dir().as_deref())
 }
 
-/// As `path`, for one that is relative to a directory and stays so.
+/// Like `path`, but checks for existence relative to `directory`. The result does not include `directory`.
 pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> PathBuf {
-    // An empty path exists nowhere, and means what it says.
+    // An empty path is kept as it is.
     if written.is_empty() || directory.join(written).exists() {
         return written.into();
     }
@@ -76,7 +80,7 @@ pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> P
     }
 }
 
-/// Go takes `:7331` for every address of the machine.
+/// Expands Go's shorthand for all interfaces, such as `:7331`, to `0.0.0.0:7331`.
 pub(super) fn bindable(address: String) -> String {
     if address.starts_with(':') { format!("0.0.0.0{address}") } else { address }
 }
@@ -113,7 +117,7 @@ mod tests {
         assert_eq!(meant("\"/run/p\"\r"), Path::new("/run/p"));
         assert_eq!(meant("data"), Path::new("data"));
         assert_eq!(meant("~you/x"), Path::new("~you/x"));
-        // An earlier version made such a directory, and the node lives there.
+        // An earlier version may have created a literal `~` directory that now holds the node's data.
         std::fs::create_dir_all(here.join("~/x")).unwrap();
         assert_eq!(meant("~/x"), Path::new("~/x"));
         assert_eq!(path_in(here, "~/y", None), Path::new("~/y"));

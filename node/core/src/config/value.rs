@@ -1,4 +1,4 @@
-//! What a setting may say: kinds of values, how they are written, and the rule each keeps.
+//! Setting values: their types, their syntax and their validation rules.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,29 +11,29 @@ use tracing_subscriber::EnvFilter;
 use crate::config::text::tidy;
 use crate::logging::evnode_level;
 
-/// The longest duration a setting takes: a year. Longer ones overflow clocks.
-const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+/// Maximum duration in a setting: one year. Longer durations can overflow clock arithmetic.
+const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The kind of a value, and so how it is written.
+/// The type of a value, which determines its syntax.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `true` or `false`.
     Bool,
-    /// A duration as Go writes it: `350ms`, `1.5s`, `1h30m`, `0`.
+    /// A duration in Go syntax: `350ms`, `1.5s`, `1h30m`, `0`.
     Duration,
-    /// A whole number from zero.
+    /// A non-negative integer.
     Count,
-    /// A number of bytes, also with `KiB`, `MiB`, `GiB`, `kB`, `MB`, `GB`.
+    /// A number of bytes, with an optional unit: `KiB`, `MiB`, `GiB`, `kB`, `MB` or `GB`.
     Bytes,
-    /// A number with a fraction.
+    /// A floating-point number.
     Fraction,
     Text,
-    /// Addresses, as a YAML list or text with commas.
+    /// Addresses, as a YAML list or a comma-separated string.
     List,
 }
 
 impl Kind {
-    /// How the documentation names the kind and its unit.
+    /// Returns the name of this type in the documentation.
     #[must_use]
     pub const fn unit(self) -> &'static str {
         match self {
@@ -51,23 +51,21 @@ impl Kind {
 /// A parsed value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// Yes or no.
     Bool(bool),
     Duration(Duration),
     /// A count, or a number of bytes.
     Number(u64),
     Fraction(f64),
     Text(String),
-    /// Several texts.
     List(Vec<String>),
 }
 
 impl Value {
-    /// Reads a value; the error says what is expected.
+    /// Parses `text` as a value of the given type.
     ///
     /// # Errors
     ///
-    /// The rule that the text breaks.
+    /// Returns a description of the expected syntax if `text` does not match it.
     pub fn parse(kind: Kind, text: &str) -> Result<Self, String> {
         match kind {
             Kind::Bool => parse_bool(text).map(Self::Bool),
@@ -80,7 +78,7 @@ impl Value {
             },
             Kind::Text => Ok(Self::Text(text.to_owned())),
             Kind::List => {
-                // All lists are of addresses, which hold none of these.
+                // All lists hold addresses, and an address never contains one of these separators.
                 let items = text.split(|letter: char| matches!(letter, ',' | ';') || letter.is_whitespace());
                 let items = items.map(tidy).filter(|item| !item.is_empty());
                 Ok(Self::List(items.map(str::to_owned).collect()))
@@ -102,46 +100,46 @@ impl fmt::Display for Value {
     }
 }
 
-/// What a value has to keep beyond its kind.
+/// A constraint on a value, in addition to its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// Anything of its kind.
+    /// Any value of the right type.
     Any,
-    /// More than zero.
+    /// Greater than zero.
     Positive,
-    /// At least so much.
+    /// An inclusive minimum.
     AtLeast(u64),
-    /// At least so much, and at most so much.
+    /// An inclusive minimum and maximum.
     Between(u64, u64),
-    /// From zero to one.
+    /// A fraction from zero to one.
     Share,
-    /// One of these.
+    /// One of the listed strings.
     OneOf(&'static [&'static str]),
     NotEmpty,
-    /// A name that other nodes compare or hash: without characters that nobody sees.
+    /// A name that other nodes compare or hash, so it must not contain invisible characters.
     Name,
-    /// What a metric's name may begin with.
+    /// A valid prefix for metric names.
     MetricName,
     /// `host:port`.
     Listen,
-    /// `host:port`, or empty for off.
+    /// `host:port`, or empty to disable the listener.
     ListenOrOff,
     /// An HTTP or WebSocket URL, or empty.
     Url,
-    /// HTTP URLs, or none.
+    /// A list of HTTP URLs, which may be empty.
     HttpUrls,
     /// A JSON object, or empty.
     Json,
-    /// A libp2p multiaddr of an IP address and a TCP port, or empty.
+    /// A libp2p multiaddr with an IP address and a TCP port, or empty.
     MultiaddrOrOff,
-    /// A log level of ev-node or directives of `tracing`.
+    /// An ev-node log level, or `tracing` filter directives.
     LogLevel,
-    /// Directives of `tracing`, or empty.
+    /// `tracing` filter directives, or empty.
     LogFilter,
 }
 
 impl Rule {
-    /// What the value must be, as errors and documentation name it; empty: anything.
+    /// Describes the valid values, for errors and documentation. Returns an empty string for `Any`.
     #[must_use]
     pub fn text(self) -> String {
         match self {
@@ -168,7 +166,7 @@ impl Rule {
         }
     }
 
-    /// The rule as an error gives it.
+    /// Returns the error message for a value that violates the rule.
     #[must_use]
     pub fn broken(self) -> String {
         match self {
@@ -177,7 +175,7 @@ impl Rule {
         }
     }
 
-    /// Whether a value keeps the rule.
+    /// Returns whether `value` satisfies the rule.
     #[must_use]
     pub fn holds(self, value: &Value) -> bool {
         match (self, value) {
@@ -209,7 +207,8 @@ impl Rule {
             Self::MultiaddrOrOff => text.is_empty() || is_tcp_multiaddr(text),
             Self::LogLevel => evnode_level(text).is_some() || (!is_word(text) && is_filter(text)),
             Self::LogFilter => text.is_empty() || is_filter(text),
-            // Where a name comes from decides about what is invisible in it: `Settings` looks.
+            // `Settings` checks a `Name` for invisible characters, because that check depends on the value's
+            // source.
             Self::Any
             | Self::Name
             | Self::Positive
@@ -221,7 +220,7 @@ impl Rule {
     }
 }
 
-/// What the peer-to-peer host can listen on.
+/// Returns whether `text` is an address that the peer-to-peer host can listen on.
 fn is_tcp_multiaddr(text: &str) -> bool {
     let address: Result<Multiaddr, _> = text.parse();
     address.is_ok_and(|address| {
@@ -251,10 +250,10 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
     }
     let signed: SignedDuration = text.parse().map_err(|_| EXPECTED.to_owned())?;
     let duration = Duration::try_from(signed).map_err(|_| "must not be negative".to_owned())?;
-    if duration > LONGEST { Err("must be at most 8760h (a year)".to_owned()) } else { Ok(duration) }
+    if duration > MAX_DURATION { Err("must be at most 8760h (a year)".to_owned()) } else { Ok(duration) }
 }
 
-/// Writes a duration so that ev-node and this program read it again.
+/// Formats a duration in a syntax that both ev-node and Baton can parse.
 #[must_use]
 pub fn show_duration(duration: Duration) -> String {
     if duration.is_zero() {
@@ -281,7 +280,7 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "must be a number of bytes, like 1048576 or 64MiB".to_owned())
 }
 
-/// A host may be empty, as in Go: then it is every address of the machine.
+/// Returns whether `text` has the form `host:port`. As in Go, an empty host means all interfaces.
 #[must_use]
 pub fn is_host_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
@@ -290,7 +289,7 @@ pub fn is_host_port(text: &str) -> bool {
     (bracketed || plain) && port.parse::<u16>().is_ok()
 }
 
-/// An address to ask at for one that was bound.
+/// Converts a listen address into an address to connect to, by replacing a wildcard host with loopback.
 #[must_use]
 pub fn reachable(address: &str) -> String {
     match address.rsplit_once(':') {
@@ -307,7 +306,8 @@ fn is_url(text: &str) -> bool {
     })
 }
 
-/// A misspelt level: `tracing` would take it for a module, and log nothing of all others.
+/// Returns whether `text` is a single word, and so probably a misspelt log level. `tracing` would treat the
+/// word as a module name and silence all other modules.
 fn is_word(text: &str) -> bool {
     text.chars().all(|letter| letter.is_ascii_alphabetic())
 }

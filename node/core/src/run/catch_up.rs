@@ -1,5 +1,5 @@
-//! `baton start` of a sequencer that was restored: it follows first, takes its chain over, and starts
-//! anew in its own place.
+//! `baton start` for a restored sequencer, which follows its chain, takes it over, and then restarts to
+//! produce blocks.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -24,16 +24,20 @@ use crate::import::record::{Finished, Record};
 use crate::place::open_options;
 use crate::start::Start;
 
-/// The chain stands still when no block came for so many block times, and for so long at least.
-const BLOCKS: u32 = 10;
-const LEAST: Duration = Duration::from_secs(5);
+/// The chain counts as idle after this many block times without a new block, but no sooner than
+/// `MIN_IDLE_TIME`.
+const IDLE_BLOCK_TIMES: u32 = 10;
+const MIN_IDLE_TIME: Duration = Duration::from_secs(5);
 
-/// Whether a node that would produce is to follow first: it was told to, and its store belongs to no
-/// cluster. An import that is not finished goes its own way; a chain that one has taken over is caught up with.
+/// Returns whether a sequencer must catch up before it produces: `node.catchup_timeout` is set and the store
+/// belongs to no cluster.
+///
+/// Returns `false` during an unfinished import, which has its own procedure. A finished import does not
+/// prevent catching up.
 ///
 /// # Errors
 ///
-/// When the store or the record of an import cannot be read.
+/// Returns an error if the store or the import record cannot be read.
 pub(super) fn is_due(start: &Start) -> Result<bool, ExitError> {
     let config = &start.config;
     let imports = Record::read(&config.files)?.is_some_and(|record| record.finished.is_none());
@@ -50,11 +54,11 @@ pub(super) fn is_due(start: &Start) -> Result<bool, ExitError> {
     Ok(!belongs)
 }
 
-/// What a node that follows does until it may produce; `None` where it is not to.
+/// Builds the task that waits until a restored sequencer may produce. Returns `None` for any other node.
 ///
 /// # Errors
 ///
-/// When the guard cannot be looked at.
+/// Returns an error if the guard cannot be opened.
 pub(super) fn begin(
     config: &Config,
     node: &FullNode,
@@ -63,16 +67,16 @@ pub(super) fn begin(
     let Some(patience) = config.node.catch_up.filter(|_| config.node.aggregator) else { return Ok(None) };
     let between = match config.node.lazy_mode {
         true => config.node.lazy_block_interval * 2,
-        false => config.node.block_time * BLOCKS,
+        false => config.node.block_time * IDLE_BLOCK_TIMES,
     };
-    // Its DA submitter may wait for a batch to be worth it.
+    // The old sequencer's DA submitter may delay its blobs to fill a batch.
     let posts = match config.da.batching.strategy {
         Strategy::Immediate => config.da.block_time,
         Strategy::Size | Strategy::Time | Strategy::Adaptive => {
             config.da.batching.max_delay.max(config.da.block_time)
         }
     };
-    let quiet = between.max(posts * 2).max(LEAST);
+    let quiet = between.max(posts * 2).max(MIN_IDLE_TIME);
     info!(?quiet, ?patience, "restored sequencer: catching up with the chain before producing");
     Ok(Some(CatchUp {
         plan: Plan::new(quiet, patience),
@@ -88,12 +92,15 @@ pub(super) fn begin(
     }))
 }
 
-/// The chain goes on here, after this block: first the guard, so that the key never signs below it,
-/// then the store, in one batch. Cut short between the two, it is done again.
+/// Makes this node the chain's sequencer after the given block.
+///
+/// The guard is updated first, so that the key never signs below that block. The store is then updated in one
+/// batch. After a crash between these steps, the takeover is repeated.
 ///
 /// # Errors
 ///
-/// When something came between, to be tried again; the store follows on then.
+/// Returns an error if the guard or the store refuses the takeover. The store then remains that of a full
+/// node, and the takeover can be retried.
 pub(super) async fn take_over(
     config: &Config,
     genesis: &Genesis,
@@ -109,22 +116,22 @@ pub(super) async fn take_over(
     Ok(())
 }
 
-/// Puts a new life in the place of this one: producing begins where it always begins. Returns only
-/// when that cannot be.
-pub(super) fn start_anew() -> ExitError {
-    // systemd was notified of the stop, and would end a process that continues.
+/// Replaces this process with a new run of the same command, so that production begins through the normal
+/// startup path. Returns only if that is not possible.
+pub(super) fn restart() -> ExitError {
+    // systemd has been notified of the stop, and would kill a process that keeps running.
     if std::env::var_os("NOTIFY_SOCKET").is_some() {
         return ExitError::retry_later("caught up: the service manager must start the node again to produce");
     }
     let program = match std::env::current_exe() {
         Ok(program) => program,
-        Err(error) => return again(&error),
+        Err(error) => return restart_failed(&error),
     };
     let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
-    again(&error)
+    restart_failed(&error)
 }
 
-fn again(error: &std::io::Error) -> ExitError {
+fn restart_failed(error: &std::io::Error) -> ExitError {
     ExitError::retry_later(format!(
         "caught up, but the node cannot restart itself: {error}; start it again to produce"
     ))

@@ -1,10 +1,10 @@
-//! The settings that members show each other, for `baton cluster status`.
+//! The settings that members exchange, so that `baton cluster status` can compare them.
 
 use baton_messages::cluster::MemberSettings;
 
 use crate::config::Settings;
 
-/// What every member should have with the same value. None of them is a secret, and none names a machine.
+/// Settings that should be equal on all members. None of them is secret or specific to a machine.
 const EVERYWHERE: [&str; 5] = [
     "raft.heartbeat_timeout",
     "raft.heartbeat_interval",
@@ -13,7 +13,7 @@ const EVERYWHERE: [&str; 5] = [
     "raft.snapshot_threshold",
 ];
 
-/// The same, on members with an engine.
+/// Settings that should be equal on all members that have an engine.
 const WITH_ENGINE: [&str; 15] = [
     "engine.kind",
     "engine.kv_roots",
@@ -32,7 +32,7 @@ const WITH_ENGINE: [&str; 15] = [
     "da.max_blob_bytes",
 ];
 
-/// The settings of this node, and its version.
+/// Returns this node's values of the compared settings, and its version.
 pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
     let with_engine = WITH_ENGINE.iter().filter(|_| !witness);
     let shown =

@@ -1,4 +1,4 @@
-//! How a node ends: by a signal, by an operator, or because a person is needed.
+//! Shuts a node down after a signal, an operator's stop command or an integrity error.
 
 use std::time::Duration;
 
@@ -12,21 +12,20 @@ use tracing::{error, info, warn};
 use crate::exit::ExitError;
 use crate::failpoints;
 
-/// What each part of a stop may take before it is cut short: the parts of the node, hand-off
-/// included, the store, and the ports. Together they are below the 30 seconds after which the
-/// service manager kills.
+/// Timeouts for stopping the actors, including the hand-off, and for closing the store. Together with the
+/// servers' timeout, they stay below the 30 seconds after which the service manager kills the process.
 const PARTS_WITHIN: Duration = Duration::from_secs(15);
 
 const CLOSE_WITHIN: Duration = Duration::from_secs(8);
 
-/// For a part that comes after one that took all the time.
-const LEAST_WITHIN: Duration = Duration::from_secs(2);
+/// Minimum timeout for each actor, even if earlier actors have used up `PARTS_WITHIN`.
+const MIN_PART_WITHIN: Duration = Duration::from_secs(2);
 
-/// Hears that a person is needed.
+/// An actor that logs integrity errors and forwards the first to the main task.
 pub(super) struct Alarm(Option<oneshot::Sender<String>>);
 
 impl Alarm {
-    /// The actor, and where the reason arrives.
+    /// Returns the actor and the channel that receives the error's reason.
     pub(super) fn new() -> (Self, oneshot::Receiver<String>) {
         let (alarm, alarmed) = oneshot::channel();
         (Self(Some(alarm)), alarmed)
@@ -48,7 +47,7 @@ impl Handler<IntegrityStop> for Alarm {
     }
 }
 
-/// The signals that end the node cleanly; listened to before anything is opened.
+/// The signals that stop the node cleanly. Their handlers are installed before anything is opened.
 pub(super) struct Signals {
     terminate: tokio::signal::unix::Signal,
     interrupt: tokio::signal::unix::Signal,
@@ -61,11 +60,11 @@ impl Signals {
         Ok(Self { terminate, interrupt })
     }
 
-    /// Waits for a signal, an operator's command, or for the news that a person is needed.
-    pub(super) async fn told_to_stop(
+    /// Waits for a signal, a stop command or an integrity error.
+    pub(super) async fn wait_for_stop(
         mut self,
         alarmed: oneshot::Receiver<String>,
-        asked: &Notify,
+        stop_requested: &Notify,
     ) -> Result<(), ExitError> {
         tokio::select! {
             biased;
@@ -74,7 +73,7 @@ impl Signals {
                 info!("received SIGTERM: stopping");
                 Ok(())
             }
-            () = asked.notified() => {
+            () = stop_requested.notified() => {
                 info!("received a stop command: stopping");
                 Ok(())
             }
@@ -86,21 +85,22 @@ impl Signals {
     }
 }
 
-/// Ends the parts of a node in this order: producers before consensus. Nothing enters the store after this.
+/// Stops the given actors in order, producers before Raft. Nothing is written to the store afterwards.
 pub(super) async fn stop(parts: &[Recipient<Shutdown>]) {
     let until = tokio::time::Instant::now() + PARTS_WITHIN;
     for part in parts {
-        let left = until.saturating_duration_since(tokio::time::Instant::now()).max(LEAST_WITHIN);
+        let left = until.saturating_duration_since(tokio::time::Instant::now()).max(MIN_PART_WITHIN);
         if let Err(error) = part.send(Shutdown).timeout(left).await {
             warn!(%error, "an actor did not stop in time: continuing without it");
         }
     }
 }
 
-/// Closes the store, or gives it up when the disk hangs.
+/// Closes the store, or abandons it if the disk hangs.
 pub(super) async fn close(store: &Store) {
     failpoints::pass("node.before_close");
-    // A disk that hangs must not keep the process from ending with the code that was decided.
+    // Close on a separate thread, so that a hanging disk cannot prevent the process from exiting with the
+    // intended code.
     let (closed, close) = (store.clone(), oneshot::channel());
     let closing = std::thread::Builder::new().name("close".to_owned()).spawn(move || {
         closed.close();

@@ -1,4 +1,4 @@
-//! The engine of a node: the key-value app, or another one.
+//! Opens a node's engine: the key-value app or a registered app.
 
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv, View};
@@ -10,14 +10,14 @@ use crate::config::Config;
 use crate::exit::ExitError;
 use crate::wiring::Make;
 
-/// An open engine and what comes with it.
+/// An opened engine and the related parts of its app.
 #[derive(Default)]
 pub(super) struct Engine {
-    /// Makes it on the thread where it runs.
+    /// A factory that creates the engine on the engine's own thread.
     pub(super) execution: Option<Make<Box<dyn Execution>>>,
-    /// The state of the key-value app.
+    /// Read access to the key-value app's state.
     pub(super) view: Option<View>,
-    /// What another app serves; its engine is taken out.
+    /// The opened app, unless it is the key-value app. Its engine factory has been moved to `execution`.
     pub(super) app: Option<Opened>,
 }
 
@@ -26,7 +26,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// When the store holds the state of another one, and what the engine itself refuses.
+    /// Returns an error if the store holds another engine's state, or the engine fails to open.
     pub(super) fn open(config: &Config, genesis: &Genesis, store: &Store) -> Result<Self, ExitError> {
         let kind = config.settings.text("engine.kind");
         app::claim(store.backend().as_ref(), &kind)?;
@@ -51,7 +51,7 @@ impl Engine {
     }
 }
 
-/// How the key-value app behaves.
+/// Builds the key-value app's configuration.
 fn kv_config(config: &Config) -> kv::Config {
     let pool = config.engine.kv_pool.then(|| kv::PoolLimits {
         txs: config.queue.max_txs,

@@ -1,4 +1,4 @@
-//! `baton start` of a node that follows a chain: from checked configuration to clean exit.
+//! `baton start` for a node that follows a chain: runs it from a validated configuration to a clean exit.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tracing::info;
 
 use super::ending::{Alarm, Signals, close, stop};
-use super::outside::{Outside, Running};
+use super::outside::{Resources, Running};
 use super::ports::Servers;
 use super::settings::largest_forced;
 use super::{catch_up, seed};
@@ -37,8 +37,8 @@ use crate::status::following as board;
 use crate::wiring::Threads;
 use crate::{failpoints, p2p};
 
-/// Runs a node that follows until it is told to stop. `true`: it would produce, has caught up, and is
-/// to start anew.
+/// Follows the chain until the node stops. Returns `true` if the node is a restored sequencer that has caught
+/// up and must restart to produce blocks.
 pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let Start { config, genesis, .. } = start;
     let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
@@ -60,7 +60,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
     let (signer, catches_up) = (signer(&store, &genesis), config.node.aggregator);
-    let opened = Outside::open(config, genesis, store.clone(), signer, clock.clone(), limits, catches_up);
+    let opened = Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, catches_up);
     let (mut outside, for_actors) = opened.await?;
     let (config, genesis) = (outside.config.clone(), outside.genesis.clone());
     let (alarm, alarmed) = Alarm::new();
@@ -121,12 +121,12 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let mut servers = Servers::new();
     let reports = outside.serve(ports, running, &mut servers);
 
-    let asked = Notify::new();
+    let stop_requested = Notify::new();
     let ended = match catch_up::begin(&config, &node, world)? {
-        None => signals.told_to_stop(alarmed, &asked).await.map(|()| None),
+        None => signals.wait_for_stop(alarmed, &stop_requested).await.map(|()| None),
         Some(catch_up) => tokio::select! {
             biased;
-            ended = signals.told_to_stop(alarmed, &asked) => ended.map(|()| None),
+            ended = signals.wait_for_stop(alarmed, &stop_requested) => ended.map(|()| None),
             last = catch_up.done() => Ok(Some(last)),
         },
     };
@@ -143,7 +143,8 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     taken.and(ended).map(|last| last.is_some())
 }
 
-/// Whose key signs. The public key is in the headers: the store knows it once it has one.
+/// Returns the identity of the chain's signer. The public key comes from the headers, so it is empty until
+/// the store has a header.
 fn signer(store: &Store, genesis: &Genesis) -> Signer {
     let known = store.reader().follow().map(|follow| follow.signer);
     known
@@ -191,7 +192,7 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
         snapshots: super::snapshots::config(config, reply_within)
             .map(|taken| syncer::snapshots::Config { together: 4, ..taken }),
         p2p: None,
-        // Headers do not say what is in a block.
+        // A light node cannot verify forced inclusion, because headers do not list transactions.
         forced: config.da.forced_namespace.as_ref().filter(|_| !config.node.light).map(|namespace| {
             forced::Config {
                 namespace: Namespace::of(namespace),

@@ -1,4 +1,4 @@
-//! The way to the other members, from the settings.
+//! Builds the transport to the other members from the settings.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,7 +21,7 @@ use crate::cluster::{self, Audit, FileLives, Refused};
 use crate::config::{Config, First};
 use crate::exit::ExitError;
 
-/// This member as it stands in the membership.
+/// Returns this node's entry for the Raft membership.
 pub(super) fn own(config: &Config, store: &Store) -> Member {
     Member {
         name: config.raft.node_id.clone(),
@@ -31,7 +31,7 @@ pub(super) fn own(config: &Config, store: &Store) -> Member {
     }
 }
 
-/// How this node comes to a cluster, when it belongs to none.
+/// Returns how this node forms or joins a cluster if it belongs to none.
 pub(super) fn bootstrap(config: &Config) -> Bootstrap {
     match config.raft.cluster.as_ref().map(|cluster| &cluster.first) {
         None | Some(First::Alone) => Bootstrap::Sole,
@@ -46,11 +46,12 @@ pub(super) fn bootstrap(config: &Config) -> Bootstrap {
     }
 }
 
-/// Listens to the other members; to nobody when there is no address for them.
+/// Starts listening for other members and returns the transport. Without a cluster address, returns a stub
+/// that reaches no member.
 ///
 /// # Errors
 ///
-/// When the address is taken, or certificates are refused.
+/// Returns an error if the address is in use or the certificates are invalid.
 pub(super) async fn listen(
     config: &Config,
     genesis: &Genesis,
@@ -61,7 +62,7 @@ pub(super) async fn listen(
 ) -> Result<Arc<dyn Transport>, ExitError> {
     let Some(settings) = &config.raft.cluster else { return Ok(Arc::new(Nobody)) };
     let identity = store.identity();
-    let told = cluster::Config {
+    let transport_config = cluster::Config {
         identity: cluster::Identity {
             chain_id: genesis.chain_id.clone(),
             genesis: genesis.hash(),
@@ -74,12 +75,13 @@ pub(super) async fn listen(
         security: config.raft.tls.choose(settings.addresses())?,
         limits: cluster::Limits::default(),
     };
-    let audit: Audit = Arc::new(move |refused| put_on_record(&journal, refused));
+    let audit: Audit = Arc::new(move |refused| record_refusal(&journal, refused));
     let reader = store.reader();
     let parts = cluster::Parts {
         world: world.clone(),
         lives: Arc::new(FileLives::new(config.files.lives())),
-        // A copied disk must not be taken for its member before Raft runs.
+        // Resolve names from the store, so that a copied disk cannot pass as the original member before Raft
+        // is running.
         names: Some(Arc::new(move |storage| {
             let member = reader.member(MemberId::of(storage));
             member.filter(|member| !member.address.is_empty()).map(|member| member.name)
@@ -87,7 +89,7 @@ pub(super) async fn listen(
         audit: Some(audit),
         metrics,
     };
-    let transport = cluster::Cluster::listen(told, cluster::Tcp::default(), parts).await?;
+    let transport = cluster::Cluster::listen(transport_config, cluster::Tcp::default(), parts).await?;
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
         First::Peers(peers) => peers.iter().map(|peer| (peer.name.clone(), peer.address.clone())).collect(),
@@ -96,61 +98,69 @@ pub(super) async fn listen(
     if settings.dial.is_empty() && peers.is_empty() {
         return Ok(transport);
     }
-    Ok(Arc::new(Redialled { transport, dial: settings.dial.clone(), peers, places: FirstCalls::default() }))
+    Ok(Arc::new(Redialled { transport, dial: settings.dial.clone(), peers, preferences: AddressPreferences::default() }))
 }
 
-/// Where a member is called first.
+/// The choice of which of a member's two addresses to try first.
 #[derive(Clone, Copy, Debug, Default)]
-struct FirstCall {
-    /// Where the settings have it, not where the membership has it.
+struct AddressPreference {
+    /// Whether the address from the settings is tried before the address from the membership.
     by_settings: bool,
-    /// Urgent calls there that timed out, in a row.
-    silent: u32,
-    /// It has answered there since.
+    /// Number of consecutive urgent calls to the preferred address that timed out.
+    timeouts: u32,
+    /// Whether the member has replied at the preferred address.
     answered: bool,
 }
 
-/// After so many a member is called at its other address first. Where a machine has gone, often nothing refuses a
-/// connection: to dial there takes longer than any urgent call, and no leader would ever be heard.
-const SILENT: u32 = 2;
-/// After so many where it has answered before: a pause is no move.
-const SILENT_SINCE: u32 = 40;
+/// Number of timeouts after which a member's other address is tried first.
+///
+/// Connecting to a vanished machine often hangs instead of failing, for longer than an urgent call may take.
+/// Without this switch, the other address would never be tried and no leader could be elected.
+const TIMEOUTS_BEFORE_SWITCH: u32 = 2;
+/// The same limit for an address at which the member has replied before. It is higher, because the member has
+/// probably only paused.
+const TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED: u32 = 40;
 
-/// Members by name. Clones are the same.
+/// The address preference for each member, by name. Clones share the same map.
 #[derive(Clone, Debug, Default)]
-struct FirstCalls(Arc<Mutex<BTreeMap<String, FirstCall>>>);
+struct AddressPreferences(Arc<Mutex<BTreeMap<String, AddressPreference>>>);
 
-impl FirstCalls {
-    fn with<T>(&self, name: &str, look: impl FnOnce(&mut FirstCall) -> T) -> T {
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        look(places.entry(name.to_owned()).or_default())
+impl AddressPreferences {
+    fn with<T>(&self, name: &str, update: impl FnOnce(&mut AddressPreference) -> T) -> T {
+        let mut preferences = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        update(preferences.entry(name.to_owned()).or_default())
     }
 
     fn answered(&self, name: &str, by_settings: bool) {
-        self.with(name, |place| *place = FirstCall { by_settings, silent: 0, answered: true });
+        self.with(name, |preference| *preference = AddressPreference { by_settings, timeouts: 0, answered: true });
     }
 
     fn timed_out(&self, name: &str, by_settings: bool) {
-        self.with(name, |place| {
-            // Of several calls at once each would change it.
-            if place.by_settings == by_settings {
-                place.silent += 1;
-                if place.silent >= if place.answered { SILENT_SINCE } else { SILENT } {
-                    *place = FirstCall { by_settings: !by_settings, ..FirstCall::default() };
+        self.with(name, |preference| {
+            // Ignore timeouts at the other address. Otherwise concurrent calls would switch the preference
+            // back and forth.
+            if preference.by_settings == by_settings {
+                preference.timeouts += 1;
+                if preference.timeouts >= if preference.answered { TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED } else { TIMEOUTS_BEFORE_SWITCH } {
+                    *preference = AddressPreference { by_settings: !by_settings, ..AddressPreference::default() };
                 }
             }
         });
     }
 }
 
-/// A transport that dials some members elsewhere than where the membership has them: always (`raft.dial`), or when
-/// they are not there (`raft.peers`). When all members have moved at once nobody can change the membership.
+/// A transport that can dial members at other addresses than those in the Raft membership.
+///
+/// An address in `raft.dial` is always used. An address in `raft.peers` is a fallback for a member that is
+/// not reachable at its membership address. The fallback is needed when all members move at once, because no
+/// quorum could then update the membership.
 struct Redialled {
     transport: Arc<dyn Transport>,
     dial: BTreeMap<String, String>,
-    /// Where members are by the settings; some are known by that address only, before there is a membership.
+    /// Member addresses from `raft.peers`, by name. Before a membership exists, some members are known only
+    /// by this address.
     peers: BTreeMap<String, String>,
-    places: FirstCalls,
+    preferences: AddressPreferences,
 }
 
 impl Transport for Redialled {
@@ -170,8 +180,8 @@ impl Transport for Redialled {
         }
         let elsewhere = self.peers.get(&to.name).filter(|address| **address != to.address).cloned();
         let Some(address) = elsewhere else { return self.transport.call(to, class, request, within) };
-        let (transport, places, name) = (self.transport.clone(), self.places.clone(), to.name.clone());
-        let by_settings = places.with(&name, |place| place.by_settings);
+        let (transport, preferences, name) = (self.transport.clone(), self.preferences.clone(), to.name.clone());
+        let by_settings = preferences.with(&name, |preference| preference.by_settings);
         let there = Member { address, ..to.clone() };
         let (first, second) = if by_settings { (there, to) } else { (to, there) };
         let called = transport.call(first, class, request.clone(), within);
@@ -179,14 +189,14 @@ impl Transport for Redialled {
             let called = called.await;
             let again = match &called {
                 Err(CallError::Unreachable(_)) => true,
-                // Somebody else has that address now.
+                // Another node may have taken over this address.
                 Err(error @ CallError::Refused(_)) => !error.is_outlived(),
                 Err(CallError::TimedOut(_)) if class == Class::Urgent => {
-                    places.timed_out(&name, by_settings);
+                    preferences.timed_out(&name, by_settings);
                     false
                 }
                 Ok(_) => {
-                    places.answered(&name, by_settings);
+                    preferences.answered(&name, by_settings);
                     false
                 }
                 Err(_) => false,
@@ -195,10 +205,10 @@ impl Transport for Redialled {
                 return called;
             }
             match transport.call(second, class, request, within).await {
-                // A refusal says more than that nobody is elsewhere.
+                // The first address's refusal is more informative than the second address being unreachable.
                 Err(CallError::Unreachable(_)) if matches!(called, Err(CallError::Refused(_))) => called,
                 Ok(answer) => {
-                    places.answered(&name, !by_settings);
+                    preferences.answered(&name, !by_settings);
                     Ok(answer)
                 }
                 answer => answer,
@@ -227,7 +237,7 @@ impl Transport for Redialled {
     }
 }
 
-fn put_on_record(journal: &Recipient<HandshakeRefused>, refused: Refused) {
+fn record_refusal(journal: &Recipient<HandshakeRefused>, refused: Refused) {
     let Refused { by, cause, reason, address, name, .. } = refused;
     let line = HandshakeRefused {
         address,
@@ -247,7 +257,7 @@ fn put_on_record(journal: &Recipient<HandshakeRefused>, refused: Refused) {
 mod tests {
     use super::*;
 
-    /// Who answers where, and how.
+    /// A fake transport that returns a fixed error for each listed address, and succeeds for all others.
     struct Answers(BTreeMap<&'static str, CallError>);
 
     impl Transport for Answers {
@@ -278,7 +288,7 @@ mod tests {
         }
     }
 
-    /// After a restart of all machines another member, or something else, may have a member's old address.
+    /// After all machines restart, a member's old address may belong to another member or service.
     #[tokio::test]
     async fn a_member_at_a_reused_address_is_called_at_the_configured_one() {
         let refused = || CallError::Refused("n3 answers".to_owned());
@@ -298,7 +308,7 @@ mod tests {
                 transport: Arc::new(Answers(answers.collect())),
                 dial: BTreeMap::new(),
                 peers: BTreeMap::from([("n2".to_owned(), "new".to_owned())]),
-                places: FirstCalls::default(),
+                preferences: AddressPreferences::default(),
             };
             let to = Member { name: "n2".to_owned(), address: "old".to_owned(), ..Member::default() };
             let answer = transport.call(to, Class::Urgent, Bytes::new(), Duration::from_secs(1)).await;
@@ -306,15 +316,15 @@ mod tests {
         }
     }
 
-    /// A call that waits for a connection which never comes leaves no time for another address.
+    /// A call that times out while connecting leaves no time to try the other address.
     #[tokio::test]
     async fn after_timeouts_a_member_is_called_at_its_configured_address() {
-        let silent = || CallError::TimedOut(Duration::from_millis(50));
+        let timeout = || CallError::TimedOut(Duration::from_millis(50));
         let transport = Redialled {
-            transport: Arc::new(Answers(BTreeMap::from([("old", silent())]))),
+            transport: Arc::new(Answers(BTreeMap::from([("old", timeout())]))),
             dial: BTreeMap::new(),
             peers: BTreeMap::from([("n2".to_owned(), "new".to_owned())]),
-            places: FirstCalls::default(),
+            preferences: AddressPreferences::default(),
         };
         let to = Member { name: "n2".to_owned(), address: "old".to_owned(), ..Member::default() };
         let mut answers = vec![];
@@ -323,16 +333,16 @@ mod tests {
             answers.push(answer.map(|(caller, _)| caller.name));
         }
         let new = || Ok("new".to_owned());
-        assert_eq!(answers, [Err(silent()), Err(silent()), Err(silent()), new(), new()]);
+        assert_eq!(answers, [Err(timeout()), Err(timeout()), Err(timeout()), new(), new()]);
     }
 
     #[test]
     fn a_pause_of_a_member_that_has_answered_is_no_move() {
-        let places = FirstCalls::default();
-        places.answered("n2", false);
-        (1..SILENT_SINCE).for_each(|_| places.timed_out("n2", false));
-        assert!(!places.with("n2", |place| place.by_settings));
-        places.timed_out("n2", false);
-        assert!(places.with("n2", |place| place.by_settings), "it may have moved all the same");
+        let preferences = AddressPreferences::default();
+        preferences.answered("n2", false);
+        (1..TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED).for_each(|_| preferences.timed_out("n2", false));
+        assert!(!preferences.with("n2", |preference| preference.by_settings));
+        preferences.timed_out("n2", false);
+        assert!(preferences.with("n2", |preference| preference.by_settings), "it may have moved all the same");
     }
 }

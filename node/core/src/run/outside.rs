@@ -1,5 +1,6 @@
-//! What is around the actors of a node, alike for a member and for a node that follows: opened before they start, and
-//! served while they run.
+//! The resources around a node's actors, for members as well as full and light nodes.
+//!
+//! They are opened before the actors start, and served while the actors run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,33 +35,33 @@ use crate::rpc::{self, Limits};
 use crate::wiring::Make;
 use crate::{keys, metrics, p2p};
 
-/// Bytes held back on the disk to get out of trouble with.
-const RESERVE: u64 = 32 << 20;
-/// Lines that wait to be recorded at the most; what is over it is read from the store.
-const JOURNAL: usize = 4096;
+/// Size of the reserve file, in bytes. The file is deleted when the disk is nearly full.
+const RESERVE_BYTES: u64 = 32 << 20;
+/// Capacity of the journal's mailbox. If it overflows, the journal reads the missed blocks from the store.
+const JOURNAL_MAILBOX: usize = 4096;
 
-/// What a start has opened, and what serves a running node.
-pub(super) struct Outside {
+/// The resources that are opened at startup and used by the node's servers.
+pub(super) struct Resources {
     pub(super) config: Config,
     pub(super) genesis: Genesis,
     pub(super) store: Store,
-    /// Whose key signs the chain.
+    /// The identity of the key that signs the chain.
     pub(super) signer: Signer,
     /// The wall clock.
     pub(super) now: journal::Now,
     pub(super) journal: Addr<Journal>,
-    /// What another app than the key-value one serves.
+    /// The opened app, unless the node runs the key-value app or has no engine.
     pub(super) app: Option<Opened>,
     pub(super) registry: metrics::Builder,
     view: Option<View>,
-    kept: Option<Snapshots>,
+    snapshot_files: Option<Snapshots>,
     limits: Limits,
     kv_metrics: kv_http::Metrics,
     rpc_metrics: rpc::Metrics,
     disk_metrics: disk::Metrics,
 }
 
-/// What of it the actors take.
+/// The opened resources that are handed to the actors.
 pub(super) struct ForActors {
     pub(super) execution: Option<Make<Box<dyn Execution>>>,
     pub(super) network: Option<baton_actors::p2p::Parts>,
@@ -68,29 +69,30 @@ pub(super) struct ForActors {
     pub(super) snapshots: Option<SnapshotPlan>,
 }
 
-/// What of a running node is shown and used by its ports.
+/// The handles to a running node that its servers need.
 pub(super) struct Running {
     pub(super) condition: rpc::Condition,
     pub(super) position: Recipient<GetPosition>,
     pub(super) net_info: Option<Recipient<GetNetInfo>>,
     pub(super) about: rpc::About,
     pub(super) intake: Intake,
-    /// `None` unless posts go straight to a sequencer.
+    /// The batcher for posted transactions; `None` unless posts go directly to a sequencer.
     pub(super) gather: Option<Arc<Gather>>,
-    /// The cluster that takes transactions; `None` on a node that follows.
+    /// Reports the cluster that accepts transactions; `None` on a full or light node.
     pub(super) cluster: Option<Recipient<GetCluster>>,
-    /// Hear how the disk is.
+    /// Recipients of disk health changes.
     pub(super) disk: Vec<Recipient<DiskHealthChanged>>,
     pub(super) engine_metrics: engine::Metrics,
 }
 
-impl Outside {
-    /// Opens the engine, the record of events, the peer-to-peer network and the snapshots. A sequencer that
-    /// `catches_up` needs every block, and takes no snapshot.
+impl Resources {
+    /// Opens the engine, the event journal, the peer-to-peer network and the snapshots.
+    ///
+    /// `catches_up` disables snapshots, because a restored sequencer needs every block.
     ///
     /// # Errors
     ///
-    /// What is refused, damaged or in use.
+    /// Returns an error if a resource is misconfigured, damaged or in use.
     pub(super) async fn open(
         config: Config,
         genesis: Genesis,
@@ -112,8 +114,8 @@ impl Outside {
         let network_metrics = p2p::Metrics::default();
         let (network, network_config) =
             open_network(&config, &genesis, &signer, network_metrics.clone()).await?;
-        let is_whole = app::keeps_state_in_store(&config.settings.text("engine.kind"));
-        let snapshots = match is_whole && has_engine && !catches_up {
+        let state_in_store = app::keeps_state_in_store(&config.settings.text("engine.kind"));
+        let snapshots = match state_in_store && has_engine && !catches_up {
             true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
             false => None,
         };
@@ -126,7 +128,7 @@ impl Outside {
         disk_metrics.register(registry.registry());
         let outside = Self {
             limits,
-            kept: snapshots.as_ref().map(|plan| plan.snapshots.clone()),
+            snapshot_files: snapshots.as_ref().map(|plan| plan.snapshots.clone()),
             config,
             genesis,
             store,
@@ -143,17 +145,18 @@ impl Outside {
         Ok((outside, ForActors { execution, network, network_config, snapshots }))
     }
 
-    /// Binds all ports: before the actors, so that a port in use is named before anything is produced or followed.
+    /// Binds all ports. Call this before starting the actors, so that a port conflict is reported before any
+    /// block is produced or synced.
     ///
     /// # Errors
     ///
-    /// As `Ports::bind`.
+    /// Returns an error if `Ports::bind` fails.
     pub(super) async fn bind(&mut self) -> Result<Ports, ExitError> {
         let Self { config, app, limits, rpc_metrics, registry, .. } = self;
         Ports::bind(config, app.as_ref(), *limits, rpc_metrics, registry).await
     }
 
-    /// What the page shows of any node.
+    /// Returns the details for the node's web page that all kinds of node have.
     pub(super) fn about(&self) -> rpc::About {
         let config = &self.config;
         rpc::About {
@@ -167,7 +170,7 @@ impl Outside {
         }
     }
 
-    /// Serves the ports, watches the disk, and reports to the log and the service manager.
+    /// Starts the servers, the disk watch, and the status reports to the log and the service manager.
     pub(super) fn serve(self, ports: Ports, running: Running, servers: &mut Servers) -> Reports {
         let Self { config, genesis, store, signer, app, registry, view, .. } = self;
         let Running { condition, position, net_info, about, intake, gather, cluster, disk, engine_metrics } =
@@ -204,10 +207,10 @@ impl Outside {
         });
         ports.serve(rpc_parts, kv, app, &intake, servers);
         let watch = disk::Config {
-            relief: self.kept.map(snapshots::relief),
+            relief: self.snapshot_files.map(snapshots::relief),
             directory: config.files.data().to_owned(),
             min_free: config.min_free_disk,
-            reserve: RESERVE,
+            reserve: RESERVE_BYTES,
             interval: Duration::from_secs(1),
         };
         DiskWatch::start(watch, disk, self.disk_metrics);
@@ -215,17 +218,17 @@ impl Outside {
     }
 }
 
-/// A witness and a light node execute nothing.
+/// Returns whether the node executes blocks. Witnesses and light nodes do not.
 fn has_engine(config: &Config) -> bool {
     !config.raft.witness && !config.node.light
 }
 
-/// How large the records of this node grow.
+/// Returns the rotation settings of the audit files.
 pub(super) fn rotation(config: &Config) -> Rotation {
     Rotation { max_bytes: config.audit.max_bytes, keep: config.audit.keep }
 }
 
-/// Opens the peer-to-peer network, where it is on, and says how its actor is to behave.
+/// Opens the peer-to-peer network if it is enabled, and returns it with its actor's configuration.
 async fn open_network(
     config: &Config,
     genesis: &Genesis,
@@ -243,7 +246,7 @@ async fn open_network(
     Ok((Some(parts), Some(network.for_actor(&key, signer.clone()))))
 }
 
-/// Opens the record of events and starts to write it, on a thread of its own.
+/// Opens the event journal and starts its actor on a dedicated thread.
 fn open_journal(
     files: &Home,
     rotation: Rotation,
@@ -254,7 +257,7 @@ fn open_journal(
     let journal = Journal::open(&path, rotation, reader, now, metrics.clone());
     let journal = journal.map_err(|error| ExitError::retry_later(format!("{}: {error}", path.display())))?;
     let journal = Journal::start_in_arbiter(&actix_rt::Arbiter::new().handle(), |ctx| {
-        ctx.set_mailbox_capacity(JOURNAL);
+        ctx.set_mailbox_capacity(JOURNAL_MAILBOX);
         journal
     });
     Ok((journal, metrics))

@@ -1,4 +1,4 @@
-//! The ports of a node and what is served on them, the same for every kind of node.
+//! Binds a node's network ports and runs its HTTP servers, for every kind of node.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,26 +19,28 @@ use crate::metrics;
 use crate::rpc::serve::{BindError, Listener};
 use crate::rpc::{self, Limits};
 
-/// What the servers may take at the end, all together.
+/// Timeout for all servers to finish during shutdown.
 const END_WITHIN: Duration = Duration::from_secs(2);
 
-/// The bound ports of a node, before anything is answered there.
+/// The bound ports of a node, before any request is served.
 #[derive(Debug)]
 pub(super) struct Ports {
     kv: Option<(Listener, Handle)>,
     rpc: Listener,
     metrics: Option<(Listener, Limits)>,
-    /// The app's own.
+    /// The listener of the app's own server.
     app: Option<Listener>,
 }
 
 impl Ports {
-    /// Binds what the configuration names and makes the counters of the ports visible. Ports come
-    /// before actors: a taken one is named before anything was produced or followed.
+    /// Binds the configured addresses and registers their metrics.
+    ///
+    /// Ports are bound before the actors start, so that a port conflict is reported before any block is
+    /// produced or synced.
     ///
     /// # Errors
     ///
-    /// The address that is taken or cannot be bound, to be tried again later.
+    /// Returns a retryable error if an address is in use or cannot be bound.
     pub(super) async fn bind(
         config: &Config,
         app: Option<&Opened>,
@@ -53,7 +55,7 @@ impl Ports {
         let kv = match &config.kv.listen {
             Some(address) => {
                 let (threads, address) = (intake_threads().map_err(ExitError::retry_later)?, address.clone());
-                // A socket belongs to the runtime that made it.
+                // Bind on the intake runtime, because a socket belongs to the runtime that created it.
                 let bound = threads.spawn(async move { Listener::bind(&address, limits, kv).await });
                 Some((bound.await.map_err(ExitError::other)?.map_err(later)?, threads))
             }
@@ -77,7 +79,7 @@ impl Ports {
         Ok(Self { kv, rpc, metrics, app })
     }
 
-    /// Answers on all of them from now on; `kv` takes transactions, where the node has an engine.
+    /// Starts serving on all ports. `kv` accepts transactions, and is `None` if the node has no engine.
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,
@@ -120,16 +122,17 @@ impl Ports {
     }
 }
 
-/// Starts the threads that serve posts, one for two cores. Apart from Raft's, a flood delays no heartbeat.
+/// Starts the runtime that serves posted transactions, with one thread per two cores. It is separate from
+/// Raft's runtime, so that a flood of posts cannot delay heartbeats.
 fn intake_threads() -> std::io::Result<Handle> {
     let count = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 4));
     let runtime =
         Builder::new_multi_thread().worker_threads(count).thread_name("intake").enable_all().build()?;
-    // They end with the process, as those of the actors.
+    // Like the actors' threads, these threads run until the process exits.
     Ok(std::mem::ManuallyDrop::new(runtime).handle().clone())
 }
 
-/// What runs until the node is told to stop.
+/// The server tasks, which run until the node stops.
 #[derive(Debug)]
 pub(super) struct Servers {
     closing: watch::Sender<bool>,
@@ -141,7 +144,7 @@ impl Servers {
         Self { closing: watch::channel(false).0, running: Vec::new() }
     }
 
-    /// Runs one more, which gets what completes when it is to end.
+    /// Spawns a server. The server is given a future that completes when it must shut down.
     pub(super) fn add<F>(&mut self, server: impl FnOnce(Closed) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -149,12 +152,12 @@ impl Servers {
         self.running.push(tokio::spawn(server(closed(self.closing.subscribe()))));
     }
 
-    /// Tells them to take nothing new.
+    /// Signals all servers to stop accepting requests.
     pub(super) fn close(&self) {
         let _ = self.closing.send(true);
     }
 
-    /// Waits for their end, for a while.
+    /// Waits up to `END_WITHIN` for the servers to finish.
     pub(super) async fn end(self) {
         let _ = tokio::time::timeout(END_WITHIN, futures::future::join_all(self.running)).await;
     }

@@ -1,4 +1,4 @@
-//! How the actors of a member behave, from its configuration.
+//! Derives the configuration of a member's actors from the node configuration.
 
 use std::time::Duration;
 
@@ -21,10 +21,10 @@ use crate::config::celestia::celestia_config;
 use crate::kv_http;
 use crate::wiring::Settings;
 
-/// Bytes of log records that are kept at the most; block bodies are not among them.
+/// Maximum bytes of Raft log entries to keep, excluding block bodies.
 const LOG_BYTES: u64 = 256 << 20;
 
-/// The price per gas in `da.submit_options`; empty: the DA node chooses.
+/// Returns the gas price from `da.submit_options`, or an empty string if the DA node chooses the price.
 fn gas_price(config: &Config) -> String {
     let options = celestia_config(config).map(|config| config.submit_options).unwrap_or_default();
     if options.gas_price > 0.0 { options.gas_price.to_string() } else { String::new() }
@@ -115,13 +115,14 @@ pub(super) fn settings(
                 None => config.da.batching,
             },
             max_bytes: config.da.max_blob_bytes,
-            // Headers are small: a fast chain makes thousands while one submission gets into a block. DA says when it is too many.
+            // A fast chain produces thousands of small headers during one submission. The DA node reports an
+            // error if a submission has too many.
             max_blobs: 4_096,
             interval: (config.da.block_time / 4).max(Duration::from_millis(100)),
             da_block_time: config.da.block_time,
             submit_within: config.da.request_timeout + Duration::from_secs(2),
             reply_within,
-            // The DA node may be a few blocks behind its network.
+            // The DA node may lag a few blocks behind its network.
             pool_blocks: config.da.pool_blocks.saturating_add(3),
             gas_price: gas_price(config),
         },
@@ -144,7 +145,7 @@ pub(super) fn settings(
             settings: common_settings(config, agreement),
             disk_limit: (config.raft.election_timeout_max * 3).max(Duration::from_millis(500)),
             stalled_after: (config.node.block_time * 10).max(config.raft.election_timeout_max * 10),
-            // One call that hangs, and a few DA blocks that are full, are no outage.
+            // A single hanging call or a few full DA blocks do not count as an outage.
             da_limit: (config.da.block_time * 5).max(config.da.request_timeout),
             da_every: config.da.block_time.max(Duration::from_secs(1)),
             ..supervisor::Config::default()
@@ -167,25 +168,30 @@ pub(super) fn settings(
     }
 }
 
-/// The largest transaction that is taken when it is forced. A block with it fits into a blob, and into what
-/// every member can read: anybody may put one on DA, and a block that reaches nobody would end the chain.
+/// Returns the maximum size of a forced transaction.
 ///
-/// Full nodes of ev-node demand whatever fits into a blob, so no more is left out than a block's signature and frame
-/// take: well below a kilobyte, but for the name of the chain.
+/// A block with such a transaction must fit into a blob and into a message between members. Anyone can post a
+/// forced transaction, and a block that cannot be replicated would halt the chain.
+///
+/// ev-node's full nodes expect every forced transaction that fits into a blob. The limit therefore subtracts
+/// only the chain id and 1 KiB for the block's signature and framing.
 pub(super) fn largest_forced(max_blob_bytes: usize, chain_id: &str) -> usize {
     max_blob_bytes.saturating_sub(FORCED_OVERHEAD + chain_id.len()).min(MAX_BLOCK_BYTES)
 }
 
 const FORCED_OVERHEAD: usize = 1 << 10;
 
-/// A hash over the settings in which the members of a cluster must agree: blobs would go to another
-/// place, or a transaction be taken for new (hazard D11). `block.max_bytes` is not among them: blocks
-/// of any size are understood, and whoever differs in these settings is not chosen to lead. A witness
-/// needs none of them, and nobody compares its hash with theirs.
+/// Hashes the settings that must be equal on all members. A member with a different hash is not chosen as
+/// leader.
+///
+/// With different values, a new leader would post blobs to another namespace or treat a duplicate transaction
+/// as new (hazard D11). `block.max_bytes` is excluded, because members accept blocks regardless of that
+/// setting. A witness uses none of these settings, so its hash is never compared.
 fn common_settings(config: &Config, agreement: &str) -> Hash {
     let Config { da, replay_window, engine, .. } = config;
     let mut text = format!("{}\n{}\n{replay_window}", da.namespace, da.data_namespace);
-    // Said only where it is not the usual, so that members of an older version agree.
+    // Append optional values only if they differ from the default, so that older versions compute the same
+    // hash.
     if engine.kv_roots == Roots::Testapp {
         text.push_str("\ntestapp");
     }

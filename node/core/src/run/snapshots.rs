@@ -1,4 +1,4 @@
-//! The snapshots of a running node's engine.
+//! Configures the state snapshots of a running node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use crate::config::Config;
 use crate::disk::Relief;
 use crate::exit::ExitError;
 
-/// Where snapshots are kept, and when one is taken.
+/// Opens the snapshot directory and returns the snapshot schedule.
 ///
 /// # Errors
 ///
-/// When the directory cannot be read.
+/// Returns an error if the directory cannot be read.
 pub(super) fn plan(
     config: &Config,
     genesis: &Genesis,
@@ -26,20 +26,20 @@ pub(super) fn plan(
     signer: &Signer,
 ) -> Result<SnapshotPlan, ExitError> {
     let path = config.files.snapshots();
-    // Production stops below `disk.min_free`: a snapshot leaves twice as much.
+    // Production stops below `disk.min_free`, so a snapshot must leave twice that much space free.
     let files = Directory::new(&path, config.min_free_disk.saturating_mul(2));
     let opened = Snapshots::open(Arc::new(files), genesis.hash(), config.snapshot.keep);
     let snapshots = opened.map_err(|error| ExitError::retry_later(format!("{}: {error}", path.display())))?;
     Ok(SnapshotPlan::new(snapshots, store.clone(), signer.clone(), config.snapshot.interval))
 }
 
-/// Removes snapshots, the oldest first, while the disk has too little room.
-pub(super) fn relief(kept: Snapshots) -> Relief {
-    let removed = move || Ok(kept.make_room()?.map(|height| format!("the snapshot of height {height}")));
+/// Returns a callback that removes snapshots, oldest first, when disk space is low.
+pub(super) fn relief(snapshot_files: Snapshots) -> Relief {
+    let removed = move || Ok(snapshot_files.make_room()?.map(|height| format!("the snapshot of height {height}")));
     Relief(Arc::new(removed))
 }
 
-/// When the engine continues from a snapshot of another node.
+/// Returns the conditions for downloading a snapshot from another node, or `None` if downloads are disabled.
 pub(super) fn config(config: &Config, reply_within: Duration) -> Option<snapshots::Config> {
     let min_gain = config.snapshot.join_blocks;
     let reply_within = reply_within.max(snapshots::Config::default().reply_within);

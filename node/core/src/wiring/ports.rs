@@ -1,5 +1,5 @@
-//! What can be said to each actor: the messages it handles, one address for each, so that a test can put another
-//! actor in its place.
+//! The ports of each actor. A port is the `Recipient` for one message type, so a test can substitute any
+//! actor that handles the same messages.
 
 use std::fmt;
 
@@ -32,7 +32,7 @@ use baton_messages::signer::{
 use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, Shutdown};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 
-/// The ports of an actor: for each message, where it goes.
+/// Defines a struct with one `Recipient` per message type.
 macro_rules! ports {
     ($(#[$doc:meta])* $name:ident { $($port:ident: $message:ty,)* } $(and { $(#[$about:meta])* $other:ident: $type:ty, })?) => {
         $(#[$doc])*
@@ -43,7 +43,7 @@ macro_rules! ports {
         }
 
         impl $name {
-            /// The ports of an actor that handles all of it.
+            /// Returns the ports of an actor that handles all of these messages.
             pub fn of<A>(actor: &Addr<A>) -> Self
             where
                 A: $(Hears<$message> +)*
@@ -55,7 +55,7 @@ macro_rules! ports {
 }
 
 ports! {
-    /// What can be said to an engine.
+    /// The ports of the engine actor.
     EnginePorts {
         init_chain: InitChain,
         position: GetPosition,
@@ -65,13 +65,13 @@ ports! {
         rollback: Rollback,
         set_final: SetFinal,
     } and {
-        /// Takes transactions into the engine's own pool, where it has one.
+        /// Adds transactions to the engine's own pool, if it has one.
         pool: Option<Recipient<SubmitTxs>>,
     }
 }
 
 ports! {
-    /// What can be said to a sequencer.
+    /// The ports of the sequencer.
     SequencerPorts {
         submit_txs: SubmitTxs,
         post_txs: PostTxs,
@@ -86,7 +86,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to Raft.
+    /// The Raft actor's ports for block production.
     RaftPorts {
         propose: ProposeBlock,
         settle: Settle,
@@ -96,7 +96,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to Raft about the cluster.
+    /// The Raft actor's ports for cluster management.
     ClusterPorts {
         view: GetCluster,
         change: ChangeMembers,
@@ -115,7 +115,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to a signer.
+    /// The ports of the signer.
     SignerPorts {
         check_guard: CheckGuard,
         note_signed: NoteSigned,
@@ -128,7 +128,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to a DA adapter.
+    /// The ports of the DA adapter.
     DaPorts {
         submit: SubmitBlobs,
         get: GetBlobs,
@@ -137,7 +137,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to the peer-to-peer actor.
+    /// The ports of the peer-to-peer actor.
     P2pPorts {
         publish: PublishBlock,
         publish_tail: PublishTail,
@@ -151,7 +151,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to a supervisor.
+    /// The ports of the supervisor.
     SupervisorPorts {
         leadership: LeadershipChanged,
         term_applied: TermApplied,
@@ -176,7 +176,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to a syncer.
+    /// The ports of the syncer.
     SyncerPorts {
         applied: Applied,
         term_applied: TermApplied,
@@ -184,7 +184,7 @@ ports! {
 }
 
 ports! {
-    /// What can be said to a peer-to-peer actor by a node that follows.
+    /// The peer-to-peer actor's ports that a full or light node syncs through.
     PeerPorts {
         head: FetchHead,
         headers: FetchHeaders,
@@ -193,7 +193,7 @@ ports! {
     }
 }
 
-/// An actor that hears a message, wherever it runs.
+/// An actor that handles the message `M`, regardless of its context type.
 pub trait Hears<M>: Actor<Context: ToEnvelope<Self, M>> + Handler<M>
 where
     M: Message + Send + 'static,
@@ -218,12 +218,12 @@ where
     actor.clone().recipient()
 }
 
-/// Puts something between an actor and those who talk to it: it is given the ports of the real one
-/// and returns those that the others get.
+/// An interceptor for an actor's messages. The function receives the real actor's ports and returns the ports
+/// that senders use instead.
 pub struct Between<T>(pub Box<dyn FnOnce(T) -> T>);
 
 impl<T> Between<T> {
-    /// By this function.
+    /// Creates an interceptor from a function.
     pub fn new(between: impl FnOnce(T) -> T + 'static) -> Self {
         Self(Box::new(between))
     }

@@ -1,4 +1,4 @@
-//! The actors of one reign, wired again for every grant.
+//! Wires the producers: the DA submitter, the executor and the reaper. They are created anew for every grant.
 
 use actix::{Actor, Addr, Context, Recipient};
 use actix_rt::Arbiter;
@@ -20,10 +20,11 @@ use super::{
     SupervisorPorts, Threads,
 };
 
-/// Hints of the long-lived actors wait here at the most; the bounds are in the protocols.
+/// Mailbox capacity of the long-lived actors. The actual limits on queued work are enforced by the actors'
+/// protocols.
 const MAILBOX: usize = 1024;
 
-/// What the producers of one node are wired with, again for every grant.
+/// The dependencies from which a node's producers are created for each grant.
 pub(super) struct Producers {
     pub(super) world: World,
     pub(super) reader: Reader,
@@ -41,8 +42,9 @@ pub(super) struct Producers {
 }
 
 impl Producers {
-    /// From the last stage to the first: a consumer starts before its producer. DA submitter, executor and reaper that are
-    /// `given` take the places of the real ones.
+    /// Returns the producers in start order, in which each consumer precedes the actor that feeds it.
+    ///
+    /// `given` holds optional replacements for the DA submitter, the executor and the reaper.
     pub(super) fn stages(
         &self,
         given: [Option<Producer>; 3],
@@ -127,7 +129,7 @@ impl Producers {
     }
 }
 
-/// A producer that is made anew for every grant.
+/// Creates a producer whose actor is built by `make` for every grant.
 pub fn producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
     A: Actor<Context = Context<A>>,
@@ -135,7 +137,8 @@ where
     Producer::new(name, move |StartProducing { grant }| child::spawn(name, |_| make(grant)).1)
 }
 
-/// As [`finishing_producer`], of an actor that also checks again when something changed that it may wait for.
+/// Like [`finishing_producer`], but the actor also receives `CheckAgain` when a condition that it may be
+/// waiting for changes.
 pub fn checking_producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
     A: Hears<StopProducing> + Hears<CheckAgain> + Actor<Context = Context<A>>,
@@ -146,7 +149,7 @@ where
     })
 }
 
-/// As [`producer`], of an actor that makes its last block when it is asked to.
+/// Like [`producer`], but the actor also receives `StopProducing`, so that it can finish its last block.
 pub fn finishing_producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
     A: Hears<StopProducing> + Actor<Context = Context<A>>,
@@ -163,7 +166,7 @@ pub(crate) fn context<A: Actor<Context = Context<A>>>() -> Context<A> {
     context
 }
 
-/// Starts an actor that may block: on an arbiter of its own, or in place.
+/// Starts an actor that may block, either on its own arbiter or on the current thread.
 pub(crate) fn start_blocking<A>(threads: Threads, make: impl FnOnce() -> A + Send + 'static) -> Addr<A>
 where
     A: Actor<Context = Context<A>>,

@@ -1,4 +1,5 @@
-//! How a node starts: addresses first, actors second, so that each can be given the addresses of all others.
+//! Starts the actors of a member. Addresses are created before the actors, so that each actor can be given
+//! the addresses of all others.
 
 use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::da::Da;
@@ -26,7 +27,7 @@ use super::{
 use crate::witness::Absent;
 
 impl Wiring {
-    /// Starts the actors. Must be called in a `LocalSet`, or on an actix `System`'s thread.
+    /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
     #[must_use]
     pub fn start(self) -> Node {
         let Self { settings, metrics, parts, .. } = self;
@@ -40,7 +41,7 @@ impl Wiring {
         let supervisor_ctx = context::<Supervisor>();
         let (sequencer, raft) = (sequencer_ctx.address(), raft_ctx.address());
         let supervisor = between(self.supervisor, SupervisorPorts::of(&supervisor_ctx.address()));
-        let is_swapped = self.syncer.is_some();
+        let is_syncer_replaced = self.syncer.is_some();
         let syncer = self.syncer.unwrap_or_else(|| SyncerPorts::of(&syncer_ctx.address()));
 
         let engine = match self.engine {
@@ -65,7 +66,8 @@ impl Wiring {
         let timekeeper =
             context::<Timekeeper>().run(Timekeeper::new(metrics.timekeeper.clone(), world.clone()));
         let p2p = p2p.zip(settings.p2p.clone()).map(|(parts, config)| {
-            // A member takes blocks from the log only: the actor judges gossip by the store.
+            // A member receives blocks only through the Raft log, so the p2p actor validates gossip against
+            // the store.
             let links = p2p::Links { members: Some(port(&raft)), ..p2p::Links::default() };
             let (metrics, world, reader) = (metrics.p2p.clone(), world.clone(), reader.clone());
             let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
@@ -74,7 +76,7 @@ impl Wiring {
                 P2p::new(config, links, metrics, world, reader, parts).serving(shelf)
             })
         });
-        // Every member reads ahead: whoever leads next has what is due at hand.
+        // Every member reads forced transactions ahead, so that a new leader already has those that are due.
         let inbox = settings.inbox.clone().filter(|_| reads_da).map(|config| {
             let links = inbox::Links { get: da.get.clone(), head: da.head.clone() };
             let every = config.da_block_time;
@@ -114,7 +116,7 @@ impl Wiring {
             signer: producers.signer.clone(),
             da: producers.da.clone(),
             p2p: producers.p2p.clone(),
-            // Leadership first, then the clients that wait, then the log.
+            // Hand off leadership first, then reply to waiting clients, then stop Raft.
             shutdown: [supervisor.shutdown.clone(), port(&sequencer), port(&raft)]
                 .into_iter()
                 .chain(p2p.as_ref().map(port))
@@ -162,7 +164,7 @@ impl Wiring {
             reader.clone(),
             store.queue(),
         ));
-        if !is_swapped {
+        if !is_syncer_replaced {
             let followed = [supervisor.followed.clone(), port(&sequencer)];
             let followed = followed.into_iter().chain(p2p.as_ref().map(port)).collect();
             let trouble = supervisor.execution_trouble.clone();
@@ -201,11 +203,11 @@ fn between<T>(given: Option<Between<T>>, real: T) -> T {
     }
 }
 
-/// The engine's actor, or what stands in its place.
+/// Handles to the engine actor or its replacement.
 struct StartedEngine {
     ports: EnginePorts,
     state: StatePorts,
-    /// Exchanges hints with the engines of other members.
+    /// The engine actor, if it exchanges built blocks (hints) with the engines of other members.
     hinted: Option<Addr<Engine>>,
     shutdown: Option<Recipient<Shutdown>>,
 }
@@ -251,7 +253,7 @@ fn start_signer(
     SignerPorts::of(&start_blocking(threads, move || Signer::open(config, parts, &progress)))
 }
 
-/// The links of a member's syncer.
+/// Builds the links of a member's syncer.
 fn syncer_links(
     node: &Node,
     settings: &Settings,

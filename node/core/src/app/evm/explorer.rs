@@ -1,6 +1,6 @@
-//! What the explorer shows of an Ethereum chain: accounts, transfers, calls and logs.
+//! Explorer pages for an Ethereum chain: accounts, transfers, calls and logs.
 //!
-//! It asks the node's own JSON-RPC, without the network in between.
+//! The data comes from in-process calls to the node's own JSON-RPC API.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,43 +18,43 @@ use tokio::time::Instant;
 
 use crate::explorer::{Cell, Explorer, Part, Sheet, State, TXS, Table, path, reading, short};
 
-/// How long blocks are searched for an account's transactions, for one request.
-const SEARCH: Duration = Duration::from_millis(400);
-/// Blocks with transactions that are looked for at once.
-const BUSY: usize = 8;
-/// Transactions of an account that are shown at once.
+/// Time limit per request for searching blocks for an account's transactions.
+const SEARCH_TIME_LIMIT: Duration = Duration::from_millis(400);
+/// Number of non-empty blocks to find in one search step.
+const BLOCKS_PER_SEARCH_STEP: usize = 8;
+/// Number of an account's transactions per page.
 const ROWS: usize = 25;
-/// Characters of a call's data that are shown.
+/// Maximum number of call data characters to show.
 const DATA: usize = 1_000;
-/// Calls of a transaction that are shown.
+/// Maximum number of calls to show per transaction.
 const CALLS: usize = 200;
 
 /// The hashes of `Transfer(address,address,uint256)` and `Approval(address,address,uint256)`.
 const TRANSFER: &str = "0xddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
 const APPROVAL: &str = "0x8c5be1e5ebec7d5bd14f71427d1e84f3dd0314c0f7b2291e5b200ac8c7c3b925";
 
-/// The Ethereum chain of this node.
+/// The explorer for this node's Ethereum chain.
 pub(super) struct Accounts {
     pub(super) api: Api,
     pub(super) reader: Reader,
 }
 
 impl Accounts {
-    /// The answer to a request; null where there is none.
-    async fn ask(&self, method: &str, params: Value) -> Value {
+    /// Calls a JSON-RPC method, and returns null if the call has no result.
+    async fn query(&self, method: &str, params: Value) -> Value {
         self.api.answer(method, params).await.unwrap_or_default()
     }
 
     async fn block_at(&self, height: Height) -> Value {
-        self.ask("eth_getBlockByNumber", json!([format!("{:#x}", height.0), true])).await
+        self.query("eth_getBlockByNumber", json!([format!("{:#x}", height.0), true])).await
     }
 
-    /// The path of a transaction with this Ethereum hash.
-    async fn place(&self, hash: &str) -> Option<String> {
-        let tx = self.ask("eth_getTransactionByHash", json!([hash])).await;
+    /// Returns the explorer path of the transaction with this Ethereum hash.
+    async fn tx_path(&self, hash: &str) -> Option<String> {
+        let tx = self.query("eth_getTransactionByHash", json!([hash])).await;
         let Some(height) = tx["blockNumber"].as_str().map(|_| number(&tx["blockNumber"])) else {
-            // It waits: the queue knows it by another hash.
-            let raw = self.ask("eth_getRawTransactionByHash", json!([hash])).await;
+            // The transaction is pending, and the queue identifies it by Baton's own hash.
+            let raw = self.query("eth_getRawTransactionByHash", json!([hash])).await;
             let raw = hex::decode(raw.as_str()?.strip_prefix("0x")?).ok()?;
             return Some(format!("tx/{}", Tx(raw.into()).hash()));
         };
@@ -65,15 +65,16 @@ impl Accounts {
         Some(format!("tx/{height}/{index}"))
     }
 
-    /// Transactions from or to an account, downwards from a height; then the height from which on all were seen.
+    /// Searches the blocks under `below`, newest first, for transactions from or to `address`. Returns the
+    /// table rows and the lowest height that was searched.
     async fn sent_or_received(&self, address: &str, mut below: Height) -> (Vec<Vec<Cell>>, Height) {
-        let until = Instant::now() + SEARCH;
+        let until = Instant::now() + SEARCH_TIME_LIMIT;
         let mut rows = vec![];
         while rows.len() < ROWS && Instant::now() < until && below > self.reader.initial_height() {
             let reader = self.reader.clone();
-            let Ok((busy, seen)) = reading(move || next_busy(&reader, below, until)).await else { break };
+            let Ok((non_empty, seen)) = reading(move || next_non_empty(&reader, below, until)).await else { break };
             below = seen;
-            for height in busy {
+            for height in non_empty {
                 let block = self.block_at(height).await;
                 let txs = block["transactions"].as_array().into_iter().flatten();
                 let is_of =
@@ -91,15 +92,15 @@ impl Accounts {
     }
 
     async fn account(&self, address: &str, before: Option<Height>) -> Sheet {
-        let ask = async |method| self.ask(method, json!([address, "latest"])).await;
-        let code = ask("eth_getCode").await;
+        let query = async |method| self.query(method, json!([address, "latest"])).await;
+        let code = query("eth_getCode").await;
         let bytes = code.as_str().map_or(0, |code| code.len().saturating_sub(2) / 2);
         let fields = vec![
             ("Address".to_owned(), Cell::code(address)),
-            ("Balance".to_owned(), Cell::text(format!("{} ether", ether(&ask("eth_getBalance").await)))),
+            ("Balance".to_owned(), Cell::text(format!("{} ether", ether(&query("eth_getBalance").await)))),
             (
                 "Transactions sent".to_owned(),
-                Cell::text(number(&ask("eth_getTransactionCount").await).to_string()),
+                Cell::text(number(&query("eth_getTransactionCount").await).to_string()),
             ),
             (
                 "Code".to_owned(),
@@ -122,9 +123,9 @@ impl Accounts {
         Sheet { title: title.to_owned(), fields, tables: vec![table], live: false, go: None }
     }
 
-    /// Which contracts a transaction has called, in order.
+    /// Renders the contract calls that a transaction made, in order.
     async fn calls(&self, hash: &str) -> Option<Sheet> {
-        let trace = self.ask("debug_traceTransaction", json!([hash, {"tracer": "callTracer"}])).await;
+        let trace = self.query("debug_traceTransaction", json!([hash, {"tracer": "callTracer"}])).await;
         trace.as_object()?;
         let mut rows = vec![];
         let mut next = vec![(0, &trace)];
@@ -161,7 +162,7 @@ impl Explorer for Accounts {
     fn block<'a>(&'a self, block: &'a Block, from: usize) -> BoxFuture<'a, Option<Part>> {
         async move {
             let shown = self.block_at(block.height()).await;
-            // Not executed yet.
+            // The result is null until the block is executed.
             shown.as_object()?;
             let txs = shown["transactions"].as_array().into_iter().flatten();
             let txs: HashMap<&str, &Value> = txs.map(|tx| (text(tx, "hash"), tx)).collect();
@@ -196,8 +197,8 @@ impl Explorer for Accounts {
     fn tx<'a>(&'a self, _: Option<Height>, tx: &'a Tx) -> BoxFuture<'a, Part> {
         async move {
             let hash = eth_hash(tx);
-            let shown = self.ask("eth_getTransactionByHash", json!([hash])).await;
-            let receipt = self.ask("eth_getTransactionReceipt", json!([hash])).await;
+            let shown = self.query("eth_getTransactionByHash", json!([hash])).await;
+            let receipt = self.query("eth_getTransactionReceipt", json!([hash])).await;
             let mut fields = vec![("Ethereum hash".to_owned(), Cell::code(&hash))];
             if shown.is_null() {
                 return Part { fields, tables: vec![] };
@@ -242,10 +243,10 @@ impl Explorer for Accounts {
             match hex::decode(&name[2..]).ok()?.len() {
                 20 => Some(path(&[b"account", name.as_bytes()])),
                 32 => {
-                    let block = self.ask("eth_getHeaderByHash", json!([name])).await;
+                    let block = self.query("eth_getHeaderByHash", json!([name])).await;
                     match block["number"].as_str() {
                         Some(_) => Some(format!("block/{}", number(&block["number"]))),
-                        None => self.place(&name).await,
+                        None => self.tx_path(&name).await,
                     }
                 }
                 _ => None,
@@ -270,23 +271,23 @@ impl Explorer for Accounts {
     }
 }
 
-/// The next blocks with transactions below a height, and how far down that was.
-fn next_busy(
+/// Returns the next non-empty blocks under `below`, and the lowest height that was searched.
+fn next_non_empty(
     reader: &Reader,
     mut below: Height,
     until: Instant,
 ) -> Result<(Vec<Height>, Height), StoreError> {
-    let mut busy = vec![];
-    while busy.len() < BUSY && Instant::now() < until && below > reader.initial_height() {
+    let mut non_empty = vec![];
+    while non_empty.len() < BLOCKS_PER_SEARCH_STEP && Instant::now() < until && below > reader.initial_height() {
         below = below.previous();
         match reader.block(below)? {
             Some(block) if block.txs().is_empty() => {}
-            Some(_) => busy.push(below),
-            // Older blocks are not kept here.
-            None => return Ok((busy, reader.initial_height())),
+            Some(_) => non_empty.push(below),
+            // This node does not keep older blocks.
+            None => return Ok((non_empty, reader.initial_height())),
         }
     }
-    Ok((busy, below))
+    Ok((non_empty, below))
 }
 
 fn eth_hash(tx: &Tx) -> String {
@@ -317,7 +318,7 @@ fn account(address: &str) -> Cell {
     }
 }
 
-/// From, to, amount and kind of a transaction.
+/// Returns the cells for a transaction's sender, recipient, amount and kind.
 fn transfer(tx: &Value) -> [Cell; 4] {
     let data = text(tx, "input");
     let what = match (tx["to"].is_null(), data.len()) {
@@ -332,7 +333,7 @@ fn transfer(tx: &Value) -> [Cell; 4] {
     [brief("from"), brief("to"), Cell::text(ether(&tx["value"])), what]
 }
 
-/// What contracts have logged. The two events that every token has are named.
+/// Renders a receipt's logs. The standard token events `Transfer` and `Approval` are decoded.
 fn logs(receipt: &Value) -> Option<Table> {
     let logs = receipt["logs"].as_array().filter(|logs| !logs.is_empty())?;
     let row = |log: &Value| {

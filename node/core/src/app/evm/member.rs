@@ -1,4 +1,4 @@
-//! The JSON-RPC of a member over HTTP: where a full node forwards transactions to.
+//! An HTTP client for a member's JSON-RPC server. Full nodes use it to forward transactions.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use reqwest::{Client, Url};
 
 use crate::exit::ExitError;
 
-/// How long a connection may take, and the whole request: the next member is tried then.
+/// Timeouts for connecting and for the whole request. After a timeout, the next member is tried.
 const DIAL_WITHIN: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// Most bytes of an answer: a hash, a number or an error.
-const MOST: usize = 1 << 20;
+/// Maximum response size, in bytes. A response holds only a hash, a number or an error.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-/// One URL of `eth.forward`.
+/// The client for one URL in `eth.forward`.
 pub(super) struct Upstream {
     url: Url,
     name: String,
@@ -27,11 +27,11 @@ pub(super) struct Upstream {
 }
 
 impl Upstream {
-    /// Prepares requests to a member; nothing is sent yet.
+    /// Creates a client for the member at `address`, without connecting.
     ///
     /// # Errors
     ///
-    /// The address is no URL.
+    /// Returns an error if `address` is not a valid URL.
     pub(super) fn new(address: &str) -> Result<Self, ExitError> {
         let name = credentials::shown(address);
         let refuse =
@@ -39,7 +39,8 @@ impl Upstream {
         let url = Url::parse(address).map_err(|error| refuse(&error))?;
         // A redirect would turn the request into a GET.
         let client = Client::builder().redirect(Policy::none()).connect_timeout(DIAL_WITHIN);
-        // Shorter than servers keep idle connections: a request on one that just closed would fail.
+        // Drop idle connections before the server does, because a request on a connection that was just
+        // closed would fail.
         let client = client.timeout(ANSWER_WITHIN).pool_idle_timeout(DIAL_WITHIN);
         let client = if is_local(&url) { client.no_proxy() } else { client };
         let client = client.build().map_err(|error| refuse(&error))?;
@@ -72,8 +73,8 @@ impl Upstream {
         }
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(lost)? {
-            if body.len() + chunk.len() > MOST {
-                return Err(NoAnswer::Lost(format!("the reply exceeds {MOST} bytes")));
+            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+                return Err(NoAnswer::Lost(format!("the reply exceeds {MAX_RESPONSE_BYTES} bytes")));
             }
             body.extend_from_slice(&chunk);
         }

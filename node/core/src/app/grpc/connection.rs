@@ -1,4 +1,7 @@
-//! One connection to an engine. It is never opened again by itself: behind a new one may be a new process without state.
+//! A single gRPC connection to an engine.
+//!
+//! It never reconnects automatically, because a new connection may reach a restarted engine that has lost its
+//! state.
 
 use std::fmt;
 use std::future::ready;
@@ -20,14 +23,14 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 
-/// Longest time for a connection.
+/// Timeout for connecting.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// Longest answer, in bytes, except for lists of transactions.
+/// Maximum response size, in bytes, except for lists of transactions.
 pub const LONGEST_ANSWER: usize = 4 << 20;
-/// The most of an engine's words in an error.
+/// Maximum number of characters quoted from an engine's error message.
 const LONGEST_REASON: usize = 500;
 
-/// Where an engine listens.
+/// The listen address of an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Address {
     /// `http://host:port`
@@ -81,50 +84,46 @@ impl FromStr for Address {
     }
 }
 
-/// Why a call has no result.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// Nobody listens.
+    /// The connection could not be established.
     #[error("cannot connect to the engine at {address}: {reason}")]
     NoConnection {
-        /// The engine.
         address: Address,
-        /// The error of the operating system.
+        /// The operating system's error message.
         reason: String,
     },
-    /// No answer in time. What the call did is unknown.
+    /// The call timed out. Its outcome is unknown.
     #[error("the engine at {address} did not reply to {method} within {within:?}")]
     Late {
-        /// The engine.
         address: Address,
         method: &'static str,
-        /// The limit.
+        /// The timeout.
         within: Duration,
     },
-    /// The connection ended before the answer. What the call did is unknown.
+    /// The connection closed before the response arrived. The outcome of the call is unknown.
     #[error("the connection to the engine at {address} broke during {method}: {reason}")]
     Lost {
-        /// The engine.
         address: Address,
         method: &'static str,
-        /// What went wrong.
+        /// The transport's error message.
         reason: String,
     },
-    /// The engine answered with an error.
+    /// The engine replied with an error.
     #[error("the engine at {address} refused {method} with {code:?}: {reason}")]
     Refused {
-        /// The engine.
         address: Address,
         method: &'static str,
         /// The gRPC code.
         code: Code,
-        /// The engine's words.
+        /// The engine's error message.
         reason: String,
     },
 }
 
 impl CallError {
-    /// The engine's gRPC code, if it answered.
+    /// Returns the gRPC status code if the engine replied.
     #[must_use]
     pub const fn code(&self) -> Option<Code> {
         match self {
@@ -133,7 +132,7 @@ impl CallError {
         }
     }
 
-    /// The engine does not have the method.
+    /// Returns whether the engine does not implement the method.
     #[must_use]
     pub fn is_unimplemented(&self) -> bool {
         self.code() == Some(Code::Unimplemented)
@@ -145,7 +144,7 @@ impl CallError {
 pub struct Connection {
     address: Address,
     channel: Channel,
-    /// Longest time for one call.
+    /// Timeout of one call.
     pub(super) within: Duration,
 }
 
@@ -156,7 +155,7 @@ fn shorten(text: &str) -> String {
     }
 }
 
-/// The innermost cause, which is the most specific.
+/// Returns the message of the innermost cause, which is the most specific.
 fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut cause = error;
     while let Some(deeper) = cause.source() {
@@ -165,7 +164,7 @@ fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     shorten(&cause.to_string())
 }
 
-async fn speak(
+async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     origin: &str,
 ) -> Result<Channel, String> {
@@ -179,11 +178,11 @@ async fn speak(
 }
 
 impl Connection {
-    /// Connects. Each call gets at most this long.
+    /// Connects to the engine. `within` is the timeout of each call.
     ///
     /// # Errors
     ///
-    /// `NoConnection`.
+    /// Returns `NoConnection` if connecting fails or times out.
     pub async fn open(address: &Address, within: Duration) -> Result<Self, CallError> {
         let connect = async {
             match address {
@@ -192,11 +191,11 @@ impl Connection {
                     let stream =
                         TcpStream::connect((name, *port)).await.map_err(|error| error.to_string())?;
                     stream.set_nodelay(true).map_err(|error| error.to_string())?;
-                    speak(stream, &address.to_string()).await
+                    handshake(stream, &address.to_string()).await
                 }
                 Address::Unix(path) => {
                     let stream = UnixStream::connect(path).await.map_err(|error| error.to_string())?;
-                    speak(stream, "http://unix").await
+                    handshake(stream, "http://unix").await
                 }
             }
         };
@@ -208,11 +207,12 @@ impl Connection {
         }
     }
 
-    /// Calls a method, named by its path.
+    /// Calls the method at `path`, and accepts a response of at most `longest` bytes.
     ///
     /// # Errors
     ///
-    /// `Late`, `Lost` and `Refused`.
+    /// Returns `Late` on a timeout, `Lost` if the connection breaks, and `Refused` if the engine replies with
+    /// an error.
     pub async fn call<Q, A>(&self, path: &'static str, request: Q, longest: usize) -> Result<A, CallError>
     where
         Q: Message + 'static,
@@ -228,7 +228,7 @@ impl Connection {
         match timeout(self.within, answer).await {
             Err(_) => Err(CallError::Late { address, method, within: self.within }),
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            // Only what was not sent by the engine has a cause.
+            // A status has a source only if it comes from the transport, not from the engine.
             Ok(Err(status)) => match std::error::Error::source(&status) {
                 Some(cause) => Err(CallError::Lost { address, method, reason: root_cause(cause) }),
                 None => {

@@ -1,7 +1,7 @@
-//! The engine: committed blocks in, state roots out, with another process doing the work.
+//! Implements `Execution` over gRPC: sends committed blocks to an external engine and receives state roots.
 //!
-//! What a lost answer did is never guessed. After a new connection the engine is located first (`standing`); only then
-//! it gets the next block.
+//! If a response is lost, the adapter never guesses the outcome of the call. On every new connection, it
+//! first determines the engine's position (module `standing`), and only then sends the next block.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,48 +23,48 @@ use tonic::Code;
 use tracing::{error, info};
 
 use super::connection::{Address, CallError, Connection, LONGEST_ANSWER};
-use super::record::{self, Head, Records, Sent, Standing};
+use super::record::{self, Head, Records, Sent, Position};
 
-/// The longest list of waiting transactions that is read, in bytes.
+/// Maximum size of a response with pending transactions, in bytes.
 const LONGEST_POOL: usize = 64 << 20;
-/// The longest state root, in bytes: it is in every header.
+/// Maximum size of a state root, in bytes. It is limited because every header contains a root.
 const LONGEST_ROOT: usize = 1 << 20;
 
-/// Where the engine is and what it gets.
+/// Settings of the connection to the engine.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where it listens.
+    /// The engine's listen address.
     pub address: Address,
-    /// Longest time for one call.
+    /// Timeout of one call.
     pub within: Duration,
-    /// Most bytes of transactions in a block, forced ones included.
+    /// Maximum bytes of transactions per block, including forced transactions.
     pub block_bytes: usize,
-    /// The beginning of the chain: an engine may lose that too.
+    /// The genesis parameters, kept to initialise the engine again if it loses its state.
     pub genesis: InitChain,
 }
 
-/// An engine that was located.
+/// A connection to an engine whose position is known.
 #[derive(Clone, Debug)]
-pub(super) struct Line {
+pub(super) struct Session {
     pub(super) connection: Connection,
     /// The state root before the first block.
     pub(super) first_root: StateRoot,
-    /// The engine reports its position and can go back.
+    /// Whether the engine reports its position and can roll back.
     pub(super) reports: bool,
-    /// Where it is.
-    pub(super) at: Standing,
-    /// Most gas of a block.
+    /// The engine's current position.
+    pub(super) at: Position,
+    /// The gas limit of a block.
     pub(super) max_gas: u64,
 }
 
-/// The engine.
+/// The adapter for an external gRPC engine.
 pub struct Remote {
     pub(super) config: Config,
     pub(super) records: Records,
-    pub(super) line: Option<Line>,
+    pub(super) session: Option<Session>,
 }
 
-/// What each failure of the store means.
+/// Converts a store error to an engine error.
 pub(super) fn failed(error: StoreError) -> EngineError {
     match error {
         StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
@@ -76,7 +76,7 @@ pub(super) fn unavailable(reason: impl ToString) -> EngineError {
     EngineError::Unavailable(reason.to_string())
 }
 
-/// A method that an engine need not have.
+/// Returns a default response if the engine does not implement an optional method.
 fn optional<T: Default>(answer: Result<T, CallError>) -> Result<T, CallError> {
     match answer {
         Err(error) if error.is_unimplemented() => Ok(T::default()),
@@ -84,7 +84,7 @@ fn optional<T: Default>(answer: Result<T, CallError>) -> Result<T, CallError> {
     }
 }
 
-/// A state root for people: some engines have long ones.
+/// Formats a state root for messages, and abbreviates it if it is long.
 pub(super) fn shown(root: &StateRoot) -> String {
     match root.0.len() {
         0 => "(empty)".to_owned(),
@@ -95,7 +95,7 @@ pub(super) fn shown(root: &StateRoot) -> String {
     }
 }
 
-/// A state root, if a header can hold it.
+/// Converts `bytes` to a state root, unless it is too long for a header.
 pub(super) fn root(bytes: bytes::Bytes) -> Result<StateRoot, EngineError> {
     match bytes.len() {
         length if length > LONGEST_ROOT => Err(unavailable(format!(
@@ -106,29 +106,29 @@ pub(super) fn root(bytes: bytes::Bytes) -> Result<StateRoot, EngineError> {
 }
 
 impl Remote {
-    /// An engine at this address. Nothing is sent before the first request.
+    /// Creates the adapter. It connects on the first request.
     #[must_use]
     pub fn new(config: Config, store: Arc<dyn Backend>) -> Self {
-        Self { config, records: Records::new(store), line: None }
+        Self { config, records: Records::new(store), session: None }
     }
 
-    /// The height before the first block.
+    /// Returns the height before the first block.
     pub(super) const fn before_first(&self) -> Height {
         self.config.genesis.initial_height.previous()
     }
 
-    /// The engine, connected and located.
-    async fn line(&mut self) -> Result<Line, EngineError> {
-        if let Some(line) = &self.line {
-            return Ok(line.clone());
+    /// Returns the current session. If there is none, connects and determines the engine's position.
+    async fn session(&mut self) -> Result<Session, EngineError> {
+        if let Some(session) = &self.session {
+            return Ok(session.clone());
         }
-        let line = self.open().await?;
-        info!(address = %self.config.address, height = line.at.height.0, reports = line.reports, "connected to the engine");
-        self.line = Some(line.clone());
-        Ok(line)
+        let session = self.open().await?;
+        info!(address = %self.config.address, height = session.at.height.0, reports = session.reports, "connected to the engine");
+        self.session = Some(session.clone());
+        Ok(session)
     }
 
-    async fn open(&self) -> Result<Line, EngineError> {
+    async fn open(&self) -> Result<Session, EngineError> {
         let connection =
             Connection::open(&self.config.address, self.config.within).await.map_err(unavailable)?;
         let first_root = self.begin(&connection).await?;
@@ -136,14 +136,15 @@ impl Remote {
         let max_gas = execution_info(&connection).await?;
         let (reports, at) = match self.reported(&connection, &first_root).await? {
             Some(at) => (true, at),
-            None => (false, self.search(&connection, &first_root).await?),
+            None => (false, self.probe_position(&connection, &first_root).await?),
         };
-        Ok(Line { connection, first_root, reports, at, max_gas })
+        Ok(Session { connection, first_root, reports, at, max_gas })
     }
 
-    /// Refuses an engine that cannot receive the largest block: such a block would stop the chain.
+    /// Checks that the engine can receive a block of the maximum size. Otherwise such a block would halt the
+    /// chain.
     async fn check_request_size(&self, connection: &Connection) -> Result<(), EngineError> {
-        // A frame around the transactions, and a state root.
+        // Leave room for the message framing and a state root.
         let bytes = self.config.block_bytes.saturating_add(64 << 10);
         let request = FilterTxsRequest {
             max_bytes: bytes as u64,
@@ -156,36 +157,38 @@ impl Remote {
                 "{error}: a block may have {bytes} bytes. Raise the engine's limit for received messages \
                  (Go: grpc.MaxRecvMsgSize, Python: grpc.max_receive_message_length)"
             ))),
-            // Such a transaction may be refused in any way.
+            // The probe is not a valid transaction, so any other refusal is acceptable.
             Ok(_) | Err(CallError::Refused { .. }) => Ok(()),
             Err(error) => Err(unavailable(error)),
         }
     }
 
-    /// A connection that was lost is of no use. One that works is kept: nothing else shows that it is the same process.
-    fn after(&mut self, error: &CallError) {
+    /// Drops the session if `error` shows that the connection is lost. A working connection is kept, because
+    /// it is the only evidence that the engine process has not restarted.
+    fn drop_session_if_lost(&mut self, error: &CallError) {
         if matches!(error, CallError::NoConnection { .. } | CallError::Lost { .. }) {
-            self.line = None;
+            self.session = None;
         }
     }
 
-    fn head_at(&self, line: &Line) -> Head {
+    fn head_at(&self, session: &Session) -> Head {
         Head {
             chain_id: self.config.genesis.chain_id.clone(),
-            first_root: line.first_root.0.clone(),
-            height: line.at.height.0,
-            root: line.at.root.0.clone(),
-            finalized: line.at.finalized.0,
+            first_root: session.first_root.0.clone(),
+            height: session.at.height.0,
+            root: session.at.root.0.clone(),
+            finalized: session.at.finalized.0,
             must_be_empty: false,
         }
     }
 
     async fn execute(&mut self, block: &Block) -> Result<Executed, EngineError> {
         let generation = self.records.generation();
-        let (height, hash, mut line) = (block.height(), block.hash(), self.line().await?);
+        let (height, hash, mut session) = (block.height(), block.hash(), self.session().await?);
         let recorded = self.records.executed(height).map_err(failed)?;
-        let (at, before) = (&line.at, StateRoot(block.header().app_hash.clone()));
-        // Without a record the answer was lost in a crash: the engine gives it again.
+        let (at, before) = (&session.at, StateRoot(block.header().app_hash.clone()));
+        // If the engine's last block has no record, a crash lost the response. Sending the block again
+        // returns the same root.
         let is_last = height == at.height && height > self.before_first();
         match recorded {
             Some(recorded) if is_last && recorded.block == hash => {
@@ -213,76 +216,78 @@ impl Remote {
             prev_state_root: before.0,
             tx_batch: Some(TxBatch::of(block.txs())),
         };
-        if !line.reports {
+        if !session.reports {
             let sent = Sent { block: hash.to_bytes(), request: Some(request.clone()) };
             self.records.put_sent(generation, height, &sent).map_err(failed)?;
         }
-        let root = match send(&line.connection, request).await {
+        let root = match send(&session.connection, request).await {
             Ok(answer) => root(answer.updated_state_root)?,
             Err(error) => {
-                // The outcome is unknown: request the position, where the engine reports one.
-                self.after(&error);
-                self.line = self.line.take().filter(|line| !line.reports);
+                // The outcome is unknown. If the engine reports its position, drop the session, so that the
+                // next call requests the position.
+                self.drop_session_if_lost(&error);
+                self.session = self.session.take().filter(|session| !session.reports);
                 return Err(unavailable(error));
             }
         };
-        let finalized = line.at.finalized.min(height);
-        line.at = Standing { height, root: root.clone(), finalized };
+        let finalized = session.at.finalized.min(height);
+        session.at = Position { height, root: root.clone(), finalized };
         if let Some(recorded) =
             recorded.filter(|recorded| recorded.block == hash && !recorded.has_root(&root))
         {
-            self.line = None;
-            return Err(self.other_state(&line.first_root, height, &root, recorded, line.reports)?);
+            self.session = None;
+            return Err(self.root_mismatch(&session.first_root, height, &root, recorded, session.reports)?);
         }
         let executed = record::Executed::of(hash, &root);
-        self.records.put(generation, &self.head_at(&line), Some(executed)).map_err(failed)?;
-        self.line = Some(line);
+        self.records.put(generation, &self.head_at(&session), Some(executed)).map_err(failed)?;
+        self.session = Some(session);
         Ok(Executed { height, hash, root, results: Arc::default() })
     }
 
-    /// Where the engine is now; it may have been restarted since the last request.
-    async fn look(&mut self) -> Result<Line, EngineError> {
-        let is_new = self.line.is_none();
-        let mut line = self.line().await?;
+    /// Returns the session with a refreshed position, because the engine may have restarted since the last
+    /// request.
+    async fn refresh_session(&mut self) -> Result<Session, EngineError> {
+        let is_new = self.session.is_none();
+        let mut session = self.session().await?;
         if is_new {
-            return Ok(line);
+            return Ok(session);
         }
-        let standing = match line.reports {
-            true => self.reported(&line.connection, &line.first_root).await,
-            false => execution_info(&line.connection).await.map(|_| Some(line.at.clone())),
+        let refreshed = match session.reports {
+            true => self.reported(&session.connection, &session.first_root).await,
+            false => execution_info(&session.connection).await.map(|_| Some(session.at.clone())),
         };
-        match standing {
+        match refreshed {
             Ok(Some(at)) => {
-                line.at = at;
-                self.line = Some(line.clone());
-                Ok(line)
+                session.at = at;
+                self.session = Some(session.clone());
+                Ok(session)
             }
-            // The next connection shows more.
+            // Reconnect, which determines the position from scratch.
             Ok(None) | Err(_) => {
-                self.line = None;
-                self.line().await
+                self.session = None;
+                self.session().await
             }
         }
     }
 
-    fn position_of(&self, line: &Line) -> Result<EnginePosition, EngineError> {
-        let Standing { height, root, finalized } = line.at.clone();
+    fn position_of(&self, session: &Session) -> Result<EnginePosition, EngineError> {
+        let Position { height, root, finalized } = session.at.clone();
         let recorded = self.records.executed(height).map_err(failed)?;
         let hash = recorded.filter(|recorded| recorded.has_root(&root)).map(|recorded| recorded.block);
         Ok(EnginePosition { height, hash, root, final_height: finalized })
     }
 
-    async fn go_back(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
-        let (generation, mut line) = (self.records.generation(), self.look().await?);
-        let at = line.at.height;
+    async fn roll_back_to(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
+        let (generation, mut session) = (self.records.generation(), self.refresh_session().await?);
+        let at = session.at.height;
         if height > at {
             return Err(EngineError::NotNext { asked: height, at });
         }
         if height == at {
-            return self.position_of(&line);
+            return self.position_of(&session);
         }
         let cannot = EngineError::CannotRollBack { asked: height, oldest: at };
-        if !line.reports {
+        if !session.reports {
             error!(
                 address = %self.config.address, height = at.0, asked = height.0,
                 "cannot roll the engine back: it does not serve baton.v1.EngineService; start it with an empty state"
@@ -291,8 +296,8 @@ impl Remote {
         }
         let request = RollbackRequest { height: if height > self.before_first() { height.0 } else { 0 } };
         let path = "/baton.v1.EngineService/Rollback";
-        if let Err(error) = line.connection.call::<_, Empty>(path, request, LONGEST_ANSWER).await {
-            self.line = None;
+        if let Err(error) = session.connection.call::<_, Empty>(path, request, LONGEST_ANSWER).await {
+            self.session = None;
             let refuses =
                 [Code::FailedPrecondition, Code::InvalidArgument, Code::OutOfRange, Code::Unimplemented];
             return Err(match error.code() {
@@ -303,18 +308,18 @@ impl Remote {
                 _ => unavailable(error),
             });
         }
-        // Until it is located, nothing is known of it.
-        self.line = None;
-        let standing = self.reported(&line.connection, &line.first_root).await?;
-        line.at = standing.ok_or_else(|| unavailable("the engine no longer reports its position"))?;
-        self.records.put(generation, &self.head_at(&line), None).map_err(failed)?;
-        let position = self.position_of(&line);
-        self.line = Some(line);
+        // The engine's position is unknown until the engine reports it again.
+        self.session = None;
+        let new_position = self.reported(&session.connection, &session.first_root).await?;
+        session.at = new_position.ok_or_else(|| unavailable("the engine no longer reports its position"))?;
+        self.records.put(generation, &self.head_at(&session), None).map_err(failed)?;
+        let position = self.position_of(&session);
+        self.session = Some(session);
         position
     }
 }
 
-/// Has the engine execute a block.
+/// Sends a block to the engine for execution.
 pub(super) async fn send(
     connection: &Connection,
     request: ExecuteTxsRequest,
@@ -341,15 +346,15 @@ fn status(status: i32) -> Result<FilterStatus, EngineError> {
 impl Execution for Remote {
     async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError> {
         self.config.genesis = genesis;
-        Ok(self.line().await?.first_root)
+        Ok(self.session().await?.first_root)
     }
 
     async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError> {
-        let line = self.line().await?;
+        let session = self.session().await?;
         let path = "/evnode.v1.ExecutorService/GetTxs";
-        let answer = optional(line.connection.call::<_, GetTxsResponse>(path, Empty {}, LONGEST_POOL).await);
+        let answer = optional(session.connection.call::<_, GetTxsResponse>(path, Empty {}, LONGEST_POOL).await);
         let GetTxsResponse { txs, tx_batch } = answer.map_err(|error| {
-            self.after(&error);
+            self.drop_session_if_lost(&error);
             unavailable(error)
         })?;
         let batched = tx_batch.unwrap_or_default().txs();
@@ -367,19 +372,19 @@ impl Execution for Remote {
     }
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
-        let line = self.line().await?;
+        let session = self.session().await?;
         let filter = FilterTxsRequest {
             max_bytes: request.max_bytes as u64,
-            max_gas: line.max_gas,
+            max_gas: session.max_gas,
             has_force_included_transaction: request.forced > 0,
             tx_batch: Some(TxBatch::of(&request.txs)),
         };
         let path = "/evnode.v1.ExecutorService/FilterTxs";
-        match line.connection.call::<_, FilterTxsResponse>(path, filter, LONGEST_ANSWER).await {
+        match session.connection.call::<_, FilterTxsResponse>(path, filter, LONGEST_ANSWER).await {
             Ok(answer) => answer.statuses.into_iter().map(status).collect(),
             Err(error) if error.is_unimplemented() => Ok(vec![FilterStatus::Ok; request.txs.len()]),
             Err(error) => {
-                self.after(&error);
+                self.drop_session_if_lost(&error);
                 Err(unavailable(error))
             }
         }
@@ -390,38 +395,38 @@ impl Execution for Remote {
     }
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
-        let (generation, mut line) = (self.records.generation(), self.line().await?);
-        let finalized = height.min(line.at.height);
-        if finalized <= line.at.finalized {
+        let (generation, mut session) = (self.records.generation(), self.session().await?);
+        let finalized = height.min(session.at.height);
+        if finalized <= session.at.finalized {
             return Ok(());
         }
         let path = "/evnode.v1.ExecutorService/SetFinal";
         let request = SetFinalRequest { block_height: finalized.0 };
-        if let Err(error) = optional(line.connection.call::<_, Empty>(path, request, LONGEST_ANSWER).await) {
-            self.after(&error);
+        if let Err(error) = optional(session.connection.call::<_, Empty>(path, request, LONGEST_ANSWER).await) {
+            self.drop_session_if_lost(&error);
             return Err(unavailable(error));
         }
-        line.at.finalized = finalized;
-        self.records.put(generation, &self.head_at(&line), None).map_err(failed)?;
-        self.line = Some(line);
+        session.at.finalized = finalized;
+        self.records.put(generation, &self.head_at(&session), None).map_err(failed)?;
+        self.session = Some(session);
         Ok(())
     }
 
     async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
-        Ok(ExecutionInfo { max_gas: self.line().await?.max_gas })
+        Ok(ExecutionInfo { max_gas: self.session().await?.max_gas })
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
-        let line = self.look().await?;
-        self.position_of(&line)
+        let session = self.refresh_session().await?;
+        self.position_of(&session)
     }
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
-        self.go_back(height).await
+        self.roll_back_to(height).await
     }
 
     async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        // An engine that was restored from a copy of any age is recognised by the records.
+        // Keep all records: they are needed to verify an engine that is restored from a backup of any age.
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
-//! What the node remembers of the blocks that an engine executed for it.
+//! The node's records of the blocks that a gRPC engine has executed.
 //!
-//! The records are in the node's store and follow the blocks in its write-ahead log. After a crash the last ones may be
-//! missing.
+//! The records are in the node's store, and are written to its write-ahead log after their blocks. A crash
+//! may lose the most recent records.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
 use prost::Message;
 
-/// The key of the position.
+/// Store key of the engine's position.
 const HEAD: &[u8] = b"grpc";
-/// The first byte of the key of a block's record.
+/// Key prefix of the record of an executed block.
 const EXECUTED: u8 = b'g';
-/// The first byte of the key of a request.
+/// Key prefix of a recorded request.
 const SENT: u8 = b's';
 
-/// How far the engine was led.
+/// The last recorded position of the engine.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Head {
     #[prost(string, tag = "1")]
@@ -26,50 +26,49 @@ pub struct Head {
     /// The state root before the first block.
     #[prost(bytes = "bytes", tag = "2")]
     pub first_root: Bytes,
-    /// The last executed height; below the initial height before the first block.
+    /// The last executed height. It is below the initial height until the first block is executed.
     #[prost(uint64, tag = "3")]
     pub height: u64,
-    /// The state root after it.
+    /// The state root after `height`.
     #[prost(bytes = "bytes", tag = "4")]
     pub root: Bytes,
     /// The last final height.
     #[prost(uint64, tag = "5")]
     pub finalized: u64,
-    /// The engine had another state than it should have: only an empty engine is of use.
+    /// Whether the engine must be restarted with an empty state, because its state was found to be wrong.
     #[prost(bool, tag = "6")]
     pub must_be_empty: bool,
 }
 
-/// A block that was executed.
+/// The record of an executed block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Executed {
-    /// Its header hash.
+    /// The block's header hash.
     pub block: Hash,
-    /// The digest of the state root after it: a root may have any length.
+    /// The hash of the state root after the block. The root is hashed because it may have any length.
     pub root: Hash,
 }
 
 impl Executed {
-    /// The record of a block and the root after it.
+    /// Creates the record of a block and its resulting state root.
     #[must_use]
     pub fn of(block: Hash, root: &StateRoot) -> Self {
         Self { block, root: Hash::of(&root.0) }
     }
 
-    /// Whether this was the root after the block.
+    /// Returns whether `root` is the recorded state root.
     #[must_use]
     pub fn has_root(&self, root: &StateRoot) -> bool {
         self.root == Hash::of(&root.0)
     }
 }
 
-/// A request that may have been executed or not.
+/// A request that was sent to the engine, which may or may not have executed it.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Sent {
     /// The header hash of the block.
     #[prost(bytes = "bytes", tag = "1")]
     pub block: Bytes,
-    /// What was sent.
     #[prost(message, optional, tag = "2")]
     pub request: Option<ExecuteTxsRequest>,
 }
@@ -91,33 +90,33 @@ fn damaged(what: &str) -> StoreError {
 }
 
 impl Records {
-    /// The records in this store.
     #[must_use]
     pub const fn new(store: Arc<dyn Backend>) -> Self {
         Self(store)
     }
 
-    /// Changes each time the store is opened again. What was read before may be gone then.
+    /// Returns the store's generation, which changes whenever the store is reopened. Data read in an earlier
+    /// generation may have been lost.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.0.generation()
     }
 
-    /// How far the engine was led; `None` before the chain has begun.
+    /// Returns the engine's recorded position, or `None` before the chain is initialised.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it cannot be read.
+    /// Returns an error if the record is unreadable or damaged.
     pub fn head(&self) -> Result<Option<Head>, StoreError> {
         let bytes = self.0.get(Family::KvMeta, HEAD)?;
         bytes.map(|bytes| Head::decode(bytes).map_err(|_| damaged("the engine's position"))).transpose()
     }
 
-    /// The record of a height; `None` when nothing was executed there.
+    /// Returns the record of the block executed at `height`, if there is one.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it cannot be read.
+    /// Returns an error if the record is unreadable or damaged.
     pub fn executed(&self, height: Height) -> Result<Option<Executed>, StoreError> {
         let Some(bytes) = self.0.get(Family::KvState, &executed_key(height))? else { return Ok(None) };
         let bytes: [u8; 64] =
@@ -128,21 +127,22 @@ impl Records {
         Ok(Some(Executed { block: Hash(block), root: Hash(root) }))
     }
 
-    /// The request for a height; `None` when it was never sent, or is no longer among the last.
+    /// Returns the request sent for `height`, or `None` if it was never sent or is no longer kept.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it cannot be read.
+    /// Returns an error if the record is unreadable or damaged.
     pub fn sent(&self, height: Height) -> Result<Option<Sent>, StoreError> {
         let bytes = self.0.get(Family::KvState, &sent_key(height))?;
         bytes.map(|bytes| Sent::decode(bytes).map_err(|_| damaged("a request to the engine"))).transpose()
     }
 
-    /// Writes the position, with the record of its last block, while this is the store's generation.
+    /// Writes the position and, optionally, the record of its last block.
     ///
     /// # Errors
     ///
-    /// `StoreError` when nothing was written.
+    /// Returns an error if the write fails or the store is no longer in `generation`. Nothing is written in
+    /// that case.
     pub fn put(&self, generation: u64, head: &Head, executed: Option<Executed>) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         if let Some(Executed { block, root }) = executed {
@@ -152,11 +152,13 @@ impl Records {
         self.0.write(batch)
     }
 
-    /// Writes a request before it is sent. Two of them are of use: the last executed one, and one without an answer.
+    /// Records a request before it is sent. Only two requests are kept: the last executed request and the one
+    /// awaiting a response.
     ///
     /// # Errors
     ///
-    /// `StoreError` when nothing was written.
+    /// Returns an error if the write fails or the store is no longer in `generation`. Nothing is written in
+    /// that case.
     pub fn put_sent(&self, generation: u64, height: Height, sent: &Sent) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         batch.put(Family::KvState, sent_key(height), sent.encode_to_vec());
@@ -167,12 +169,12 @@ impl Records {
     }
 }
 
-/// Where an engine is.
+/// The position of an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct Position {
     /// The last executed height.
     pub(super) height: Height,
-    /// The state root after it.
+    /// The state root after `height`.
     pub(super) root: StateRoot,
     /// The last final height.
     pub(super) finalized: Height,
@@ -204,7 +206,7 @@ mod tests {
         assert!(executed.has_root(&root) && !executed.has_root(&StateRoot::default()));
     }
 
-    /// What is stored is read by later versions.
+    /// Later versions must be able to read the stored records.
     #[test]
     fn the_encoding_of_records_stays() {
         let head = Head {

@@ -1,8 +1,12 @@
-//! Finding out where an engine is.
+//! Determines the position of a gRPC engine.
 //!
-//! One with `baton.v1.EngineService` reports it. Another one gets the last block again: if the answer is the recorded
-//! root, it is there; if it refuses the block, it compares roots, and is filled from the first block; if it gives another
-//! root, its state is of no use any more.
+//! An engine that serves `baton.v1.EngineService` reports its position. Any other engine is sent the last
+//! executed block again, with one of three outcomes:
+//!
+//! - The engine returns the recorded root, so it is at that block.
+//! - The engine refuses the block, so it is either one block ahead or empty. An empty engine executes the
+//!   chain again from the first block.
+//! - The engine returns a different root, so its state is unusable.
 
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Height, StateRoot};
@@ -13,18 +17,19 @@ use tracing::{info, warn};
 
 use super::connection::{CallError, Connection, LONGEST_ANSWER};
 use super::execution::{Remote, failed, root, send, shown, unavailable};
-use super::record::{Executed, Head, Standing};
+use super::record::{Executed, Head, Position};
 
-/// What an engine without a position answered to a block that it had before.
+/// The outcome of resending a block to an engine that does not report its position.
 enum Repeated {
     Root(StateRoot),
     Refused(CallError),
-    /// The block is not recorded.
+    /// The request for the block is not recorded, so nothing was sent.
     Unknown,
 }
 
 impl Remote {
-    /// Begins the chain, or begins it again in an engine that lost it. Returns the root before the first block.
+    /// Calls `InitChain`, which also reinitialises an engine that lost its state. Returns the root before the
+    /// first block.
     pub(super) async fn begin(&self, connection: &Connection) -> Result<StateRoot, EngineError> {
         let (generation, genesis) = (self.records.generation(), &self.config.genesis);
         let request = InitChainRequest {
@@ -61,16 +66,16 @@ impl Remote {
         }
     }
 
-    fn first(&self, first_root: &StateRoot) -> Standing {
-        Standing { height: self.before_first(), root: first_root.clone(), finalized: Height(0) }
+    fn first(&self, first_root: &StateRoot) -> Position {
+        Position { height: self.before_first(), root: first_root.clone(), finalized: Height(0) }
     }
 
-    /// The position that the engine reports; `None` when it reports none.
+    /// Requests the engine's position. Returns `None` if the engine does not implement the method.
     pub(super) async fn reported(
         &self,
         connection: &Connection,
         first_root: &StateRoot,
-    ) -> Result<Option<Standing>, EngineError> {
+    ) -> Result<Option<Position>, EngineError> {
         let path = "/baton.v1.EngineService/GetPosition";
         let answer = match connection.call::<_, GetPositionResponse>(path, Empty {}, LONGEST_ANSWER).await {
             Err(error) if error.is_unimplemented() => return Ok(None),
@@ -89,18 +94,18 @@ impl Remote {
         }
         match self.records.executed(height).map_err(failed)? {
             Some(recorded) if !recorded.has_root(&root) => {
-                Err(self.other_state(first_root, height, &root, recorded, true)?)
+                Err(self.root_mismatch(first_root, height, &root, recorded, true)?)
             }
-            _ => Ok(Some(Standing { height, root, finalized: Height(answer.final_height).min(height) })),
+            _ => Ok(Some(Position { height, root, finalized: Height(answer.final_height).min(height) })),
         }
     }
 
-    /// Locates an engine that reports no position.
-    pub(super) async fn search(
+    /// Determines the position of an engine that does not report it.
+    pub(super) async fn probe_position(
         &self,
         connection: &Connection,
         first_root: &StateRoot,
-    ) -> Result<Standing, EngineError> {
+    ) -> Result<Position, EngineError> {
         let head = self.records.head().map_err(failed)?.unwrap_or_default();
         let height = Height(head.height);
         if height <= self.before_first() || head.must_be_empty {
@@ -112,9 +117,9 @@ impl Remote {
         })?;
         match self.repeat(connection, height).await? {
             Repeated::Root(root) if recorded.has_root(&root) => {
-                Ok(Standing { height, root, finalized: Height(head.finalized) })
+                Ok(Position { height, root, finalized: Height(head.finalized) })
             }
-            Repeated::Root(root) => Err(self.other_state(first_root, height, &root, recorded, false)?),
+            Repeated::Root(root) => Err(self.root_mismatch(first_root, height, &root, recorded, false)?),
             Repeated::Unknown => {
                 self.require_empty(first_root)?;
                 Err(unavailable(
@@ -123,19 +128,19 @@ impl Remote {
             }
             Repeated::Refused(error) => {
                 info!(%error, height = height.0, "the engine refused its last executed block: checking whether it is ahead or lost its state");
-                self.beyond(connection, &head, first_root).await
+                self.locate_after_refusal(connection, &head, first_root).await
             }
         }
     }
 
-    /// An engine that compares roots refused the last executed block: it has the next one already, whose answer was
-    /// lost, or nothing.
-    async fn beyond(
+    /// Determines the position of an engine that refused the last executed block. Either the engine has
+    /// executed the next block and the response was lost, or the engine is empty.
+    async fn locate_after_refusal(
         &self,
         connection: &Connection,
         head: &Head,
         first_root: &StateRoot,
-    ) -> Result<Standing, EngineError> {
+    ) -> Result<Position, EngineError> {
         let (generation, next) = (self.records.generation(), Height(head.height).next());
         if let Repeated::Root(root) = self.repeat(connection, next).await?
             && let Some(sent) = self.records.sent(next).map_err(failed)?
@@ -143,13 +148,13 @@ impl Remote {
         {
             let head = Head { height: next.0, root: root.0.clone(), ..head.clone() };
             self.records.put(generation, &head, Some(Executed::of(Hash(block), &root))).map_err(failed)?;
-            return Ok(Standing { height: next, root, finalized: Height(head.finalized) });
+            return Ok(Position { height: next, root, finalized: Height(head.finalized) });
         }
         warn!("the engine lost its state: executing all blocks again, from the first");
         Ok(self.first(first_root))
     }
 
-    /// Sends a block again as it was sent before.
+    /// Resends the recorded request for the block at `height`.
     async fn repeat(&self, connection: &Connection, height: Height) -> Result<Repeated, EngineError> {
         let sent = self.records.sent(height).map_err(failed)?;
         let Some(request) = sent.and_then(|sent| sent.request) else { return Ok(Repeated::Unknown) };
@@ -164,7 +169,8 @@ impl Remote {
         }
     }
 
-    /// From the next connection on, the engine is taken for empty, which the first block shows.
+    /// Records that the engine must be empty from the next connection on. Executing the first block verifies
+    /// this.
     fn require_empty(&self, first_root: &StateRoot) -> Result<(), EngineError> {
         let head = self.records.head().map_err(failed)?.unwrap_or_default();
         let first_root = first_root.0.clone();
@@ -172,8 +178,9 @@ impl Remote {
         self.records.put(self.records.generation(), &head, None).map_err(failed)
     }
 
-    /// The engine has another state after a block than when it executed it first.
-    pub(super) fn other_state(
+    /// Builds the error for a state root that differs from the root recorded for the same block. If the
+    /// engine does not report its position, it must then be restarted with an empty state.
+    pub(super) fn root_mismatch(
         &self,
         first_root: &StateRoot,
         height: Height,

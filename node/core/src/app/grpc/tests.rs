@@ -1,4 +1,4 @@
-//! Engines that lose their state, their answers or their temper.
+//! Tests the gRPC adapter against engines that lose state, drop responses or misbehave.
 
 mod fake;
 
@@ -11,12 +11,12 @@ use baton_messages::types::{Hash, Height, StateRoot, Timestamp, Tx};
 use baton_storage::memory::Disk;
 use bytes::Bytes;
 
-use self::fake::{Fake, Kind, Trouble};
+use self::fake::{Fake, Kind, Fault};
 use super::connection::CallError;
 use super::execution::{Config, Remote};
 use super::*;
 
-/// A node's engine over a store in memory.
+/// Creates an adapter for the fake engine, on an in-memory store.
 fn remote(fake: &Fake, disk: &Disk) -> Remote {
     let config = Config {
         address: fake.address(),
@@ -31,7 +31,7 @@ fn genesis() -> InitChain {
     InitChain { time: Timestamp(1), initial_height: Height(1), chain_id: "test".to_owned() }
 }
 
-/// The first so many blocks of a chain; block `n` has the transaction `n`.
+/// Builds the first `count` blocks of a chain. Block `n` contains the transaction `n`.
 fn chain(count: u64) -> Vec<Arc<Block>> {
     let block = |height: u64| {
         let txs: Vec<String> = (1..height).map(|tx| tx.to_string()).collect();
@@ -51,12 +51,12 @@ fn root(text: &str) -> StateRoot {
     StateRoot(Bytes::copy_from_slice(text.as_bytes()))
 }
 
-/// What a call that the engine does not answer says, up to the cause.
+/// Returns the error message of an `ExecuteTxs` call that timed out.
 fn late(fake: &Fake, within: Duration) -> String {
     CallError::Late { address: fake.address(), method: "ExecuteTxs", within }.to_string()
 }
 
-/// Leads the engine to the end of the chain, as the syncer does. Returns how many blocks it executed.
+/// Executes the missing blocks of `chain`, as the syncer does, and returns their number.
 async fn follow(engine: &mut Remote, chain: &[Arc<Block>]) -> Result<usize, EngineError> {
     engine.init_chain(genesis()).await?;
     let at = engine.position().await?;
@@ -68,7 +68,7 @@ async fn follow(engine: &mut Remote, chain: &[Arc<Block>]) -> Result<usize, Engi
 }
 
 #[track_caller]
-fn assert_says<T: std::fmt::Debug>(answer: Result<T, EngineError>, words: &[&str]) {
+fn assert_unavailable_with<T: std::fmt::Debug>(answer: Result<T, EngineError>, words: &[&str]) {
     let Err(EngineError::Unavailable(reason)) = &answer else { panic!("{answer:?}") };
     for word in words {
         assert!(reason.contains(word), "{word}: {reason}");
@@ -109,7 +109,7 @@ async fn an_engine_that_comes_back_empty_is_filled_again() {
         assert_eq!(follow(&mut engine, &chain).await, Ok(5), "{kind:?}");
         fake.restart(false).await;
         assert_eq!(follow(&mut engine, &chain).await, Ok(0), "{kind:?} kept its state");
-        // A new node process, too.
+        // Restart the node as well as the engine.
         fake.restart(true).await;
         assert_eq!(follow(&mut remote(&fake, &disk), &chain).await, Ok(5), "{kind:?}");
         assert_eq!(fake.root(), "1,2,3,4,5");
@@ -122,8 +122,8 @@ async fn an_engine_without_checks_is_stopped_after_losing_its_state() {
     let mut engine = remote(&fake, &disk);
     assert_eq!(follow(&mut engine, &chain).await, Ok(5));
     fake.restart(true).await;
-    assert_says(follow(&mut engine, &chain).await, &[&chain[4].hash().to_string()]);
-    assert_says(follow(&mut engine, &chain).await, &[&chain[0].hash().to_string()]);
+    assert_unavailable_with(follow(&mut engine, &chain).await, &[&chain[4].hash().to_string()]);
+    assert_unavailable_with(follow(&mut engine, &chain).await, &[&chain[0].hash().to_string()]);
     fake.restart(true).await;
     assert_eq!(follow(&mut engine, &chain).await, Ok(5), "from the first block on");
     assert_eq!(fake.root(), "1,2,3,4,5");
@@ -135,15 +135,15 @@ async fn a_block_whose_answer_was_lost_is_executed_once() {
         let (fake, disk, chain) = (Fake::start(kind).await, Disk::new(), chain(4));
         let mut engine = remote(&fake, &disk);
         assert_eq!(follow(&mut engine, &chain[..2]).await, Ok(2));
-        fake.has(Trouble::LosesAnswers);
-        engine.line.as_mut().unwrap().connection.within = Duration::from_millis(100);
+        fake.inject(Fault::LosesAnswers);
+        engine.session.as_mut().unwrap().connection.within = Duration::from_millis(100);
         let lost = engine.execute_block(chain[2].clone()).await;
-        assert_says(lost, &[&late(&fake, Duration::from_millis(100))]);
-        fake.has(Trouble::None);
-        if let Some(line) = &mut engine.line {
-            line.connection.within = Duration::from_secs(60);
+        assert_unavailable_with(lost, &[&late(&fake, Duration::from_millis(100))]);
+        fake.inject(Fault::None);
+        if let Some(session) = &mut engine.session {
+            session.connection.within = Duration::from_secs(60);
         }
-        // The same process, and one that was killed meanwhile.
+        // Check both the running adapter and a new one, which simulates a node restart.
         let mut engines = [engine, remote(&fake, &disk)];
         if kind == Kind::Reports {
             engines.reverse();
@@ -161,14 +161,14 @@ async fn a_refusal_names_the_address_the_method_and_the_reason() {
     let (fake, disk, chain) = (Fake::start(Kind::Reports).await, Disk::new(), chain(1));
     let mut engine = remote(&fake, &disk);
     engine.init_chain(genesis()).await.unwrap();
-    fake.has(Trouble::Refuses);
+    fake.inject(Fault::Refuses);
     let refused = engine.execute_block(chain[0].clone()).await;
-    assert_says(refused, &["ExecuteTxs", &fake.address().to_string(), "Internal", "no space left"]);
-    fake.has(Trouble::None);
+    assert_unavailable_with(refused, &["ExecuteTxs", &fake.address().to_string(), "Internal", "no space left"]);
+    fake.inject(Fault::None);
     assert_eq!(follow(&mut engine, &chain).await, Ok(1));
     let gone = CallError::NoConnection { address: fake.address(), reason: String::new() };
     drop(fake);
-    assert_says(engine.position().await, &[&gone.to_string()]);
+    assert_unavailable_with(engine.position().await, &[&gone.to_string()]);
 }
 
 #[tokio::test]
@@ -178,8 +178,8 @@ async fn an_engine_with_another_root_than_before_is_noticed() {
         let mut engine = remote(&fake, &disk);
         assert_eq!(follow(&mut engine, &chain).await, Ok(3));
         fake.restart(true).await;
-        fake.has(Trouble::Lies);
-        assert_says(follow(&mut engine, &chain).await, &[&chain[0].hash().to_string()]);
+        fake.inject(Fault::WrongRoots);
+        assert_unavailable_with(follow(&mut engine, &chain).await, &[&chain[0].hash().to_string()]);
         assert!(follow(&mut engine, &chain).await.is_err(), "and stays noticed");
         fake.restart(true).await;
         assert_eq!(follow(&mut engine, &chain).await, Ok(3));
@@ -208,8 +208,8 @@ async fn an_engine_goes_back_when_it_can() {
 #[tokio::test]
 async fn an_engine_that_takes_no_large_block_is_refused_at_once() {
     let (fake, disk) = (Fake::start(Kind::Reports).await, Disk::new());
-    fake.has(Trouble::TakesLittle);
-    assert_says(remote(&fake, &disk).init_chain(genesis()).await, &["FilterTxs", "grpc.MaxRecvMsgSize"]);
+    fake.inject(Fault::SmallMessageLimit);
+    assert_unavailable_with(remote(&fake, &disk).init_chain(genesis()).await, &["FilterTxs", "grpc.MaxRecvMsgSize"]);
 }
 
 #[tokio::test]
@@ -221,8 +221,8 @@ async fn an_engine_filters_transactions_and_has_a_pool() {
     assert_eq!(statuses, Ok(vec![FilterStatus::Ok, FilterStatus::Remove, FilterStatus::Postpone]));
     let request = PendingTxs { max_bytes: 7, in_chain: vec![] };
     assert_eq!(engine.pending_txs(request.clone()).await, Ok(["old", "new"].map(tx).to_vec()));
-    fake.has(Trouble::WrongSizes);
-    assert_says(engine.pending_txs(request.clone()).await, &["GetTxs", "9 bytes"]);
+    fake.inject(Fault::WrongSizes);
+    assert_unavailable_with(engine.pending_txs(request.clone()).await, &["GetTxs", "9 bytes"]);
 
     // Both methods are optional.
     let (fake, disk) = (Fake::start(Kind::Compares).await, Disk::new());
@@ -232,7 +232,7 @@ async fn an_engine_filters_transactions_and_has_a_pool() {
     assert_eq!(engine.execution_info().await.map(|info| info.max_gas), Ok(0));
 }
 
-/// A crash of the machine takes the records of the last blocks; the engine has them.
+/// A machine crash can lose the records of the last blocks that the engine has executed.
 #[tokio::test]
 async fn an_engine_ahead_of_the_records_is_taken_over() {
     let (fake, disk, chain) = (Fake::start(Kind::Reports).await, Disk::new(), chain(3));

@@ -1,5 +1,7 @@
-//! An engine whose state is the list of its transactions, and its root the same as text. It has a runtime of its own,
-//! so that it can be killed.
+//! A fake gRPC engine for tests.
+//!
+//! Its state is the set of executed transactions, and its state root is that set as comma-separated text. It
+//! runs on its own runtime, so that a test can kill it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,43 +26,43 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::app::grpc::connection::Address;
 
-/// What kind of engine it is.
+/// The capabilities of the fake engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Serves `baton.v1.EngineService` and everything else.
+    /// Serves `baton.v1.EngineService` and the optional methods for filtering, pooling and finality.
     Reports,
-    /// Refuses a block that does not build on its state, and has only the methods that are needed.
+    /// Serves only the required methods, and refuses a block that does not build on its state.
     Compares,
-    /// Executes whatever it gets.
+    /// Executes every block without checks.
     Careless,
 }
 
-/// What is wrong with it.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum Fault {
     None,
     Refuses,
     LosesAnswers,
-    Lies,
-    TakesLittle,
+    WrongRoots,
+    SmallMessageLimit,
     WrongSizes,
 }
 
-/// The state after each height, from 0 on.
+/// The engine's state, with a copy for each height from 0.
 struct State {
     after: Vec<(u64, BTreeSet<Bytes>)>,
     executed: usize,
-    trouble: Trouble,
+    fault: Fault,
 }
 
 impl State {
     fn new() -> Self {
-        Self { after: vec![(0, BTreeSet::new())], executed: 0, trouble: Trouble::None }
+        Self { after: vec![(0, BTreeSet::new())], executed: 0, fault: Fault::None }
     }
 
     fn root(&self) -> Bytes {
         let txs: Vec<&[u8]> = self.after.last().unwrap().1.iter().map(AsRef::as_ref).collect();
-        let lie: &[u8] = if self.trouble == Trouble::Lies && !txs.is_empty() { b"!" } else { b"" };
+        let lie: &[u8] = if self.fault == Fault::WrongRoots && !txs.is_empty() { b"!" } else { b"" };
         [&txs.join(&b","[..]), lie].concat().into()
     }
 }
@@ -71,7 +73,7 @@ struct Engine {
     state: Arc<Mutex<State>>,
 }
 
-/// The engine as a process.
+/// A running fake engine, which simulates a separate process.
 pub(super) struct Fake {
     engine: Engine,
     directory: TempDir,
@@ -89,7 +91,7 @@ impl Engine {
 
     fn execute(&self, request: ExecuteTxsRequest) -> Result<ExecuteTxsResponse, ConnectError> {
         let mut state = self.state();
-        if state.trouble == Trouble::Refuses {
+        if state.fault == Fault::Refuses {
             return Err(ConnectError::internal("no space left"));
         }
         let (last, mut txs) = state.after.last().unwrap().clone();
@@ -106,7 +108,7 @@ impl Engine {
     }
 
     fn filter(&self, request: &FilterTxsRequest) -> Result<FilterTxsResponse, ConnectError> {
-        if self.state().trouble == Trouble::TakesLittle {
+        if self.state().fault == Fault::SmallMessageLimit {
             return Err(ConnectError::resource_exhausted("received message larger than max"));
         }
         let status = |tx: Tx| match tx.0.as_ref() {
@@ -120,7 +122,7 @@ impl Engine {
 
     fn pool(&self) -> GetTxsResponse {
         let mut batch = TxBatch::of(&["new", "more"].map(|tx| Tx(Bytes::from_static(tx.as_bytes()))));
-        if self.state().trouble == Trouble::WrongSizes {
+        if self.state().fault == Fault::WrongSizes {
             batch.tx_sizes[0] += 2;
         }
         GetTxsResponse { txs: vec![Bytes::from_static(b"old")], tx_batch: Some(batch) }
@@ -143,7 +145,7 @@ impl Engine {
             "InitChain" => InitChainResponse { state_root: Bytes::new() }.encode_to_vec(),
             "ExecuteTxs" => {
                 let answer = self.execute(read(&body))?;
-                if self.state().trouble == Trouble::LosesAnswers {
+                if self.state().fault == Fault::LosesAnswers {
                     std::future::pending::<()>().await;
                 }
                 answer.encode_to_vec()
@@ -203,7 +205,7 @@ impl Dispatcher for Engine {
 }
 
 impl Fake {
-    /// An engine that listens.
+    /// Starts an engine and waits until it is listening.
     pub(super) async fn start(kind: Kind) -> Self {
         let engine = Engine { kind, state: Arc::new(Mutex::new(State::new())) };
         let mut fake = Self { engine, directory: tempfile::tempdir().unwrap(), runtime: None };
@@ -227,7 +229,7 @@ impl Fake {
         self.runtime = Some(runtime);
     }
 
-    /// Kills it and starts it again, with its state or without.
+    /// Kills and restarts the engine. If `is_empty` is true, the engine loses its state.
     pub(super) async fn restart(&mut self, is_empty: bool) {
         self.runtime.take().unwrap().shutdown_timeout(Duration::ZERO);
         if is_empty {
@@ -240,11 +242,11 @@ impl Fake {
         Address::Unix(self.directory.path().join("engine.sock"))
     }
 
-    pub(super) fn has(&self, trouble: Trouble) {
-        self.engine.state().trouble = trouble;
+    pub(super) fn inject(&self, fault: Fault) {
+        self.engine.state().fault = fault;
     }
 
-    /// Blocks that changed the state since it was empty.
+    /// Returns the number of blocks that changed the state since it was last empty.
     pub(super) fn executed(&self) -> usize {
         self.engine.state().executed
     }
