@@ -1,7 +1,8 @@
-//! Requests between the members of a cluster, Raft's own calls included: format, admission, replies, transport.
+//! Requests between cluster members, including Raft's calls: wire format, admission, replies and transport.
 //!
-//! Requests are answered where they arrive, from `shared::Shared`. Other actors of this node send theirs to the Raft
-//! actor, which knows the membership: one file here for each kind.
+//! Incoming requests are served directly from `shared::Shared`, without the Raft actor's mailbox. Local
+//! actors send their outgoing requests through the Raft actor, which knows the membership. Each kind of
+//! request has its own submodule.
 
 pub mod admit;
 mod compare_settings;

@@ -1,9 +1,11 @@
-//! The Raft actor owns consensus: openraft, its store and its transport.
+//! The Raft actor, which owns openraft, its store and its transport.
 //!
-//! It replicates what producers propose and tells everybody what was applied and who leads. It
-//! fences: a proposal goes to openraft with the term of its grant, and openraft refuses it
-//! before the append when that term is over; apply checks again. A storage error stops Raft,
-//! never the process: the store is opened again with growing pauses (P8).
+//! The actor replicates the producers' proposals and notifies other actors of applied entries and leadership
+//! changes. Proposals are fenced: each carries the term of its grant, and openraft refuses it before the
+//! append if that term has ended. The state machine checks the term again when it applies the entry.
+//!
+//! A storage error stops the openraft instance, but not the process. The actor then reopens the store with
+//! exponential backoff and starts a new instance (P8).
 
 pub mod bootstrap;
 pub(crate) mod change;
@@ -65,74 +67,74 @@ use opening::{open, released};
 
 pub(crate) type Openraft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// How Raft behaves. The relations between the times are checked by the node's configuration.
+/// Raft settings. The node's configuration validates the relations between the durations.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This member, as it stands in the membership.
+    /// This node's entry in the membership.
     pub member: Member,
-    /// Its settings, as other members may see them.
+    /// The settings that this node shares with other members.
     pub settings: MemberSettings,
-    /// Pause between two heartbeats.
+    /// Interval between heartbeats.
     pub heartbeat_interval: Duration,
-    /// The shortest election time-out.
+    /// Minimum election timeout.
     pub election_timeout_min: Duration,
-    /// The longest, which is also the leader's lease.
+    /// Maximum election timeout, which is also the duration of the leader's lease.
     pub election_timeout_max: Duration,
-    /// Log entries between two snapshots.
+    /// Number of log entries between snapshots.
     pub snapshot_after: u64,
-    /// Log entries kept behind a snapshot.
+    /// Number of log entries retained before the last snapshot.
     pub keep_entries: u64,
-    /// Bytes of log records (without block bodies, which stay) that are kept at the most.
+    /// Maximum size of the retained log records, in bytes. Block bodies do not count and are not purged.
     pub keep_bytes: u64,
-    /// How a node without a membership comes to one.
+    /// The way to form or join a cluster if this node has no membership.
     pub bootstrap: Bootstrap,
-    /// The identity of a cluster that this node makes; random, and only used then.
+    /// Random cluster id, used only if this node forms a new cluster.
     pub fresh_cluster: Uuid,
-    /// How long a question to another member may take: blocks, a snapshot, forwarded transactions.
+    /// Timeout for requests to other members, such as block fetches, snapshots and forwarded transactions.
     pub question_within: Duration,
-    /// The first pause before the store is opened again; it doubles up to `longest_pause`.
+    /// Initial delay before the store is reopened. Doubles after each failure, up to `longest_pause`.
     pub reopen_after: Duration,
     pub longest_pause: Duration,
 }
 
-/// Everything Raft says, and to whom.
+/// Recipients of the Raft actor's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Hear who leads.
+    /// Notified of leadership changes.
     pub leadership: Vec<Recipient<LeadershipChanged>>,
-    /// Hear that this term's first own entry is applied.
+    /// Notified when this leader has applied the first entry of its term.
     pub term_applied: Vec<Recipient<TermApplied>>,
-    /// Hears whether a quorum acknowledges this leader.
+    /// Notified when this leader gains or loses its lease.
     pub lease: Recipient<LeaseChanged>,
-    /// Hear that the store grew.
+    /// Notified when log entries have been applied.
     pub applied: Vec<Recipient<Applied>>,
-    /// Hears whether Raft runs.
+    /// Notified when Raft stops or resumes.
     pub health: Recipient<RaftHealthChanged>,
-    /// Hears how other members are.
+    /// Receives the status reports of other members.
     pub told: Recipient<MemberTold>,
-    /// Hear that the membership is another.
+    /// Notified of membership changes.
     pub members: Vec<Recipient<MembersChanged>>,
-    /// Keep a record of every block. What is lost on the way shows as a gap.
+    /// Receive every applied block for their records. A dropped message leaves a gap.
     pub blocks: Vec<Recipient<BlocksApplied>>,
-    /// Takes transactions that other members forward to this leader.
+    /// Receives the transactions that other members forward to this leader.
     pub forwarded: Recipient<ForwardedTxs>,
-    /// Says what this node has accepted, to a leader that is to remove it.
+    /// Counts this node's accepted transactions. The leader requests the count before it removes this node.
     pub accepted: Recipient<CountAccepted>,
-    /// Hears whether the others take this node for a member.
+    /// Notified when other members start or stop rejecting this node as a non-member.
     pub standing: Vec<Recipient<StandingChanged>>,
-    /// Says how far DA is; a witness has none.
+    /// Provides the current DA height. `None` on a witness.
     pub da_head: Option<Recipient<GetDaHead>>,
-    /// Keep what members post to DA.
+    /// Receive the members' reports of their DA submissions.
     pub da_reports: Vec<Recipient<DaReported>>,
-    /// Takes what the leader's engine built; `None`: the engine here has no use for it.
+    /// Receives the blocks that the leader's engine built. `None` if the local engine does not use hints.
     pub hints: Option<Recipient<HintShared>>,
-    /// Snapshots of the engine's state that other members may have.
+    /// The engine state snapshots that this node serves to other members.
     pub snapshots: Option<Snapshots>,
-    /// Ends the process when a person is needed.
+    /// Ends the process when manual intervention is required.
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// Why Raft does not run.
+/// Failure to start an openraft instance.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("raft cannot start: {0}")]
@@ -150,56 +152,56 @@ pub struct Raft {
     store: Store,
     pub(crate) shared: Arc<Shared>,
     raft: Option<Openraft>,
-    /// Lives as long as the state machine of the instance: one that was shut down may still
-    /// apply what it began.
+    /// Token that each instance's state machine holds until it is dropped. A state machine may still be
+    /// applying entries after its instance has shut down.
     machine: Arc<()>,
-    /// Why there is none.
+    /// The reason why no instance is running.
     trouble: Option<String>,
     failures: u32,
-    /// Counts the instances of openraft: what an earlier one says counts no more.
+    /// Generation number of the openraft instance, used to ignore events from earlier instances.
     instance: u64,
-    /// When Raft began to run.
+    /// Start time of the current instance.
     opened_at: Option<tokio::time::Instant>,
     pub(crate) told: Option<LeadershipChanged>,
-    told_applied: Option<Term>,
-    told_members: Option<MembersChanged>,
-    /// How long elections take here; kept over a new instance.
+    notified_term: Option<Term>,
+    notified_members: Option<MembersChanged>,
+    /// Scales the election timeouts. Preserved across instances.
     backoff: election_backoff::ElectionBackoff,
-    /// Whether it may stand when no leader is heard; kept over a new instance.
+    /// Whether this node may start an election after an election timeout. Preserved across instances.
     may_campaign: bool,
-    /// Whether heartbeats are sent; kept over a new instance.
+    /// Whether heartbeats are enabled. Preserved across instances.
     heartbeats: bool,
-    /// Whether nothing is said as a leader now.
-    silent: Arc<AtomicBool>,
-    /// Beats while actors run.
+    /// Whether this leader currently withholds both heartbeats and log entries.
+    appends_paused: Arc<AtomicBool>,
+    /// Liveness signal of this node's actors.
     pulse: Arc<Pulse>,
     lease_held: bool,
     quorum_log: quorum_log::QuorumLog,
-    /// The election in place of a leader whose process ended.
+    /// The task that runs an early election after the leader's process has ended.
     succession: Option<actix::SpawnHandle>,
-    /// The term it leads, and when that was seen first.
+    /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
-    tended: tending::Tended,
-    /// Members that a condition is on its way to.
-    pub(crate) telling: BTreeSet<MemberId>,
-    /// What goes to the engines of other members.
+    maintenance: tending::Maintenance,
+    /// Members with a status report from this node in flight.
+    pub(crate) reports_in_flight: BTreeSet<MemberId>,
+    /// State of the build hints sent to other members' engines.
     pub(crate) hints: crate::members::hints::Hints,
-    /// Who of them takes this node for a stranger.
+    /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
-    /// What was told of that.
-    told_standing: StandingChanged,
-    /// Members whose disks further blocks would fill up, when no quorum is without them.
+    /// The last `StandingChanged` notification.
+    notified_standing: StandingChanged,
+    /// Names of the voters that are low on disk space, if no quorum is possible without them.
     full: Option<String>,
-    /// The last block that was to go into the log.
+    /// Hash of the last proposed block.
     appended: Option<Hash>,
     proposing: Rc<Cell<bool>>,
-    /// Wakes who waits for the end of a proposal.
+    /// Wakes the tasks that wait for the current proposal to finish.
     settled: Rc<tokio::sync::Notify>,
     closing: bool,
 }
 
 impl Raft {
-    /// Raft over this store and transport; it starts when the actor does.
+    /// Creates the actor. openraft starts when the actor starts.
     #[must_use]
     pub fn new(
         config: Config,
@@ -240,22 +242,22 @@ impl Raft {
             instance: 0,
             opened_at: None,
             told: None,
-            told_applied: None,
-            told_members: None,
+            notified_term: None,
+            notified_members: None,
             backoff,
             may_campaign: true,
             heartbeats: true,
-            silent: Arc::default(),
+            appends_paused: Arc::default(),
             pulse: Arc::default(),
             lease_held: false,
             quorum_log: quorum_log::QuorumLog::default(),
             succession: None,
             leads_since: None,
-            tended: tending::Tended::default(),
-            telling: BTreeSet::new(),
+            maintenance: tending::Maintenance::default(),
+            reports_in_flight: BTreeSet::new(),
             hints: crate::members::hints::Hints::default(),
             removal: removal::Removal::default(),
-            told_standing: StandingChanged { stranger_to: None },
+            notified_standing: StandingChanged { stranger_to: None },
             full: None,
             appended: None,
             proposing: Rc::default(),
@@ -269,19 +271,20 @@ impl Raft {
         ctx.spawn(opening.into_actor(self).map(|raft, this, ctx| this.end_open(raft, ctx)));
     }
 
-    /// Builds an instance over the open store, once the one before has let go of it.
+    /// Returns a future that starts an instance on the open store, once the previous instance has released
+    /// it.
     fn opening(&self) -> impl Future<Output = Result<Openraft, Error>> + use<> {
         let network = Network {
             transport: self.shared.transport.clone(),
             store: self.store.clone(),
             own: self.shared.id(),
             metrics: self.metrics.clone(),
-            kept: self.shared.kept.clone(),
+            rollbacks: self.shared.rollbacks.clone(),
             moved: self.shared.moved.clone(),
             heartbeat: self.config.heartbeat_interval,
             append_within: self.config.election_timeout_max,
             snapshot_within: self.config.question_within,
-            silent: self.silent.clone(),
+            appends_paused: self.appends_paused.clone(),
             pulse: self.pulse.clone(),
         };
         open(
@@ -312,7 +315,7 @@ impl Raft {
         }
     }
 
-    /// From now on this instance is Raft here.
+    /// Makes `raft` the current instance.
     fn run(&mut self, raft: Openraft, ctx: &mut Context<Self>) {
         self.instance += 1;
         raft.runtime_config().elect(self.may_campaign);
@@ -330,8 +333,9 @@ impl Raft {
         self.begin_reopen(fatal.to_string(), ctx);
     }
 
-    /// Reopens a failed store where openraft writes nothing and so does not notice: on a node that waits for a cluster.
-    fn mind_the_store(&mut self, ctx: &mut Context<Self>) {
+    /// Reopens the store if it has failed. openraft detects a failure only when it writes, and it writes
+    /// nothing while the node waits for a cluster.
+    fn check_store(&mut self, ctx: &mut Context<Self>) {
         if self.raft.is_some()
             && let Some(trouble) = self.store.trouble()
         {
@@ -340,7 +344,7 @@ impl Raft {
         }
     }
 
-    /// This node has no leader until the store is open again.
+    /// Stops the instance and reopens the store after a delay. The node reports no leader in the meantime.
     fn begin_reopen(&mut self, trouble: String, ctx: &mut Context<Self>) {
         if self.closing {
             return;
@@ -348,18 +352,18 @@ impl Raft {
         let raft = self.raft.take();
         self.instance += 1;
         self.shared.set_raft(None);
-        // A store that opens and fails at once must not start over with the shortest pause.
+        // Reset the backoff only after a stable run, because a store may open and then fail again at once.
         if self.opened_at.take().is_some_and(|at| at.elapsed() > self.config.longest_pause) {
             self.failures = 0;
         }
         self.failures += 1;
-        self.told_applied = None;
-        self.tell_nobody_leads();
+        self.notified_term = None;
+        self.notify_no_leader();
         let trouble = self.store.trouble().map_or(trouble, |trouble| trouble.to_string());
         self.links.health.do_send(RaftHealthChanged { trouble: Some(trouble.clone()) });
         self.trouble = Some(trouble);
         if let Some(trouble @ (StoreError::Corrupt(_) | StoreError::Newer(_))) = self.store.trouble() {
-            // Reopening would hide the damage, or change nothing.
+            // Reopening would hide corruption, and cannot fix data written by a newer version.
             let reason = match trouble {
                 StoreError::Corrupt(reason) => reason,
                 other => other.to_string(),
@@ -406,10 +410,10 @@ impl Actor for Raft {
         self.begin_open(ctx);
         ctx.run_interval(self.config.heartbeat_interval, |this, ctx| {
             this.pulse.beat();
-            this.mind_the_store(ctx);
+            this.check_store(ctx);
             this.check_lease();
-            this.review_patience(ctx);
-            this.tend(ctx);
+            this.adjust_election_timeouts(ctx);
+            this.run_maintenance(ctx);
         });
     }
 }
@@ -417,7 +421,7 @@ impl Actor for Raft {
 impl Handler<Shutdown> for Raft {
     type Result = ResponseFuture<()>;
 
-    /// Ends openraft before the store is closed under it.
+    /// Shuts openraft down, which must happen before the store is closed.
     fn handle(&mut self, _: Shutdown, _: &mut Context<Self>) -> Self::Result {
         self.closing = true;
         self.shared.transport.serve(None);

@@ -1,9 +1,12 @@
-//! Who may call what: the rules, without the network around them.
+//! Admission rules for requests from other nodes. This module does no I/O.
 //!
-//! Raft's calls come from members of the effective membership, known by the UUID of their
-//! storage (hazards A9, E4). A node that has no membership yet takes them from anybody of the
-//! right chain: somebody is adding it. A member that was away for long may not know those who
-//! lead today; it hears them when they speak for its own cluster, or it would never learn of them.
+//! Raft calls must come from members of the effective membership, identified by their storage UUID (hazards
+//! A9, E4). There are two exceptions:
+//!
+//! - A node without a membership accepts calls from any node of the same chain, because a leader may be
+//!   adding it.
+//! - A member that was down for a long time may not know the current leader. It accepts an unknown leader of
+//!   its own cluster, because it could not learn the new membership otherwise.
 
 use std::fmt;
 
@@ -13,52 +16,52 @@ use uuid::Uuid;
 
 use super::wire::{Call, RaftCall, Request};
 
-/// What this node knows when it is called.
+/// The local state that admission depends on.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Here {
-    /// The cluster its store belongs to.
+    /// The cluster that this node's store belongs to.
     pub cluster: Option<Uuid>,
-    /// It has a membership.
+    /// Whether this node has a membership.
     pub initialised: bool,
-    /// The entry that carried its membership.
+    /// Log id of this node's effective membership.
     pub membership: Option<LogIdRecord>,
     pub leads: bool,
 }
 
-/// What the membership here says of the caller.
+/// The caller's status in this node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It votes, in one of the configurations.
+    /// A voter in at least one active configuration.
     Voter,
-    /// It learns.
+    /// A member without a vote.
     Learner,
-    /// It is not in it.
+    /// Not a member.
     Stranger,
 }
 
-/// Why a call is not answered; also the label in the metrics.
+/// The reason why a request is denied. Also used as a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Denial {
-    /// The bytes are no call.
+    /// The request cannot be decoded or is invalid.
     Malformed,
-    /// It means another cluster.
+    /// The request is for another cluster.
     OtherCluster,
-    /// It is not in the membership.
+    /// The caller is not a member.
     Stranger,
-    /// It does not vote and asks for votes or leads.
+    /// The caller requests votes, but is not a voter.
     NotVoter,
-    /// It speaks in the name of another member, or with its disk.
+    /// The caller uses another member's id or disk.
     Impostor,
-    /// Its disk lacks what it had acknowledged.
+    /// The caller's disk has lost acknowledged entries.
     Reverted,
-    /// Raft does not run here now.
+    /// Raft is not running on this node.
     Stopped,
-    /// Too much is being served already.
+    /// This node is already serving too many requests.
     Busy,
 }
 
 impl Denial {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 8] = [
         Self::Malformed,
         Self::OtherCluster,
@@ -70,7 +73,7 @@ impl Denial {
         Self::Busy,
     ];
 
-    /// The label in the metrics.
+    /// Returns the metric label.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -85,7 +88,8 @@ impl Denial {
         }
     }
 
-    /// Whether this is why a member of any version denied a call: a denial travels as its text.
+    /// Returns whether a member's error text denotes this denial. Denials are sent as text, which must be the
+    /// same in all versions.
     #[must_use]
     pub fn is_said_in(self, reason: &str) -> bool {
         reason.starts_with(&self.to_string())
@@ -109,12 +113,13 @@ impl fmt::Display for Denial {
     }
 }
 
-/// Whether a storage is called what the membership calls it. Who asks for nothing but a place is
-/// answered in any case.
+/// Checks that the caller's name matches the name that the membership records for its storage. `Identify` and
+/// `Join` requests are exempt.
 ///
 /// # Errors
 ///
-/// `Impostor`: a copy of a member's disk runs under another name.
+/// Returns `Impostor` if the names differ, which means that a copy of a member's disk runs under another
+/// name.
 pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<(), Denial> {
     match request {
         Request::Identify | Request::Join { .. } => Ok(()),
@@ -138,17 +143,18 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
     }
 }
 
-/// Whether a call is answered.
+/// Checks that the caller may send this request.
 ///
 /// # Errors
 ///
-/// Why not.
+/// Returns an error if the caller lacks the required membership status, belongs to another cluster, or uses
+/// another member's id.
 pub fn admit(here: &Here, caller: MemberId, standing: Standing, request: &Request) -> Result<(), Denial> {
     match request {
-        // Anybody of the right chain may ask; the handshake has checked the chain.
+        // Open to any node of the same chain. The handshake has already checked the chain.
         Request::Identify | Request::Join { .. } => Ok(()),
         Request::Condition(condition) if condition.member != caller => Err(Denial::Impostor),
-        // A member may ask for what it could also propose as the leader.
+        // Open to all members, because a member could propose the same actions as leader.
         Request::Condition(_)
         | Request::Forward { .. }
         | Request::Fetch { .. }
@@ -183,8 +189,8 @@ fn admit_raft(here: &Here, caller: MemberId, standing: Standing, call: &RaftCall
         return Ok(());
     }
     match &call.call {
-        // Its log may hold a membership that is newer than the one here. One that was removed
-        // has nothing beyond the entry that removed it.
+        // The candidate's log may contain a newer membership than this node's. A removed member does not
+        // qualify, because it has no entries after its removal.
         Call::Vote(ballot) | Call::PreVote(ballot) => {
             let newer = ballot.last.map(|last| (last.term, last.index))
                 > here.membership.map(|here| (here.term, here.index));
@@ -194,8 +200,8 @@ fn admit_raft(here: &Here, caller: MemberId, standing: Standing, call: &RaftCall
                 Standing::Stranger | Standing::Voter => Err(Denial::Stranger),
             }
         }
-        // Who leads was elected by a quorum of its cluster, whatever is known of it here; Raft
-        // compares the terms.
+        // A leader was elected by a quorum of this cluster, even if this node does not know it as a voter.
+        // Raft itself rejects stale terms.
         Call::Append(_) | Call::Snapshot { .. } | Call::Transfer { .. } if here.cluster.is_some() => Ok(()),
         Call::Append(_) | Call::Snapshot { .. } | Call::Transfer { .. } => Err(Denial::Stranger),
     }
@@ -240,7 +246,7 @@ mod tests {
         admit(&here(), CALLER, standing, request)
     }
 
-    /// Members of other versions say it in these words, and who is removed must understand it.
+    /// Other versions send this exact text, and a removed node must recognise it.
     #[test]
     fn what_a_stranger_is_told_keeps_its_words() {
         let words = "the caller's storage is not in the membership: add it as a learner first";

@@ -1,7 +1,7 @@
-//! The settings of all members, so that operators see where they differ.
+//! Collects the settings of all members, so that an operator can compare them.
 //!
-//! Members are asked when an operator looks, and nothing is kept. A member of a version that does not know the question
-//! refuses it, and is missing in the answer.
+//! The settings are requested on demand and are not cached. A member whose version does not support the
+//! request is omitted from the result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use super::transport::Class;
 use super::wire::{Answer, Request};
 use crate::raft::Raft;
 
-/// An operator waits for the answer: a member that is slower is missing in it.
-const WITHIN: Duration = Duration::from_secs(1);
+/// Request timeout, kept short because an operator is waiting. Slower members are omitted from the result.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Handler<CompareSettings> for Raft {
     type Result = ResponseFuture<BTreeMap<String, MemberSettings>>;
@@ -33,12 +33,12 @@ async fn settings(shared: &Shared) -> BTreeMap<String, MemberSettings> {
     let Some(view) = shared.view() else { return BTreeMap::from([own]) };
     let members = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
     let members: Vec<Member> = members.map(|(_, member)| member.clone()).collect();
-    let asked = members.into_iter().map(|member| async move {
+    let pending = members.into_iter().map(|member| async move {
         let name = member.name.clone();
-        match shared.ask(member, Class::Bulk, &Request::Settings, WITHIN.min(shared.times.question)).await {
+        match shared.send_request(member, Class::Bulk, &Request::Settings, REQUEST_TIMEOUT.min(shared.times.question)).await {
             Ok(Answer::Settings(settings)) => Some((name, settings)),
             Ok(_) | Err(_) => None,
         }
     });
-    join_all(asked).await.into_iter().flatten().chain([own]).collect()
+    join_all(pending).await.into_iter().flatten().chain([own]).collect()
 }

@@ -1,7 +1,7 @@
-//! How far the DA layers of the members are: a leader asks when blocks do not come to its own.
+//! Collects the DA height that each voter sees.
 //!
-//! Nothing is asked while all is well. Members of a version that does not know the question refuse it,
-//! and are not known to be better.
+//! The leader requests the heights only when its blocks do not reach the DA layer. A member whose version
+//! does not support the request is omitted from the result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,30 +32,31 @@ async fn heads(shared: &Shared) -> BTreeMap<MemberId, DaHeight> {
     let others = membership.voter_ids().filter(|id| *id != shared.id());
     let others: Vec<(MemberId, Member)> =
         others.filter_map(|id| Some((id, membership.get_node(&id)?.clone()))).collect();
-    let asked = others.into_iter().map(|(id, member)| async move {
-        match shared.ask(member, Class::Bulk, &Request::DaHead, shared.times.question).await {
+    let pending = others.into_iter().map(|(id, member)| async move {
+        match shared.send_request(member, Class::Bulk, &Request::DaHead, shared.times.question).await {
             Ok(Answer::DaHead(head)) => Some((id, head?)),
             Ok(_) | Err(_) => None,
         }
     });
-    let mut heads: BTreeMap<MemberId, DaHeight> = join_all(asked).await.into_iter().flatten().collect();
-    // Last: an outage of all that ends meanwhile makes nobody better.
+    let mut heads: BTreeMap<MemberId, DaHeight> = join_all(pending).await.into_iter().flatten().collect();
+    // Query the local DA layer last. If a shared outage ends during the requests, the other members then do
+    // not appear to be ahead.
     heads.extend(own(shared, answer_within(shared)).await.map(|head| (shared.id(), head)));
     heads
 }
 
-/// What this member answers another one. One question to DA at a time: others get no answer.
+/// Serves another member's request for the DA height. Returns `None` if such a request is already running.
 pub(crate) async fn answer(shared: &Shared) -> Option<DaHeight> {
-    let _one = shared.asking_da.try_acquire().ok()?;
+    let _one = shared.da_query_permit.try_acquire().ok()?;
     own(shared, answer_within(shared)).await
 }
 
-/// The answer must be there before who asked gives up.
+/// Returns the timeout for the DA query, which must end before the requesting member's timeout.
 fn answer_within(shared: &Shared) -> Duration {
     shared.times.question / 2
 }
 
 async fn own(shared: &Shared, within: Duration) -> Option<DaHeight> {
-    let asked = shared.da.as_ref()?.send(GetDaHead).timeout(within).await;
-    Some(asked.ok()?.ok()?.height)
+    let pending = shared.da.as_ref()?.send(GetDaHead).timeout(within).await;
+    Some(pending.ok()?.ok()?.height)
 }

@@ -1,11 +1,15 @@
-//! Detects members whose disk was restored to an earlier state: a snapshot of the machine, or a copy.
+//! Detects members whose disk was restored to an earlier state, for example from a VM snapshot or a copy.
 //!
-//! Such a member votes and acknowledges with a log that lacks entries which it had acknowledged before. A committed
-//! entry could then be missing on a majority (hazard A11). So every node records the lowest log end that each member
-//! must have. If the member reports less after a restart, its votes and replies are ignored until it has caught up.
+//! Such a member votes and replies with a log that lacks entries it had acknowledged. A committed entry could
+//! then be missing on a majority (hazard A11). Every node therefore records a watermark for each member. If a
+//! member's log ends before its watermark after a restart, its votes and replies are ignored until it has
+//! caught up.
 //!
-//! Recorded is a *committed* entry that the member's durable log reached in the term of that entry: such a log has the
-//! entry, and no leader ever removes it. If the log of a later life ends before that entry, the disk has lost it.
+//! The watermark is a *committed* entry. It is recorded when the member's durable log ends in that entry's
+//! term, at or after its index. Such a log must contain the entry, and no leader ever removes a committed
+//! entry.
+//!
+//! A *boot* is one run of a member's process. Boot numbers increase with each restart.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,12 +18,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use baton_messages::types::MemberId;
 use baton_storage::LogIdRecord;
 
-/// A member lacks log entries that it had.
+/// A detected rollback: the member lacks log entries that it had before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lost {
-    /// The life that lacks it.
+    /// The boot in which the loss was detected.
     pub boot: u64,
-    /// The index it had reached before.
+    /// The log index that the member had reached before.
     pub had: u64,
 }
 
@@ -34,22 +38,23 @@ impl fmt::Display for Lost {
     }
 }
 
-/// What is known of one member.
+/// The recorded state of one member.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct MemberState {
     boot: u64,
-    /// A committed entry it had.
+    /// The watermark: a committed entry that the member is known to have stored.
     at: Option<LogIdRecord>,
-    /// The newest term it spoke of.
+    /// The highest term that the member has reported.
     term: u64,
-    /// The newest term that an earlier life of it spoke of: it may have voted in it.
+    /// The highest term reported by an earlier boot, which may have voted in that term.
     before: u64,
     lost: Option<Lost>,
-    /// What a life of it acknowledged to this node as the leader of a term.
+    /// The member's highest acknowledgement to this node as leader.
     acknowledged: Option<Acknowledged>,
 }
 
-/// While its term lasts nobody else may take it back: a later life that lacks it has lost it.
+/// An acknowledged log position. Entries cannot be truncated within the leader's term, so a later boot that
+/// lacks them in that term has lost them.
 #[derive(Clone, Copy, Debug)]
 struct Acknowledged {
     boot: u64,
@@ -57,18 +62,18 @@ struct Acknowledged {
     index: u64,
 }
 
-/// What is known of every member. Kept in memory: a node that starts anew begins to learn.
+/// The rollback detector for all members. Its state is kept in memory only, and is empty after a restart.
 #[derive(Debug, Default)]
-pub struct Kept(Mutex<BTreeMap<MemberId, Known>>);
+pub struct Kept(Mutex<BTreeMap<MemberId, MemberState>>);
 
-/// An order that logs have, whoever wrote them.
+/// Returns a key that orders logs by term, then by index.
 fn order(at: Option<LogIdRecord>) -> Option<(u64, u64)> {
     at.map(|at| (at.term, at.index))
 }
 
-impl Known {
-    /// This life of it shows up to where its log goes.
-    fn show(&mut self, boot: u64, end: Option<LogIdRecord>) -> Result<(), Lost> {
+impl MemberState {
+    /// Checks the log end that the member reported in the given boot against the watermark.
+    fn check_log_end(&mut self, boot: u64, end: Option<LogIdRecord>) -> Result<(), Lost> {
         if let Some(lost) = self.lost.filter(|lost| boot >= lost.boot) {
             return Err(lost);
         }
@@ -84,16 +89,18 @@ impl Known {
 }
 
 impl Kept {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<MemberId, Known>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<MemberId, MemberState>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A member tells of itself: its life, its term and the end of its durable log. `committed` is
-    /// what is committed as far as this node knows.
+    /// Checks a member's status report and advances its watermark.
+    ///
+    /// `end` is the end of the member's durable log. `committed` is the last entry that this node knows to be
+    /// committed.
     ///
     /// # Errors
     ///
-    /// It has lost something. No error once it has everything again.
+    /// Returns an error if the member has lost entries and has not caught up since.
     pub fn told(
         &self,
         member: MemberId,
@@ -103,13 +110,13 @@ impl Kept {
         committed: Option<LogIdRecord>,
     ) -> Result<(), Lost> {
         let mut all = self.known();
-        let first = Known { boot, at: None, term, before: 0, lost: None, acknowledged: None };
+        let first = MemberState { boot, at: None, term, before: 0, lost: None, acknowledged: None };
         let known = all.entry(member).or_insert(first);
         if order(end) >= order(known.at) {
-            // Whoever led it has brought it level.
+            // The member has caught up.
             known.lost = None;
         }
-        known.show(boot, end)?;
+        known.check_log_end(boot, end)?;
         if boot < known.boot {
             return Ok(());
         }
@@ -127,16 +134,17 @@ impl Kept {
         Ok(())
     }
 
-    /// A member stands for election, or answers one, with a log that ends there.
+    /// Checks the log end in a member's vote request or vote reply.
     ///
     /// # Errors
     ///
-    /// It has lost something.
+    /// Returns an error if the member has lost entries.
     pub fn shown(&self, member: MemberId, boot: u64, end: Option<LogIdRecord>) -> Result<(), Lost> {
-        self.known().get_mut(&member).map_or(Ok(()), |known| known.show(boot, end))
+        self.known().get_mut(&member).map_or(Ok(()), |known| known.check_log_end(boot, end))
     }
 
-    /// Whether a vote of this life counts: not in a term in which an earlier life may have voted.
+    /// Returns whether a vote from this boot counts. It does not count in a term in which an earlier boot may
+    /// already have voted.
     pub fn may_vote(&self, member: MemberId, boot: u64, term: u64) -> bool {
         self.known().get(&member).is_none_or(|known| {
             let before = if boot > known.boot { known.term } else { known.before };
@@ -144,7 +152,7 @@ impl Kept {
         })
     }
 
-    /// A member has acknowledged entries up to this one to the leader of a term, which is this node.
+    /// Records that a member acknowledged entries up to `index` to this node, the leader of `term`.
     pub fn acknowledged(&self, member: MemberId, boot: u64, term: u64, index: u64) {
         let mut all = self.known();
         let Some(known) = all.get_mut(&member) else { return };
@@ -152,12 +160,12 @@ impl Kept {
         known.acknowledged = before.or(Some(Acknowledged { boot, term, index }));
     }
 
-    /// A member says to the leader of this term, which is this node, that its log does not hold
-    /// this entry, on which others follow.
+    /// Checks a conflict reply to this node, the leader of `term`. `entry` is the append's previous entry,
+    /// which the member does not have.
     ///
     /// # Errors
     ///
-    /// An earlier life had it.
+    /// Returns an error if an earlier boot had that entry, or a loss was already detected.
     pub fn lacks(
         &self,
         member: MemberId,
@@ -177,22 +185,22 @@ impl Kept {
         refuse(known, boot)
     }
 
-    /// Whether this life of a member is one that has lost something.
+    /// Checks for a previously detected rollback.
     ///
     /// # Errors
     ///
-    /// It is.
+    /// Returns an error if this boot of the member is known to have lost entries.
     pub fn check(&self, member: MemberId, boot: u64) -> Result<(), Lost> {
         self.known().get(&member).map_or(Ok(()), |known| refuse(known, boot))
     }
 
-    /// Forgets all but these.
+    /// Discards the state of former members.
     pub fn retain(&self, is_member: impl Fn(MemberId) -> bool) {
         self.known().retain(|member, _| is_member(*member));
     }
 }
 
-fn refuse(known: &Known, boot: u64) -> Result<(), Lost> {
+fn refuse(known: &MemberState, boot: u64) -> Result<(), Lost> {
     known.lost.filter(|lost| boot >= lost.boot).map_or(Ok(()), Err)
 }
 
@@ -206,75 +214,75 @@ mod tests {
         Some(LogIdRecord { term, index })
     }
 
-    /// A member in its first life, heard to have the committed entry 9 of term 3 on its disk.
-    fn level() -> Kept {
-        let kept = Kept::default();
-        assert_eq!(kept.told(M, 1, 3, at(3, 10), at(3, 9)), Ok(()));
-        kept
+    /// Returns a detector with the watermark at entry 9 of term 3, for a member in its first boot.
+    fn caught_up() -> Kept {
+        let detector = Kept::default();
+        assert_eq!(detector.told(M, 1, 3, at(3, 10), at(3, 9)), Ok(()));
+        detector
     }
 
     #[test]
     fn a_rolled_back_disk_is_detected_in_every_kind_of_message() {
         let lost = Err(Lost { boot: 2, had: 9 });
-        assert_eq!(level().told(M, 2, 3, at(3, 8), at(3, 9)), lost, "in what it tells");
-        assert_eq!(level().told(M, 2, 2, None, at(3, 9)), lost, "with an empty log too");
-        assert_eq!(level().shown(M, 2, at(3, 8)), lost, "in an election");
-        assert_eq!(level().shown(M, 2, at(2, 50)), lost, "with a longer log of an older term too");
-        assert_eq!(level().lacks(M, 2, 3, at(3, 9)), lost, "in an answer to entries");
+        assert_eq!(caught_up().told(M, 2, 3, at(3, 8), at(3, 9)), lost, "in what it tells");
+        assert_eq!(caught_up().told(M, 2, 2, None, at(3, 9)), lost, "with an empty log too");
+        assert_eq!(caught_up().shown(M, 2, at(3, 8)), lost, "in an election");
+        assert_eq!(caught_up().shown(M, 2, at(2, 50)), lost, "with a longer log of an older term too");
+        assert_eq!(caught_up().lacks(M, 2, 3, at(3, 9)), lost, "in an answer to entries");
     }
 
     #[test]
     fn acknowledged_entries_cannot_be_missing_within_the_same_term() {
-        let kept = level();
-        kept.acknowledged(M, 1, 3, 12);
-        assert_eq!(kept.lacks(M, 1, 3, at(3, 13)), Ok(()));
-        assert_eq!(kept.lacks(M, 2, 4, at(3, 12)), Ok(()), "another leader may have taken it back");
-        assert_eq!(kept.lacks(M, 2, 3, at(3, 12)), Err(Lost { boot: 2, had: 12 }));
+        let detector = caught_up();
+        detector.acknowledged(M, 1, 3, 12);
+        assert_eq!(detector.lacks(M, 1, 3, at(3, 13)), Ok(()));
+        assert_eq!(detector.lacks(M, 2, 4, at(3, 12)), Ok(()), "another leader may have taken it back");
+        assert_eq!(detector.lacks(M, 2, 3, at(3, 12)), Err(Lost { boot: 2, had: 12 }));
     }
 
     #[test]
     fn what_it_had_and_was_not_committed_may_be_gone() {
-        // Entry 10 was written and not committed; another leader took it back.
+        // Entry 10 was written but not committed, so another leader may have truncated it.
         for end in [at(3, 9), at(3, 10), at(4, 10)] {
-            assert_eq!(level().told(M, 2, 4, end, at(3, 9)), Ok(()));
-            assert_eq!(level().shown(M, 2, end), Ok(()));
+            assert_eq!(caught_up().told(M, 2, 4, end, at(3, 9)), Ok(()));
+            assert_eq!(caught_up().shown(M, 2, end), Ok(()));
         }
-        assert_eq!(level().lacks(M, 2, 4, at(3, 10)), Ok(()));
-        // A log of an older leader says nothing about what this one has committed.
-        let kept = Kept::default();
-        kept.told(M, 1, 3, at(2, 50), at(3, 9)).unwrap();
-        assert_eq!(kept.told(M, 2, 3, at(2, 5), at(3, 9)), Ok(()));
+        assert_eq!(caught_up().lacks(M, 2, 4, at(3, 10)), Ok(()));
+        // A log that ends in an older term need not contain the current leader's committed entries.
+        let detector = Kept::default();
+        detector.told(M, 1, 3, at(2, 50), at(3, 9)).unwrap();
+        assert_eq!(detector.told(M, 2, 3, at(2, 5), at(3, 9)), Ok(()));
     }
 
     #[test]
     fn late_reports_of_the_same_or_an_older_boot_are_no_rollback() {
-        let kept = level();
-        assert_eq!(kept.shown(M, 1, at(3, 4)), Ok(()), "said before, heard later");
-        assert_eq!(kept.told(M, 2, 4, at(3, 12), at(3, 11)), Ok(()));
-        assert_eq!(kept.told(M, 1, 3, at(3, 4), at(3, 11)), Ok(()));
-        assert_eq!(kept.told(M, 3, 4, at(3, 10), at(3, 11)), Err(Lost { boot: 3, had: 11 }));
+        let detector = caught_up();
+        assert_eq!(detector.shown(M, 1, at(3, 4)), Ok(()), "said before, heard later");
+        assert_eq!(detector.told(M, 2, 4, at(3, 12), at(3, 11)), Ok(()));
+        assert_eq!(detector.told(M, 1, 3, at(3, 4), at(3, 11)), Ok(()));
+        assert_eq!(detector.told(M, 3, 4, at(3, 10), at(3, 11)), Err(Lost { boot: 3, had: 11 }));
     }
 
     #[test]
     fn a_rolled_back_member_stays_refused_until_it_has_caught_up() {
-        let kept = level();
-        kept.shown(M, 2, at(3, 5)).unwrap_err();
-        assert!(kept.check(M, 2).is_err() && kept.check(M, 3).is_err());
-        assert!(kept.check(M, 1).is_ok(), "the life that had it has it");
-        assert!(kept.told(M, 3, 4, at(3, 8), at(4, 20)).is_err());
-        assert_eq!(kept.told(M, 3, 4, at(4, 20), at(4, 20)), Ok(()));
-        assert_eq!(kept.check(M, 3), Ok(()));
-        kept.retain(|_| false);
-        assert_eq!(kept.shown(M, 4, None), Ok(()), "no member any more");
+        let detector = caught_up();
+        detector.shown(M, 2, at(3, 5)).unwrap_err();
+        assert!(detector.check(M, 2).is_err() && detector.check(M, 3).is_err());
+        assert!(detector.check(M, 1).is_ok(), "the life that had it has it");
+        assert!(detector.told(M, 3, 4, at(3, 8), at(4, 20)).is_err());
+        assert_eq!(detector.told(M, 3, 4, at(4, 20), at(4, 20)), Ok(()));
+        assert_eq!(detector.check(M, 3), Ok(()));
+        detector.retain(|_| false);
+        assert_eq!(detector.shown(M, 4, None), Ok(()), "no member any more");
     }
 
     #[test]
     fn after_a_restart_a_vote_counts_only_in_a_later_term() {
-        let kept = level();
-        assert!(kept.may_vote(M, 1, 3), "the same life knows what it did");
-        assert!(!kept.may_vote(M, 2, 3) && kept.may_vote(M, 2, 4));
-        kept.told(M, 2, 3, at(3, 10), at(3, 10)).unwrap();
-        assert!(!kept.may_vote(M, 2, 3) && kept.may_vote(M, 2, 4), "also once it was heard");
-        assert!(kept.may_vote(MemberId(8), 1, 1), "nothing is known of somebody else");
+        let detector = caught_up();
+        assert!(detector.may_vote(M, 1, 3), "the same life knows what it did");
+        assert!(!detector.may_vote(M, 2, 3) && detector.may_vote(M, 2, 4));
+        detector.told(M, 2, 3, at(3, 10), at(3, 10)).unwrap();
+        assert!(!detector.may_vote(M, 2, 3) && detector.may_vote(M, 2, 4), "also once it was heard");
+        assert!(detector.may_vote(MemberId(8), 1, 1), "nothing is known of somebody else");
     }
 }

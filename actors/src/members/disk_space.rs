@@ -1,4 +1,4 @@
-//! Whether there is room for further blocks on the disks of a quorum.
+//! Checks whether a quorum has disk space for more blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,16 +8,20 @@ use baton_messages::supervisor::FILLS_UP;
 use baton_messages::types::MemberId;
 use baton_storage::raft_types::Membership;
 
-/// Who was not heard for so long, and answers nothing, is gone; one that is only being restarted is not.
-const GONE: Duration = Duration::from_secs(60);
+/// Time without a status report after which an unreachable member is considered down. Long enough to cover a
+/// restart.
+const DOWN_AFTER: Duration = Duration::from_secs(60);
 
-/// Whether a member says that its disk fills up.
-pub(crate) fn is_full(told: &Condition) -> bool {
-    told.reasons.iter().any(|reason| reason.contains(FILLS_UP))
+/// Returns whether a status report shows low disk space.
+pub(crate) fn is_full(report: &Condition) -> bool {
+    report.reasons.iter().any(|reason| reason.contains(FILLS_UP))
 }
 
-/// The voters without room on their disks, when those that are here are a quorum only with them. Each block takes of
-/// the room that is left, and a store that has none cannot be opened again: then there would be no quorum any more.
+/// Returns the names of the voters that are low on disk space, if the live voters have no quorum without
+/// them.
+///
+/// Block production must stop in that case. A store on a completely full disk cannot be reopened, so more
+/// blocks would eventually destroy the quorum.
 pub(crate) fn without(
     membership: &Membership,
     conditions: &BTreeMap<MemberId, (Condition, Duration)>,
@@ -25,12 +29,12 @@ pub(crate) fn without(
     own: MemberId,
 ) -> Option<String> {
     let voters: Vec<_> = membership.voter_ids().collect();
-    let told = |id: &MemberId| conditions.get(id).filter(|(_, age)| *age < GONE).map(|(told, _)| told);
-    let here: Vec<_> = voters.iter().filter(|id| told(id).is_some() || reachable.contains(id)).collect();
-    let full: Vec<_> = here.iter().copied().filter(|id| told(id).is_some_and(is_full)).copied().collect();
+    let report = |id: &MemberId| conditions.get(id).filter(|(_, age)| *age < DOWN_AFTER).map(|(report, _)| report);
+    let live: Vec<_> = voters.iter().filter(|id| report(id).is_some() || reachable.contains(id)).collect();
+    let full: Vec<_> = live.iter().copied().filter(|id| report(id).is_some_and(is_full)).copied().collect();
     let quorum = voters.len() / 2 + 1;
-    // Of its own disk this member is told by the supervisor.
-    let needed = full.iter().any(|id| *id != own) && here.len() >= quorum && here.len() - full.len() < quorum;
+    // If only this node's disk is full, the supervisor handles it.
+    let needed = full.iter().any(|id| *id != own) && live.len() >= quorum && live.len() - full.len() < quorum;
     needed.then(|| {
         let name = |id| membership.get_node(id).map_or_else(|| id.to_string(), |member| member.name.clone());
         full.iter().map(name).collect::<Vec<_>>().join(", ")
@@ -43,8 +47,8 @@ mod tests {
 
     use super::*;
 
-    /// Three voters; this member is the first.
-    fn without(told: &[(u64, &str, u64)]) -> Option<String> {
+    /// Runs the check on the first of three voters.
+    fn without(report: &[(u64, &str, u64)]) -> Option<String> {
         let member = |id: u64| (MemberId(id), Member { name: format!("n{id}"), ..Member::default() });
         let ids = (1..=3).map(MemberId).collect();
         let membership = Membership::new(vec![ids], (1..=3).map(member).collect::<BTreeMap<_, _>>());
@@ -52,8 +56,8 @@ mod tests {
             let reasons = if reason.is_empty() { vec![] } else { vec![reason.to_owned()] };
             Condition { reasons, ..Condition::default() }
         };
-        let told = told.iter().map(|(id, reason, age)| (*id, condition(reason), Duration::from_secs(*age)));
-        let conditions = told.map(|(id, condition, age)| (MemberId(id), (condition, age))).collect();
+        let report = report.iter().map(|(id, reason, age)| (*id, condition(reason), Duration::from_secs(*age)));
+        let conditions = report.map(|(id, condition, age)| (MemberId(id), (condition, age))).collect();
         super::without(&membership.expect("coherent"), &conditions, &[MemberId(1)].into(), MemberId(1))
     }
 

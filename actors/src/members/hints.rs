@@ -1,6 +1,8 @@
-//! Sending what this leader's engine built to the other members, whose engines verify it instead of building.
+//! Sends build hints from the leader to the other members.
 //!
-//! Members of a version that does not know hints refuse them. The leader sends them none for a while.
+//! A hint contains the block that the leader's engine built, so that other engines can verify it instead of
+//! building it again. A member whose version does not support hints denies them, and the leader then skips
+//! that member for a while.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,30 +17,30 @@ use super::transport::{CallError, Class};
 use super::wire::Request;
 use crate::raft::Raft;
 
-/// A hint that arrives later is of no use.
-const USEFUL_FOR: Duration = Duration::from_secs(2);
-/// Most hints on their way to other members; further ones are lost.
-const ON_THE_WAY: usize = 64;
-/// A member that refused a hint gets none for so long. It may be upgraded meanwhile.
-const SPARED_FOR: Duration = Duration::from_secs(30);
+/// Timeout for sending a hint. A hint that arrives later is useless.
+const HINT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of hints in flight. Further hints are dropped.
+const MAX_IN_FLIGHT: usize = 64;
+/// Time for which a member is skipped after it denied a hint. The member may be upgraded in the meantime.
+const SKIP_AFTER_DENIAL: Duration = Duration::from_secs(30);
 
-/// Hints on their way, and the members that refuse them.
+/// The number of hints in flight, and the members that recently denied a hint.
 #[derive(Debug, Default)]
 pub(crate) struct Hints {
-    on_the_way: usize,
+    in_flight: usize,
     refused: BTreeMap<MemberId, Instant>,
 }
 
 impl Hints {
     fn begins(&mut self, member: MemberId, now: Instant) -> bool {
-        self.refused.retain(|_, at| now - *at < SPARED_FOR);
-        let begins = self.on_the_way < ON_THE_WAY && !self.refused.contains_key(&member);
-        self.on_the_way += usize::from(begins);
+        self.refused.retain(|_, at| now - *at < SKIP_AFTER_DENIAL);
+        let begins = self.in_flight < MAX_IN_FLIGHT && !self.refused.contains_key(&member);
+        self.in_flight += usize::from(begins);
         begins
     }
 
     fn ended(&mut self, member: MemberId, refused: bool, now: Instant) {
-        self.on_the_way -= 1;
+        self.in_flight -= 1;
         if refused {
             self.refused.insert(member, now);
         }
@@ -59,7 +61,7 @@ impl Handler<ShareHint> for Raft {
                 continue;
             }
             let (shared, id, member, request) = (self.shared.clone(), *id, member.clone(), request.clone());
-            let sent = async move { shared.ask(member, Class::Urgent, &request, USEFUL_FOR).await };
+            let sent = async move { shared.send_request(member, Class::Urgent, &request, HINT_TIMEOUT).await };
             ctx.spawn(sent.into_actor(self).map(move |answer, this, _| {
                 let refused = matches!(answer, Err(CallError::Denied(_)));
                 if refused {
@@ -91,7 +93,7 @@ mod tests {
     fn hints_on_the_way_are_limited() {
         let (mut hints, now) = (Hints::default(), Instant::now());
         let begun = (0..1_000).filter(|_| hints.begins(MemberId(1), now)).count();
-        assert_eq!(begun, ON_THE_WAY);
+        assert_eq!(begun, MAX_IN_FLIGHT);
         hints.ended(MemberId(1), false, now);
         assert!(hints.begins(MemberId(1), now));
     }

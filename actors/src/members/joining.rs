@@ -1,4 +1,7 @@
-//! How a node without a membership comes to one: asks, decides by `bootstrap`, acts, asks again.
+//! Forms or joins a cluster on a node without a membership.
+//!
+//! Each round queries the listed nodes, chooses an action with the rules in `bootstrap`, and executes it.
+//! Rounds repeat with backoff until the node has a membership.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,30 +21,31 @@ use crate::log_throttle::LogThrottle;
 use crate::raft::bootstrap::{self, Bootstrap, Step, Waiting};
 use crate::raft::{Openraft, Raft};
 
-/// The first pause between two rounds of questions; it doubles.
+/// Initial delay between rounds. Doubles after each round.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// Members of a new cluster are started within this time.
-const FOR_LONG: Duration = Duration::from_secs(60);
+/// Time without a cluster after which a warning is logged. The members of a new cluster normally start within
+/// this time.
+const WARN_AFTER: Duration = Duration::from_secs(60);
 
 impl Raft {
-    /// Goes on in the background until this node has a membership.
+    /// Spawns a task that runs until this node has a membership.
     pub(crate) fn begin_joining(&mut self, raft: Openraft, ctx: &mut Context<Self>) {
         let shared = self.shared.clone();
         let (bootstrap, cluster) = (self.config.bootstrap.clone(), self.config.fresh_cluster);
-        ctx.spawn(come_to_a_membership(shared, raft, bootstrap, cluster).into_actor(self));
+        ctx.spawn(form_or_join(shared, raft, bootstrap, cluster).into_actor(self));
     }
 }
 
-async fn come_to_a_membership(shared: Arc<Shared>, raft: Openraft, bootstrap: Bootstrap, fresh: Uuid) {
+async fn form_or_join(shared: Arc<Shared>, raft: Openraft, bootstrap: Bootstrap, fresh: Uuid) {
     let mut pause = FIRST_PAUSE;
-    let (mut said, mut quiet, began) = (None, LogThrottle::default(), Instant::now());
-    // It ends with the instance: the next one begins anew.
+    let (mut last_reason, mut quiet, began) = (None, LogThrottle::default(), Instant::now());
+    // The loop also ends when the openraft instance stops. The next instance starts a new loop.
     while let Ok(led) = raft.is_initialized().await
         && shared.reader().has_belonged() == Ok(false)
     {
-        // A leader was here, and its log will come. But who made this node a member may have lost
-        // leadership before that was committed: then nobody knows of it, and it has to ask again.
+        // A leader has contacted this node, so its log should arrive soon. However, that leader may lose
+        // leadership before this node's addition is committed. The node must then request to join again.
         if led {
             tokio::time::sleep(LONGEST_PAUSE).await;
             if shared.reader().has_belonged() != Ok(false) {
@@ -51,22 +55,24 @@ async fn come_to_a_membership(shared: Arc<Shared>, raft: Openraft, bootstrap: Bo
         let waiting = round(&shared, &raft, &bootstrap, fresh, led).await.err();
         match &waiting {
             None => {}
-            Some(reason) if began.elapsed() >= FOR_LONG && quiet.says(reason) => {
+            Some(reason) if began.elapsed() >= WARN_AFTER && quiet.says(reason) => {
                 warn!("this node has no cluster yet: {reason}");
             }
-            Some(reason) if waiting != said => info!("{reason}"),
+            Some(reason) if waiting != last_reason => info!("{reason}"),
             Some(_) => {}
         }
         shared.set_waiting(waiting.clone());
-        said = waiting;
+        last_reason = waiting;
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
     shared.set_waiting(None);
 }
 
-/// Asks everybody once and does what follows; one that a leader has been at makes no cluster. Says
-/// what is waited for.
+/// Queries all listed nodes once and executes the resulting action. An error describes what the node is
+/// waiting for.
+///
+/// If `led` is true, a leader has already contacted this node, so it never forms a new cluster.
 async fn round(
     shared: &Arc<Shared>,
     raft: &Openraft,
@@ -90,10 +96,10 @@ async fn round(
 
 async fn identify(shared: &Shared, address: &str) -> Result<Identity, String> {
     let within = shared.times.question.min(Duration::from_secs(1));
-    match shared.ask(shared::somebody(address), Class::Bulk, &Request::Identify, within).await {
+    match shared.send_request(shared::unidentified(address), Class::Bulk, &Request::Identify, within).await {
         Ok(Answer::Identity(identity)) => Ok(identity),
         Ok(other) => Err(format!("unexpected reply: {other:?}")),
-        // The address is beside the reason already.
+        // Strip the address, because the caller adds it again.
         Err(CallError::Unreachable(reason)) => {
             Err(reason.strip_prefix(&format!("{address}: ")).map(str::to_owned).unwrap_or(reason))
         }
@@ -101,7 +107,7 @@ async fn identify(shared: &Shared, address: &str) -> Result<Identity, String> {
     }
 }
 
-/// Makes a cluster, or goes on with the one it was making. Its identity is on the disk before its first entry.
+/// Forms a cluster, or resumes an interrupted attempt. The cluster id is stored before the first log entry.
 pub(crate) async fn initialise(
     shared: &Shared,
     raft: &Openraft,
@@ -113,36 +119,37 @@ pub(crate) async fn initialise(
     info!(%cluster, members = names.join(" "), "forming the cluster");
     shared.transport.belongs_to(cluster);
     match raft.initialize(members).await {
-        // A leader was faster, or there is a membership from before.
+        // `NotAllowed` means that a leader contacted this node first, or that a membership already exists.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// Tells the leader where this member is now: the same storage at another address.
+/// Notifies the leader of this member's new address, using a join request with the same storage id.
 pub(crate) async fn announce(shared: Arc<Shared>) -> Result<(), String> {
     let addresses = shared.addresses();
-    ask_to_join(&shared, addresses).await
+    request_join(&shared, addresses).await
 }
 
-/// Asks to become a learner, following the hint to the leader.
+/// Requests to join as a learner. Returns the reason to keep waiting, even after a successful request.
 async fn join(shared: &Shared, addresses: Vec<String>) -> Result<(), String> {
-    ask_to_join(shared, addresses).await?;
+    request_join(shared, addresses).await?;
     Err("joined as a learner: waiting for the leader's log".to_owned())
 }
 
-async fn ask_to_join(shared: &Shared, addresses: Vec<String>) -> Result<(), String> {
+async fn request_join(shared: &Shared, addresses: Vec<String>) -> Result<(), String> {
     let request = Request::Join { member: shared.own.clone() };
     let mut next: Vec<String> = addresses.into_iter().rev().collect();
-    let mut asked = vec![];
+    let mut tried = vec![];
     let mut reason = "no other member is known".to_owned();
     while let Some(address) = next.pop() {
-        // A hint may name this machine: as what it was before its disk was replaced.
-        if asked.contains(&address) || address == shared.own.address {
+        // A leader hint may point to this node's own address, if the leader ran here before the disk was
+        // replaced.
+        if tried.contains(&address) || address == shared.own.address {
             continue;
         }
         let answer =
-            shared.ask(shared::somebody(&address), Class::Bulk, &request, shared.times.question).await;
+            shared.send_request(shared::unidentified(&address), Class::Bulk, &request, shared.times.question).await;
         match answer {
             Ok(Answer::Join(Ok(()))) => return Ok(()),
             Ok(Answer::Join(Err(JoinRefusal::NotLeader(hint)))) => {
@@ -154,7 +161,7 @@ async fn ask_to_join(shared: &Shared, addresses: Vec<String>) -> Result<(), Stri
             Ok(other) => reason = format!("{address}: unexpected reply: {other:?}"),
             Err(error) => reason = format!("{address}: {error}"),
         }
-        asked.push(address);
+        tried.push(address);
     }
     Err(reason)
 }

@@ -1,7 +1,7 @@
-//! An operator's pause becomes a log entry.
+//! Records an operator's pause or resume command in the log.
 //!
-//! The leader records it, whichever member gets the command. No later leader produces blocks either, until an entry
-//! resumes production.
+//! Any member accepts the command and forwards it to the leader. A pause also binds later leaders, until
+//! another entry resumes production.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ impl Handler<Pause> for Raft {
 
     fn handle(&mut self, message: Pause, _: &mut Context<Self>) -> Self::Result {
         let shared = self.shared.clone();
-        Box::pin(async move { ask(&shared, Some(message.reason)).await })
+        Box::pin(async move { send_request(&shared, Some(message.reason)).await })
     }
 }
 
@@ -33,17 +33,18 @@ impl Handler<Resume> for Raft {
 
     fn handle(&mut self, _: Resume, _: &mut Context<Self>) -> Self::Result {
         let shared = self.shared.clone();
-        Box::pin(async move { ask(&shared, None).await })
+        Box::pin(async move { send_request(&shared, None).await })
     }
 }
 
-/// Records a pause, or its end, here or at the leader.
-async fn ask(shared: &Arc<Shared>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
+/// Records the command if this node is the leader, and forwards it otherwise. A `reason` of `None` means
+/// resume.
+async fn send_request(shared: &Arc<Shared>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
     let elsewhere = shared.leader().filter(|(_, hint)| hint.id != shared.id());
     let Some((leader, hint)) = elsewhere else { return record(shared, reason).await };
-    // The leader's own time-out ends first.
+    // Wait longer than the leader's own timeout, so that its reply arrives first.
     let within = shared.times.question * 2;
-    match shared.ask(leader, Class::Bulk, &Request::Pause { reason }, within).await {
+    match shared.send_request(leader, Class::Bulk, &Request::Pause { reason }, within).await {
         Ok(Answer::Pause(recorded)) => recorded,
         Ok(other) => Err(ChangeError::Unconfirmed(format!("{}: unexpected reply: {other:?}", hint.name))),
         Err(error @ (CallError::Denied(_) | CallError::Refused(_) | CallError::TooLarge { .. })) => {
@@ -55,7 +56,7 @@ async fn ask(shared: &Arc<Shared>, reason: Option<String>) -> Result<LogIndex, C
     }
 }
 
-/// Appends it to the log. This node must lead.
+/// Appends a pause entry, or a resume entry if `reason` is `None`. This node must be the leader.
 pub(crate) async fn record(shared: &Arc<Shared>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
     let (raft, view) = change::leading(shared)?;
     let reader = shared.reader();
@@ -73,22 +74,24 @@ pub(crate) async fn record(shared: &Arc<Shared>, reason: Option<String>) -> Resu
     }
 }
 
-/// Why a pause, or its end, is not recorded.
+/// The reason why a pause or resume command is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// A voter could not apply the entry.
+    /// The active log entry version does not support pausing.
     #[error(
         "a pause requires log entries of version {PAUSE_VERSION}, but version {0} is in force: upgrade every voter, \
          then retry after a moment"
     )]
     Version(u8),
-    /// The entry has a limit.
+    /// The reason text is too long.
     #[error("the reason is longer than {MAX_PAUSE_REASON} bytes")]
     TooLong,
 }
 
-/// Whether the entry can be appended now. A repeated request is accepted: the reply to the first may have been lost, or
-/// this leader may not have applied the pause yet that is to end.
+/// Checks that the entry can be appended.
+///
+/// The current pause state is deliberately ignored. A pause may be a retry after a lost reply. A resume may
+/// refer to a pause that this leader has not applied yet.
 fn check(reason: Option<&str>, version: u8) -> Result<(), Refusal> {
     if version < PAUSE_VERSION {
         return Err(Refusal::Version(version));

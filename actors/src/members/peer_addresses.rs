@@ -1,8 +1,8 @@
-//! Members are each other's peers: each tells the others where its peer-to-peer network is reached.
+//! Exchanges peer-to-peer addresses between members, so that they connect to each other as peers.
 //!
-//! Only the leader tells blocks. Whoever follows from peers is often connected to members that do not
-//! lead, ev-node's full nodes to two of all they were given: what the leader tells must get to those
-//! over the other members (P7).
+//! Only the leader publishes blocks, but nodes that sync from peers are often connected only to followers.
+//! For example, an ev-node full node connects to just two of its configured peers. The followers must
+//! therefore relay the leader's blocks (P7).
 
 use actix::{AsyncContext, Context, Handler, MessageResult, WrapFuture};
 use baton_messages::p2p::{MAX_ADDRESS, MeetMembers};
@@ -22,11 +22,12 @@ impl Handler<MeetMembers> for Raft {
             let request = Request::Peer { address: address.to_owned() };
             for (_, member) in membership.nodes().filter(|(id, _)| **id != own) {
                 let (shared, member, request) = (self.shared.clone(), member.clone(), request.clone());
-                let told = async move {
-                    // Who does not answer, or is of a version that knows no peers, is told again.
-                    let _ = shared.ask(member, Class::Bulk, &request, shared.times.question).await;
+                let sent = async move {
+                    // Ignore failures, including those from older versions. The address is sent again in the
+                    // next round.
+                    let _ = shared.send_request(member, Class::Bulk, &request, shared.times.question).await;
                 };
-                ctx.spawn(told.into_actor(self));
+                ctx.spawn(sent.into_actor(self));
             }
         }
         let mut peers = self.shared.peers();
@@ -35,8 +36,8 @@ impl Handler<MeetMembers> for Raft {
     }
 }
 
-/// Which of the addresses where this node listens the others should dial: the one on the host that
-/// the cluster knows it by, or one that is not on loopback, or any.
+/// Chooses the listen address that other members should dial. Prefers the host of this node's cluster
+/// address, then any non-loopback address, then any address.
 fn best<'a>(listens: &'a [String], advertised: &str) -> Option<&'a str> {
     let fits = |address: &&String| address.len() <= MAX_ADDRESS;
     let of_host = |address: &&String| {
@@ -50,7 +51,7 @@ fn best<'a>(listens: &'a [String], advertised: &str) -> Option<&'a str> {
     found.map(String::as_str)
 }
 
-/// The host of a multiaddress such as `/ip4/10.0.0.5/tcp/7676/p2p/12D3…`.
+/// Returns the host of a multiaddress such as `/ip4/10.0.0.5/tcp/7676/p2p/12D3…`.
 fn host_of(address: &str) -> Option<&str> {
     address.split('/').nth(2)
 }

@@ -1,8 +1,11 @@
-//! Whether the others still take this node for a member.
+//! Detects that this node has been removed from the cluster.
 //!
-//! Who is removed hears nothing of it: the entry that says so goes to those who stay. But every
-//! heartbeat interval it tells the others how it is, and is denied as a stranger. A leader that is heard
-//! knows better than any other member, which may lag the entry that *added* this node.
+//! A removed node is not notified, because the removal entry is replicated only to the remaining members.
+//! However, the node sends a status report every heartbeat interval, and the members now deny it as coming
+//! from a non-member.
+//!
+//! An active leader takes precedence over other members, which may not yet have received the entry that
+//! *added* this node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,15 +14,15 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::MemberId;
 use tokio::time::Instant;
 
-/// What the others said last.
+/// Tracks which members reject this node as a non-member.
 #[derive(Debug, Default)]
 pub struct Removal {
-    /// Those whose last answer was that this node is a stranger, their names and when they said so.
+    /// Members whose latest reply was a rejection, each with its name and the time of the reply.
     denied: BTreeMap<MemberId, (String, Instant)>,
 }
 
 impl Removal {
-    /// A member has answered; `denied`: it takes this node for a stranger.
+    /// Records a member's reply. `denied` is true if the member rejected this node as a non-member.
     pub fn answered(&mut self, by: MemberId, name: &str, denied: bool, now: Instant) {
         if denied && !planted(Mutation::DeafToDenial) {
             self.denied.insert(by, (name.to_owned(), now));
@@ -28,22 +31,25 @@ impl Removal {
         }
     }
 
-    /// Forgets what others than these said.
+    /// Discards the replies of former members.
     pub fn retain(&mut self, is_member: impl Fn(MemberId) -> bool) {
         self.denied.retain(|member, _| is_member(*member));
     }
 
-    /// Who says that this node is no member, when that is to be believed: the leader that was heard
-    /// last has said it since, or no leader was heard for the longest election time-out.
+    /// Returns the name of a member whose rejection is credible, if any.
+    ///
+    /// `led_by` is the last leader that contacted this node, and the time of that contact. A rejection must
+    /// be newer than that contact. It must also come from that leader, unless the contact is at least
+    /// `longest` old. If no leader has made contact, every rejection is credible.
     #[must_use]
     pub fn by(&self, led_by: Option<(MemberId, Instant)>, now: Instant, longest: Duration) -> Option<&str> {
-        let is_believed = |(member, (_, said)): &(&MemberId, &(String, Instant))| match led_by {
+        let is_credible = |(member, (_, received_at)): &(&MemberId, &(String, Instant))| match led_by {
             None => true,
-            Some((leader, heard)) => {
-                *said > heard && (**member == leader || now.saturating_duration_since(heard) >= longest)
+            Some((leader, last_contact)) => {
+                *received_at > last_contact && (**member == leader || now.saturating_duration_since(last_contact) >= longest)
             }
         };
-        self.denied.iter().find(is_believed).map(|(_, (name, _))| name.as_str())
+        self.denied.iter().find(is_credible).map(|(_, (name, _))| name.as_str())
     }
 }
 
@@ -62,14 +68,14 @@ mod tests {
     #[test]
     fn a_removal_report_of_a_peer_counts_only_without_a_leader() {
         let start = Instant::now();
-        let heard = Some((LEADER, start));
+        let last_contact = Some((LEADER, start));
         let mut removal = Removal::default();
         removal.answered(OTHER, "other", true, at(start, 10));
-        assert_eq!(removal.by(heard, at(start, 249), LONGEST), None, "it may lag what added this node");
-        assert_eq!(removal.by(heard, at(start, 250), LONGEST), Some("other"));
+        assert_eq!(removal.by(last_contact, at(start, 249), LONGEST), None, "it may lag what added this node");
+        assert_eq!(removal.by(last_contact, at(start, 250), LONGEST), Some("other"));
         assert_eq!(removal.by(None, at(start, 10), LONGEST), Some("other"), "no leader since the start");
         removal.answered(LEADER, "leader", true, at(start, 20));
-        assert_eq!(removal.by(heard, at(start, 20), LONGEST), Some("leader"));
+        assert_eq!(removal.by(last_contact, at(start, 20), LONGEST), Some("leader"));
     }
 
     #[test]
@@ -78,9 +84,9 @@ mod tests {
         let mut removal = Removal::default();
         removal.answered(LEADER, "leader", true, start);
         removal.answered(OTHER, "other", true, start);
-        let heard = Some((LEADER, at(start, 5)));
-        assert_eq!(removal.by(heard, at(start, 5), LONGEST), None);
-        assert_eq!(removal.by(heard, at(start, 900), LONGEST), None, "what was said before it spoke is old");
+        let last_contact = Some((LEADER, at(start, 5)));
+        assert_eq!(removal.by(last_contact, at(start, 5), LONGEST), None);
+        assert_eq!(removal.by(last_contact, at(start, 900), LONGEST), None, "what was said before it spoke is old");
         assert_eq!(removal.by(Some((OTHER, at(start, 5))), at(start, 6), LONGEST), None, "another leader");
     }
 

@@ -1,6 +1,7 @@
-//! Passing on what this member posts to DA: every member can show it, whichever leads.
+//! Broadcasts this member's DA submission reports, so that every member can display them.
 //!
-//! Members of a version that does not know reports refuse them, and show nothing of other members' submissions.
+//! A member whose version does not support reports denies them, and does not display other members'
+//! submissions.
 
 use actix::{AsyncContext, Context, Handler, WrapFuture};
 use baton_messages::report::DaReport;
@@ -18,11 +19,11 @@ impl Handler<DaReport> for Raft {
         let Some(view) = self.shared.view() else { return };
         let request = Request::Report(report);
         for (_, member) in view.membership_config.membership().nodes().filter(|(id, _)| **id != own) {
-            let Ok(turn) = self.shared.reporting.clone().try_acquire_owned() else { return };
+            let Ok(permit) = self.shared.reporting.clone().try_acquire_owned() else { return };
             let (shared, member, request) = (self.shared.clone(), member.clone(), request.clone());
             let sent = async move {
-                let _turn = turn;
-                let _ = shared.ask(member, Class::Bulk, &request, shared.times.question).await;
+                let _permit = permit;
+                let _ = shared.send_request(member, Class::Bulk, &request, shared.times.question).await;
             };
             ctx.spawn(sent.into_actor(self));
         }

@@ -1,4 +1,5 @@
-//! Recording in the log that the DA layer has lost blocks: the leader, now or later, posts them again.
+//! Records in the log that the DA layer has lost blocks, so that the current or a later leader posts them
+//! again.
 
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ async fn note(shared: &Arc<Shared>, Repost { from, to }: Repost) -> Result<(Heig
     let range = within(from, to, reader.initial_height(), on_da);
     let range = range.map_err(|error| ChangeError::Refused(error.to_string()))?;
     for lane in [Lane::Header, Lane::Data] {
-        // Whole ranges: an entry counts for all blocks of a range.
+        // Extend to the start of the recorded range, because one entry covers all blocks of a range.
         let begins = reader.range_begins(lane, range.0);
         let from = begins.map_err(|error| ChangeError::Refused(error.to_string()))?.unwrap_or(range.0);
         let command = Command::Submitted(Submitted::noting(lane, (from, range.1), DaNote::Lost));
@@ -48,7 +49,7 @@ async fn note(shared: &Arc<Shared>, Repost { from, to }: Repost) -> Result<(Heig
     Ok(range)
 }
 
-/// No block of the range was posted before.
+/// Error for a range that contains no previously posted block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "blocks {from} to {to} were not posted before: the chain starts at block {first}, and blocks up to {on_da} were \
@@ -63,11 +64,11 @@ struct NotPosted {
     on_da: Height,
 }
 
-/// The part of a range that was posted before.
+/// Clamps a range to the blocks that were posted before.
 ///
 /// # Errors
 ///
-/// There is none.
+/// Returns an error if the range contains no such block.
 fn within(from: Height, to: Height, first: Height, on_da: Height) -> Result<(Height, Height), NotPosted> {
     let range = (from.max(first), to.min(on_da));
     match range.0 <= range.1 {

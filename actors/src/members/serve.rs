@@ -1,4 +1,4 @@
-//! Answering what other members ask: decode, admit, carry out, encode.
+//! Serves requests from other members: decode, admit, execute, encode.
 
 use std::sync::Arc;
 
@@ -27,11 +27,13 @@ use crate::raft::change;
 use crate::raft::succession;
 use crate::raft::validate::{self, Known};
 
-/// Most bytes of blocks in one answer, whatever is asked for.
+/// Maximum size of the blocks in one reply, in bytes, regardless of the requested limit.
 const MAX_FETCH: u64 = 4 << 20;
 
-/// The function that answers calls. The transport keeps it, and is itself kept by what is shared: it must not keep
-/// that in turn, or a node that ends without a `Shutdown` never lets go of its store.
+/// Returns the transport's request handler.
+///
+/// The handler holds only a weak reference, because `Shared` owns the transport and the transport owns the
+/// handler. With a reference cycle, a node that ends without `Shutdown` would never release its store.
 pub(crate) fn serve(shared: &Arc<Shared>) -> Serve {
     let shared = Arc::downgrade(shared);
     Arc::new(move |caller, class, bytes| {
@@ -50,7 +52,7 @@ pub(crate) fn serve(shared: &Arc<Shared>) -> Serve {
     })
 }
 
-/// Why a call has no answer.
+/// The reason why a request failed.
 struct Refusal {
     denial: Option<Denial>,
     reason: String,
@@ -88,25 +90,27 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
     let standing = Shared::standing(view.as_ref(), caller.id);
     admit::admit(&here, caller.id, standing, &request)?;
     let member = view.as_ref().and_then(|view| view.membership_config.membership().get_node(&caller.id));
-    // As in `name_of`: one that was alone has no name that counts.
+    // Ignore the recorded name of a formerly standalone node, which has no address. See `name_of`.
     let member = member.filter(|member| !member.address.is_empty());
     admit::admit_name(member.map(|member| &*member.name), &caller.name, &request)?;
     admit_disk(shared, caller, standing, &request, view.as_ref())?;
-    shared.metrics.heard(&caller.name);
+    shared.metrics.record_contact(&caller.name);
     match request {
         Request::Raft(call) => {
             let known = view.as_ref().map_or_else(Known::default, known);
             validate::call(&call.call, &known).map_err(malformed)?;
             raft(shared, call, &known).await
         }
-        // Who is taken here is a member to itself: without Raft nobody knows who is one.
+        // The sender treats an accepted report as proof of its membership, which cannot be checked while Raft
+        // is stopped.
         Request::Condition(_) if view.is_none() => Err(Denial::Stopped.into()),
-        // A node without a membership answers everybody, and remembers nobody: there is no end of them.
+        // A node without a membership accepts reports from any node. It does not store them, because the
+        // number of non-members is unbounded.
         Request::Condition(_) if standing == Standing::Stranger => Ok(Answer::Taken),
         Request::Condition(condition) => {
             shared.told(condition.clone());
-            let leads = shared.is_heard_leading(caller.id);
-            // Who does not hear it now hears the next one in a heartbeat's time.
+            let leads = shared.is_active_leader(caller.id);
+            // A dropped report is harmless, because the next one arrives within a heartbeat interval.
             if shared.told.try_send(MemberTold { condition, leads }).is_err() {
                 shared.metrics.conditions_dropped.inc();
             }
@@ -120,10 +124,10 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
             Err(malformed(format!("its address has {} bytes", address.len())))
         }
         Request::Peer { address } => {
-            shared.has_peer(caller.id, address);
+            shared.set_peer_address(caller.id, address);
             Ok(Answer::Taken)
         }
-        // A node without a membership answers strangers too, and asks nobody for them.
+        // A node without a membership also replies to non-members, but does not query the DA layer for them.
         Request::DaHead if standing == Standing::Stranger => Ok(Answer::DaHead(None)),
         Request::DaHead => Ok(Answer::DaHead(da_heads::answer(shared).await)),
         Request::Report(_) if standing == Standing::Stranger => Ok(Answer::Taken),
@@ -138,7 +142,8 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
         }
         Request::Settings if standing == Standing::Stranger => Err(Denial::Stranger.into()),
         Request::Settings => Ok(Answer::Settings(shared.settings.clone())),
-        // Without Raft this node does not know whether it has a membership, and must not pass for an empty one.
+        // While Raft is stopped, this node does not know whether it has a membership. It must not be mistaken
+        // for an empty node.
         Request::Identify if view.is_none() => Err(Denial::Stopped.into()),
         Request::Identify => Ok(Answer::Identity(shared.identity(&here))),
         Request::Join { member } => Ok(Answer::Join(join(shared, caller, member, here.leads).await)),
@@ -155,7 +160,7 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
     }
 }
 
-/// A member whose disk was restored to an earlier state is ignored until it has caught up.
+/// Denies requests from a member whose disk was restored to an earlier state, until it has caught up.
 fn admit_disk(
     shared: &Shared,
     caller: &Caller,
@@ -163,13 +168,13 @@ fn admit_disk(
     request: &Request,
     view: Option<&View>,
 ) -> Result<(), Refusal> {
-    let (kept, boot) = (&shared.kept, caller.boot);
+    let (rollbacks, boot) = (&shared.rollbacks, caller.boot);
     let judged = match request {
-        // Strangers are not remembered: there is no end of them.
+        // Non-members are not tracked, because their number is unbounded.
         Request::Condition(_) if standing == Standing::Stranger => Ok(()),
-        Request::Condition(condition) => shared.is_whole(condition, view),
+        Request::Condition(condition) => shared.check_rollback(condition, view),
         Request::Raft(RaftCall { call: Call::Vote(ballot) | Call::PreVote(ballot), .. }) => {
-            kept.shown(caller.id, boot, ballot.last)
+            rollbacks.shown(caller.id, boot, ballot.last)
         }
         Request::Raft(_)
         | Request::Forward { .. }
@@ -177,7 +182,7 @@ fn admit_disk(
         | Request::Pause { .. }
         | Request::Offers { .. }
         | Request::Chunk { .. }
-        | Request::Accepted => kept.check(caller.id, boot),
+        | Request::Accepted => rollbacks.check(caller.id, boot),
         Request::Identify
         | Request::Join { .. }
         | Request::Peer { .. }
@@ -193,13 +198,14 @@ fn admit_disk(
     })
 }
 
-/// What calls are compared with.
+/// Returns the local state that calls are validated against.
 fn known(view: &View) -> Known {
     Known { term: view.current_term, committed: record(view.local_committed) }
 }
 
-/// A leader is heard when its call arrives, as openraft has it: the answer may wait for the disk.
-fn hear(shared: &Shared, vote: &VoteRecord, known: &Known) {
+/// Records contact with a leader. Like openraft, this uses the arrival time of the call, because the reply
+/// may wait for the disk.
+fn record_leader_contact(shared: &Shared, vote: &VoteRecord, known: &Known) {
     if vote.term >= known.term {
         shared.led_by(vote.voted_for);
     }
@@ -213,7 +219,7 @@ async fn raft(shared: &Shared, call: RaftCall, known: &Known) -> Result<Answer, 
                 shared.hands_over(Term(ballot.vote.term), ballot.vote.voted_for);
             }
             let mut request = VoteRequest::from(ballot);
-            // The lease of a leader whose process ended protects nobody.
+            // Ignore the lease of a leader whose process has ended.
             let leader = shared.view().and_then(|view| view.current_leader);
             request.leadership_transfer |= leader.is_some_and(|leader| shared.is_gone(leader));
             Ok(raft.vote(request).await?.into())
@@ -224,21 +230,21 @@ async fn raft(shared: &Shared, call: RaftCall, known: &Known) -> Result<Answer, 
             Ok(answer.into())
         }
         Call::Append(append) => {
-            hear(shared, &append.vote, known);
+            record_leader_contact(shared, &append.vote, known);
             let request = request_of(append)?;
             adopt(shared, call.cluster).await?;
             let answer = raft.append_entries(request).await?;
             Ok(Answer::Append(answer.into()))
         }
         Call::Snapshot { vote, head } => {
-            hear(shared, &vote, known);
+            record_leader_contact(shared, &vote, known);
             let head = Head::decode(&head).map_err(malformed)?;
             validate::snapshot(&vote, record(head.log_id()), known).map_err(malformed)?;
             shared.reader().check_head(&head).map_err(malformed)?;
             let meta = head.meta().map_err(malformed)?;
             adopt(shared, call.cluster).await?;
-            // openraft takes the end of a snapshot for the end of the log, and its count of what is
-            // written would go back. Who holds everything that is covered needs no snapshot.
+            // Skip a snapshot if the log already contains every entry that it covers. openraft would treat
+            // the end of the snapshot as the end of the log, which would move its write progress backwards.
             let log = shared.store.log();
             if let Some(covered) = head.log_id()
                 && log.vote().map(VoteRecord::from) == Some(vote)
@@ -250,9 +256,10 @@ async fn raft(shared: &Shared, call: RaftCall, known: &Known) -> Result<Answer, 
             let (tip, covered) = (head.tip(), head.log_id());
             let snapshot = Snapshot { meta, snapshot: Box::new(head) };
             let answer = raft.install_full_snapshot(vote.into(), snapshot).await?.vote.into();
-            // Who voted in a newer term took nothing.
+            // A different vote in the reply means that this node is in a newer term and did not install the
+            // snapshot.
             if answer == vote {
-                gone_on(shared, covered).await?;
+                confirm_snapshot(shared, covered).await?;
                 info!(%tip, "installed a snapshot from the leader");
             }
             Ok(Answer::Snapshot(answer))
@@ -272,9 +279,11 @@ fn request_of(append: Append) -> Result<AppendEntriesRequest<TypeConfig>, Refusa
     append.try_into().map_err(|reason: String| malformed(reason))
 }
 
-/// A snapshot is in place. openraft says so at once while an earlier call of the same is still being
-/// carried out, on a disk that is slow: its leader would take for durable what is not (B13).
-async fn gone_on(shared: &Shared, covered: Option<LogId>) -> Result<(), Refusal> {
+/// Checks that a snapshot is durably installed, and updates the metrics.
+///
+/// On a slow disk, openraft reports success for a repeated snapshot while the first request is still
+/// installing it. The leader would then wrongly consider the snapshot durable (B13).
+async fn confirm_snapshot(shared: &Shared, covered: Option<LogId>) -> Result<(), Refusal> {
     let Some(covered) = covered else { return Ok(()) };
     if !shared.store.rests_on(covered).await.map_err(unreadable)? {
         debug!(%covered, "an earlier request is still installing this snapshot");
@@ -285,7 +294,7 @@ async fn gone_on(shared: &Shared, covered: Option<LogId>) -> Result<(), Refusal>
     Ok(())
 }
 
-/// The first leader that is heard decides to which cluster an empty node belongs, for ever.
+/// Permanently binds an empty node to the cluster of the first leader that contacts it.
 async fn adopt(shared: &Shared, cluster: Uuid) -> Result<(), Refusal> {
     if shared.store.cluster() == Some(cluster) {
         return Ok(());
@@ -326,7 +335,8 @@ async fn forwarded(
     Ok(Answer::Forward(taken))
 }
 
-/// Answers with blocks, downwards. They are read where a slow disk holds up no heartbeat.
+/// Serves a block fetch. The blocks are read on a blocking thread, so that a slow disk does not delay
+/// heartbeats.
 async fn fetch(
     shared: &Shared,
     from: Height,
@@ -334,14 +344,14 @@ async fn fetch(
     max_bytes: u64,
     down_to: Height,
 ) -> Result<Answer, Refusal> {
-    let turn = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
-    // Room for what is around the blocks.
+    let permit = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
+    // Reserve space for the rest of the reply.
     let limit = shared.transport.limit(Class::Bulk) as u64;
     let budget = max_bytes.min(MAX_FETCH).min(limit.saturating_sub(64 << 10));
     let reader = shared.reader();
     let read = move || {
-        // Also when nobody waits any more, few read at a time.
-        let _turn = turn;
+        // Hold the permit until the read ends, even if the request is cancelled.
+        let _permit = permit;
         read_down(&reader, from, hash, budget, down_to)
     };
     let stopped = |reason: String| Refusal { denial: Some(Denial::Stopped), reason };
@@ -359,7 +369,8 @@ async fn fetch(
     Ok(Answer::Fetch(fetched))
 }
 
-/// Blocks downwards from one that is known by its hash: as many as fit, and one in any case.
+/// Reads blocks in descending order, starting at the block with the given height and hash. Stops at the byte
+/// budget, but always includes the first block.
 fn read_down(
     reader: &Reader,
     from: Height,
@@ -386,7 +397,7 @@ fn read_down(
     if blocks.is_empty() { Ok(Err(FetchError::Missing(from))) } else { Ok(Ok(blocks)) }
 }
 
-/// A node asks to become a learner. That takes nothing from anybody's quorum.
+/// Serves a request to join as a learner. Adding a learner does not affect the quorum.
 async fn join(shared: &Arc<Shared>, caller: &Caller, member: Member, leads: bool) -> Result<(), JoinRefusal> {
     if member.storage != caller.storage || member.name != caller.name {
         return Err(JoinRefusal::Refused("the request names another node than its sender".to_owned()));

@@ -1,6 +1,6 @@
-//! What Raft's actor and the calls of other members share.
+//! State shared between the Raft actor and the handlers of requests from other members.
 //!
-//! Calls are answered where they arrive, without a hop through the actor's mailbox.
+//! The handlers use this state directly, so that requests do not pass through the actor's mailbox.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
@@ -30,10 +30,10 @@ use super::wire::{self, Answer, Request};
 use crate::raft::Openraft;
 use crate::raft::metrics::Metrics;
 
-/// What the answering of calls needs to know.
+/// The state needed to send and serve requests between members.
 pub struct Shared {
     pub(crate) own: Member,
-    /// This member's settings, for operators who compare them.
+    /// This member's settings, served to operators for comparison.
     pub(crate) settings: MemberSettings,
     pub(crate) store: Store,
     pub(crate) transport: Arc<dyn Transport>,
@@ -41,67 +41,70 @@ pub struct Shared {
     pub(crate) told: Recipient<MemberTold>,
     pub(crate) forwarded: Recipient<ForwardedTxs>,
     pub(crate) accepted: Recipient<CountAccepted>,
-    /// Says how far DA is; a witness has none.
+    /// Provides the current DA height. `None` on a witness.
     pub(crate) da: Option<Recipient<GetDaHead>>,
-    /// The snapshots that others may have.
+    /// The engine state snapshots that this node serves to other members.
     pub(crate) snapshots: Option<Snapshots>,
-    /// One question to DA at a time is for others.
-    pub(crate) asking_da: tokio::sync::Semaphore,
-    /// Keep what members post to DA.
+    /// Allows one DA query at a time on behalf of other members.
+    pub(crate) da_query_permit: tokio::sync::Semaphore,
+    /// Receive the members' reports of their DA submissions.
     reports: Vec<Recipient<DaReported>>,
-    /// Takes what the leader's engine built.
+    /// Receives the blocks that the leader's engine built.
     hints: Option<Recipient<HintShared>>,
-    /// Reports that are on their way to other members.
+    /// Limits the DA reports in flight to other members.
     pub(crate) reporting: Arc<tokio::sync::Semaphore>,
-    /// The names with which this node wants to form a cluster.
+    /// The member names of the cluster that this node wants to form.
     pub(crate) forming: Vec<String>,
-    /// One change of the membership at a time.
+    /// Serialises membership changes.
     pub(crate) changing: tokio::sync::Mutex<()>,
-    /// Few at a time read the disk for others.
+    /// Limits concurrent disk reads on behalf of other members.
     pub(crate) serving_blocks: Arc<tokio::sync::Semaphore>,
     pub(crate) times: Times,
-    /// Bytes of the largest block that another member gave.
+    /// Size of the largest block fetched from another member, in bytes.
     pub(crate) largest_fetched: AtomicUsize,
-    /// What each member is known to have had.
-    pub(crate) kept: Arc<Kept>,
-    /// Where members are that have moved.
+    /// Detects members whose disk was rolled back.
+    pub(crate) rollbacks: Arc<Kept>,
+    /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
     state: Mutex<State>,
 }
 
-/// Most reports on their way to other members; further ones are lost.
-const REPORTS: usize = 32;
+/// Maximum number of DA reports in flight. Further reports are dropped.
+const MAX_REPORTS_IN_FLIGHT: usize = 32;
 
-/// How long things may take.
+/// Timeouts for requests between members.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
-    /// The longest election time-out.
+    /// Maximum election timeout.
     pub election_max: Duration,
-    /// How long a question on the bulk class may take.
+    /// Timeout for a request on the bulk class.
     pub question: Duration,
 }
 
 #[derive(Default)]
 struct State {
     raft: Option<Openraft>,
-    /// What every member said last, this one too.
+    /// The latest status report of each member, including this node.
     conditions: BTreeMap<MemberId, (Condition, Instant)>,
-    /// Where the peer-to-peer network of every other member is reached, as it said.
+    /// The peer-to-peer address that each other member announced.
     peers: BTreeMap<MemberId, String>,
-    /// Which leader was heard last, and when.
+    /// The last leader that contacted this node, and the time of that contact.
     led_by: Option<(MemberId, Instant)>,
-    /// Members whose process ended, until they send something as a leader again.
+    /// Members whose process ended. An entry is removed when the member contacts this node as leader.
     gone: BTreeSet<MemberId>,
-    /// Who led when this node stopped: clients that wait are referred there.
+    /// The leader at the time this node stopped. Waiting clients are redirected to it.
     last_leader: Option<LeaderHint>,
-    /// What a node without a membership waits for.
+    /// The reason why this node has no membership yet.
     waiting: Option<String>,
-    /// The last term whose election a leader asked for, and the candidate it chose.
+    /// The term and the designated successor of the last hand-off.
     handed_over: Option<(Term, MemberId)>,
 }
 
-/// Members that said where they are now, until the membership says so too: when it takes them to change it, they
-/// must be reached before. They say it again and again, and who does not is where the membership has it.
+/// New addresses that members have announced, but that are not in the membership yet.
+///
+/// Committing an address change may require the moved member's acknowledgement, so it must be reachable
+/// before the change. A moved member repeats its announcement. If it stops, the address in the membership
+/// applies again.
 #[derive(Debug, Default)]
 pub struct Moved(Mutex<BTreeMap<MemberId, MovedTo>>);
 
@@ -109,33 +112,33 @@ pub struct Moved(Mutex<BTreeMap<MemberId, MovedTo>>);
 struct MovedTo {
     before: String,
     now: String,
-    said: Instant,
+    announced_at: Instant,
 }
 
-/// For so long a member's word on where it is counts.
-const SAID_FOR: Duration = Duration::from_secs(10);
+/// Time for which an announced address stays valid.
+const ANNOUNCEMENT_TTL: Duration = Duration::from_secs(10);
 
 impl Moved {
     fn places(&self) -> MutexGuard<'_, BTreeMap<MemberId, MovedTo>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A member says where it is.
+    /// Records the address that a member announced.
     pub(crate) fn note(&self, known: &Member, now: &str) {
         let id = MemberId::of(known.storage);
         if known.address == now {
             self.places().remove(&id);
         } else {
-            let place = MovedTo { before: known.address.clone(), now: now.to_owned(), said: Instant::now() };
+            let place = MovedTo { before: known.address.clone(), now: now.to_owned(), announced_at: Instant::now() };
             self.places().insert(id, place);
         }
     }
 
-    /// The member, where it is now.
+    /// Returns the member with its announced address, if a valid announcement exists.
     pub(crate) fn find(&self, mut member: Member) -> Member {
         if let Some(place) = self.places().get(&MemberId::of(member.storage))
             && place.before == member.address
-            && place.said.elapsed() < SAID_FOR
+            && place.announced_at.elapsed() < ANNOUNCEMENT_TTL
         {
             member.address.clone_from(&place.now);
         }
@@ -149,7 +152,7 @@ impl std::fmt::Debug for Shared {
     }
 }
 
-/// A moment's view of openraft.
+/// A point-in-time copy of openraft's state.
 pub(crate) type View = RaftMetrics<TypeConfig>;
 
 pub(crate) fn record(id: Option<LogId>) -> Option<LogIdRecord> {
@@ -185,16 +188,16 @@ impl Shared {
             accepted,
             da,
             snapshots,
-            asking_da: tokio::sync::Semaphore::new(1),
+            da_query_permit: tokio::sync::Semaphore::new(1),
             reports,
             hints,
-            reporting: Arc::new(tokio::sync::Semaphore::new(REPORTS)),
+            reporting: Arc::new(tokio::sync::Semaphore::new(MAX_REPORTS_IN_FLIGHT)),
             forming,
             changing: tokio::sync::Mutex::default(),
             serving_blocks: Arc::new(tokio::sync::Semaphore::new(2)),
             times,
             largest_fetched: AtomicUsize::new(0),
-            kept: Arc::default(),
+            rollbacks: Arc::default(),
             moved: Arc::default(),
             state: Mutex::default(),
         }
@@ -220,14 +223,14 @@ impl Shared {
         self.state().raft.clone().ok_or(Denial::Stopped)
     }
 
-    /// What openraft knows now; `None` while it does not run.
+    /// Returns openraft's current state, or `None` while no instance is running.
     pub(crate) fn view(&self) -> Option<View> {
         let raft = self.state().raft.clone()?;
         let view = raft.metrics().borrow_watched().clone();
         Some(view)
     }
 
-    /// The node stops.
+    /// Releases the openraft instance at shutdown, and remembers the leader for redirecting clients.
     pub(crate) fn stop(&self) {
         let last_leader = self.hint().filter(|leader| leader.id != self.id());
         let mut state = self.state();
@@ -243,88 +246,91 @@ impl Shared {
         self.state().waiting.clone()
     }
 
-    /// A leader was heard.
+    /// Records contact with a leader.
     pub(crate) fn led_by(&self, leader: MemberId) {
         let mut state = self.state();
         state.led_by = Some((leader, Instant::now()));
         state.gone.remove(&leader);
     }
 
-    /// The process of a node ended. Only members count.
+    /// Records that a node's process ended. Non-members are ignored.
     pub(crate) fn gone(&self, node: MemberId) {
         if self.view().is_some_and(|view| view.membership_config.membership().get_node(&node).is_some()) {
             self.state().gone.insert(node);
         }
     }
 
-    /// Whether the process of a member ended, and it sent nothing as a leader since.
+    /// Returns whether a member's process ended and it has not contacted this node as leader since.
     pub(crate) fn is_gone(&self, member: MemberId) -> bool {
         self.state().gone.contains(&member)
     }
 
-    /// Which leader was heard last, and when.
-    pub(crate) fn heard_leader(&self) -> Option<(MemberId, Instant)> {
+    /// Returns the last leader that contacted this node, and the time of that contact.
+    pub(crate) fn last_leader_contact(&self) -> Option<(MemberId, Instant)> {
         self.state().led_by
     }
 
-    /// Whether a member was heard as a leader lately.
-    pub(crate) fn is_heard_leading(&self, id: MemberId) -> bool {
+    /// Returns whether a member recently contacted this node as leader.
+    pub(crate) fn is_active_leader(&self, id: MemberId) -> bool {
         let led_by = self.state().led_by;
         led_by.is_some_and(|(leader, at)| leader == id && at.elapsed() < self.times.election_max)
     }
 
-    /// A leader chose this candidate for a term: it hands leadership over.
+    /// Records that the leader chose `to` as its successor for `term`.
     pub(crate) fn hands_over(&self, term: Term, to: MemberId) {
         self.state().handed_over = Some((term, to));
     }
 
-    /// Whether a term began with a hand-off.
+    /// Returns whether a term began with a hand-off.
     pub(crate) fn was_handed_over(&self, term: Term, leader: Option<MemberId>) -> bool {
         let handed_over = self.state().handed_over;
         handed_over.is_some_and(|(began, to)| began == term && leader.is_none_or(|leader| leader == to))
     }
 
-    /// Remembers how a member is.
+    /// Stores a member's status report.
     pub(crate) fn told(&self, condition: Condition) {
         self.state().conditions.insert(condition.member, (condition, Instant::now()));
     }
 
-    /// A member posted something to DA. Where the journal is busy, the report is lost.
+    /// Forwards a member's DA report to the local recipients. The report is dropped if a recipient is busy.
     pub(crate) fn reported(&self, by: MemberId, report: DaReport) {
         for link in &self.reports {
             let _ = link.try_send(DaReported { by, report: report.clone() });
         }
     }
 
-    /// A member's engine built a block. Only the leader's counts, and where the engine is busy the hint is lost.
+    /// Forwards the leader's build hint to the engine. The hint is dropped if its sender is not the leader or
+    /// the engine is busy.
     pub(crate) fn hinted(&self, by: MemberId, hint: BuildHint) {
         if let Some(link) = &self.hints
-            && self.is_heard_leading(by)
+            && self.is_active_leader(by)
         {
             let _ = link.try_send(HintShared(hint));
         }
     }
 
-    /// Remembers where a member's peer-to-peer network is reached.
-    pub(crate) fn has_peer(&self, member: MemberId, address: String) {
+    /// Stores a member's peer-to-peer address.
+    pub(crate) fn set_peer_address(&self, member: MemberId, address: String) {
         self.state().peers.insert(member, address);
     }
 
-    /// Where those of the members are reached, as they said.
+    /// Returns the peer-to-peer addresses that members have announced.
     pub(crate) fn peers(&self) -> BTreeMap<MemberId, String> {
         self.state().peers.clone()
     }
 
-    /// Compares what another member tells with what it is known to have had.
-    pub(crate) fn is_whole(&self, condition: &Condition, view: Option<&View>) -> Result<(), Lost> {
+    /// Checks a member's status report for a disk rollback.
+    pub(crate) fn check_rollback(&self, condition: &Condition, view: Option<&View>) -> Result<(), Lost> {
         let end = LogIdRecord { term: condition.last_log_term.0, index: condition.last_log.0 };
         let end = (condition.last_log_term > Term(0)).then_some(end);
         let committed = view.and_then(|view| record(view.local_committed));
-        self.kept.told(condition.member, condition.boot, condition.term.0, end, committed)
+        self.rollbacks.told(condition.member, condition.boot, condition.term.0, end, committed)
     }
 
-    /// What the membership calls a storage: what is applied, while Raft does not run. A node that was alone had no
-    /// address and a name that nobody used: when it grows it has another one, and those who join read the old first.
+    /// Returns the member name for a storage id. Uses the applied membership while Raft is stopped.
+    ///
+    /// Returns `None` for an entry without an address, which a standalone node wrote. Such a node may be
+    /// renamed when it grows into a cluster, and joining nodes see the old entry first.
     pub(crate) fn name_of(&self, storage: Uuid) -> Option<String> {
         let id = MemberId::of(storage);
         let member = match self.view() {
@@ -334,12 +340,12 @@ impl Shared {
         member.filter(|member| !member.address.is_empty()).map(|member| member.name)
     }
 
-    /// Whether any disk fills up, as members say.
-    pub(crate) fn somebody_is_full(&self) -> bool {
-        self.state().conditions.values().any(|(told, _)| super::disk_space::is_full(told))
+    /// Returns whether any member reports low disk space.
+    pub(crate) fn any_disk_is_full(&self) -> bool {
+        self.state().conditions.values().any(|(report, _)| super::disk_space::is_full(report))
     }
 
-    /// What every member said last, and how long ago.
+    /// Returns each member's latest status report and its age.
     pub(crate) fn conditions(&self) -> BTreeMap<MemberId, (Condition, Duration)> {
         let state = self.state();
         let aged = |(id, (condition, at)): (&MemberId, &(Condition, Instant))| {
@@ -348,16 +354,16 @@ impl Shared {
         state.conditions.iter().map(aged).collect()
     }
 
-    /// Forgets those who are no members any more.
+    /// Discards the state of former members.
     pub(crate) fn forget_strangers(&self, membership: &Membership) {
         let own = self.id();
         self.state().conditions.retain(|id, _| *id == own || membership.get_node(id).is_some());
         self.state().peers.retain(|id, _| membership.get_node(id).is_some());
         self.state().gone.retain(|id| membership.get_node(id).is_some());
-        self.kept.retain(|id| membership.get_node(&id).is_some());
+        self.rollbacks.retain(|id| membership.get_node(&id).is_some());
     }
 
-    /// What decides whether a call is answered.
+    /// Returns the local state for the admission rules, and the view that it was derived from.
     pub(crate) fn here(&self) -> (Here, Option<View>) {
         let view = self.view();
         let initialised = view.as_ref().is_some_and(is_initialised);
@@ -366,7 +372,7 @@ impl Shared {
         (Here { cluster: self.store.cluster(), initialised, membership, leads }, view)
     }
 
-    /// What the membership says of somebody.
+    /// Returns a node's status in the membership.
     pub(crate) fn standing(view: Option<&View>, id: MemberId) -> Standing {
         let Some(view) = view else { return Standing::Stranger };
         let membership = view.membership_config.membership();
@@ -379,15 +385,15 @@ impl Shared {
         }
     }
 
-    /// Whether the membership has another address for this member than it is started with. One that
-    /// is started without an address for once is still where it was.
+    /// Returns whether this node's configured address differs from its membership entry. A node that is
+    /// temporarily started without an address has not moved.
     pub(crate) fn has_moved(&self, view: &View) -> bool {
         let known = view.membership_config.membership().get_node(&self.id());
         let address = &self.own.address;
         !address.is_empty() && known.is_some_and(|known| known.address != *address)
     }
 
-    /// Where the other members are, the leader first.
+    /// Returns the addresses of the other members, the leader's first.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let Some(view) = self.view() else { return vec![] };
         let (own, leader) = (self.id(), view.current_leader);
@@ -397,7 +403,7 @@ impl Shared {
         others.into_iter().map(|(_, address)| address.clone()).collect()
     }
 
-    /// Who leads, as far as this node knows.
+    /// Returns the current leader, if known.
     pub(crate) fn leader(&self) -> Option<(Member, LeaderHint)> {
         let view = self.view()?;
         let id = view.current_leader?;
@@ -419,7 +425,7 @@ impl Shared {
         self.leader().map(|(_, hint)| hint)
     }
 
-    /// This node as it describes itself to others.
+    /// Returns this node's reply to `Request::Identify`.
     pub(crate) fn identity(&self, here: &Here) -> wire::Identity {
         wire::Identity {
             member: self.own.clone(),
@@ -430,7 +436,7 @@ impl Shared {
         }
     }
 
-    /// The cluster as this node sees it.
+    /// Returns this node's view of the cluster.
     pub(crate) fn cluster_view(&self) -> ClusterView {
         let cluster = self.store.cluster();
         let command_version = self.reader().command_version();
@@ -453,13 +459,13 @@ impl Shared {
             }
         };
         let members = membership.nodes().map(|(id, member)| {
-            let told = conditions.get(id);
+            let report = conditions.get(id);
             MemberView {
                 id: *id,
                 member: member.clone(),
                 voter: membership.voter_ids().any(|voter| voter == *id),
-                condition: told.map(|(condition, _)| condition.clone()),
-                told_ms_ago: told.map(|(_, age)| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+                condition: report.map(|(condition, _)| condition.clone()),
+                told_ms_ago: report.map(|(_, age)| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
                 matched: matched(id),
             }
         });
@@ -474,8 +480,8 @@ impl Shared {
         }
     }
 
-    /// Asks a member something.
-    pub(crate) async fn ask(
+    /// Sends a request to a member and decodes the reply.
+    pub(crate) async fn send_request(
         &self,
         member: Member,
         class: Class,
@@ -488,20 +494,20 @@ impl Shared {
             return Err(CallError::TooLarge { bytes: bytes.len(), limit });
         }
         let member = self.moved.find(member);
-        // Whoever is asked before it is known has no name yet.
+        // A node that has not been identified yet has no name.
         let name = if member.name.is_empty() { member.address.clone() } else { member.name.clone() };
         let (_, answer) = self
             .transport
             .call(member, class, bytes, within)
             .await
             .inspect_err(|error| self.metrics.call_failed(&name, class, error))?;
-        self.metrics.heard(&name);
+        self.metrics.record_contact(&name);
         wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")))
     }
 }
 
-/// Somebody who is known by the address only.
-pub(crate) fn somebody(address: &str) -> Member {
+/// Returns a placeholder for a node of which only the address is known.
+pub(crate) fn unidentified(address: &str) -> Member {
     Member { address: address.to_owned(), ..Member::default() }
 }
 
@@ -509,7 +515,7 @@ pub(crate) fn is_initialised(view: &View) -> bool {
     view.membership_config.membership().nodes().next().is_some()
 }
 
-/// The config version: the entry that carried the effective membership.
+/// Returns the membership version, which is the log index of the effective membership.
 pub(crate) fn version(view: &View) -> LogIndex {
     LogIndex(view.membership_config.log_id().map_or(0, |id| id.index))
 }

@@ -1,6 +1,6 @@
-//! Snapshots of the engine's state that members give each other, in chunks.
+//! Transfers engine state snapshots between members, in chunks.
 //!
-//! Members of a version that does not know these questions refuse them, and count as having none.
+//! A member whose version does not support these requests denies them, and is treated as having no snapshots.
 
 use std::sync::Arc;
 
@@ -17,18 +17,18 @@ use super::transport::Class;
 use super::wire::{Answer, Request};
 use crate::blocking::blocking;
 use crate::raft::Raft;
-use crate::raft::network::on_the_way;
+use crate::raft::network::transfer_time;
 
-/// Most snapshots in one answer.
-const MOST_OFFERS: usize = 4;
+/// Maximum number of snapshots offered in one reply.
+const MAX_OFFERS: usize = 4;
 
-/// The other members, beginning with another one after each failure.
+/// Returns the other members in the order to try them. Each attempt starts with a different member.
 fn others(shared: &Shared, attempt: u32) -> Vec<Member> {
     let Some(view) = shared.view() else { return vec![] };
     let leader = view.current_leader;
     let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
     let mut others: Vec<_> = others.map(|(id, member)| (leader == Some(*id), member.clone())).collect();
-    // The leader has more to do.
+    // Try the leader last, because it is the busiest member.
     others.sort_by_key(|(leads, _)| *leads);
     let mut others: Vec<Member> = others.into_iter().map(|(_, member)| member).collect();
     let turns = usize::try_from(attempt).unwrap_or(0).checked_rem(others.len());
@@ -46,9 +46,9 @@ impl Handler<FindSnapshots> for Raft {
 }
 
 async fn find(shared: &Arc<Shared>, from: Height) -> Vec<Offer> {
-    let asked = others(shared, 0).into_iter().map(|member| async move {
+    let pending = others(shared, 0).into_iter().map(|member| async move {
         let name = member.name.clone();
-        match shared.ask(member, Class::Bulk, &Request::Offers { from }, shared.times.question).await {
+        match shared.send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.question).await {
             Ok(Answer::Offers(offers)) => offers,
             Ok(_) => vec![],
             Err(error) => {
@@ -57,7 +57,7 @@ async fn find(shared: &Arc<Shared>, from: Height) -> Vec<Offer> {
             }
         }
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(pending).await.into_iter().flatten().collect()
 }
 
 impl Handler<FetchChunk> for Raft {
@@ -71,13 +71,13 @@ impl Handler<FetchChunk> for Raft {
 
 async fn fetch(shared: &Arc<Shared>, message: FetchChunk) -> Result<Bytes, NoChunk> {
     let FetchChunk { height, index, hash, attempt } = message;
-    // Most chunks have a megabyte; one value may be as large as a block.
+    // Most chunks are about one megabyte, but a single value may be as large as a block.
     let expected = (2_usize << 20).saturating_mul(4_usize.saturating_pow(attempt.min(3)));
-    let within = shared.times.question + on_the_way(expected);
+    let within = shared.times.question + transfer_time(expected);
     for member in others(shared, attempt) {
         let name = member.name.clone();
         let request = Request::Chunk { height, index, hash };
-        match shared.ask(member, Class::Bulk, &request, within).await {
+        match shared.send_request(member, Class::Bulk, &request, within).await {
             Ok(Answer::Chunk(Some(chunk))) if Hash::of(&chunk) == hash => return Ok(chunk),
             Ok(Answer::Chunk(None)) => debug!(%name, height = height.0, "a member has no such snapshot"),
             Ok(_) => {
@@ -89,28 +89,28 @@ async fn fetch(shared: &Arc<Shared>, message: FetchChunk) -> Result<Bytes, NoChu
     Err(NoChunk { height, index })
 }
 
-/// The complete snapshots that are kept here.
+/// Serves a request for the list of this node's complete snapshots.
 pub(crate) async fn offers(shared: &Shared, from: Height) -> Result<Answer, Denial> {
     let Some(snapshots) = shared.snapshots.clone() else { return Ok(Answer::Offers(vec![])) };
-    let turn = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
+    let permit = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
     let found = blocking(shared.store.completion(), move || {
-        let _turn = turn;
+        let _permit = permit;
         snapshots.offers(from)
     });
     let mut offers = found.await.unwrap_or_else(|error| {
         warn!(%error, "cannot read this node's snapshots: offering none");
         vec![]
     });
-    offers.truncate(MOST_OFFERS);
+    offers.truncate(MAX_OFFERS);
     Ok(Answer::Offers(offers))
 }
 
-/// A chunk of one of them.
+/// Serves a request for one snapshot chunk.
 pub(crate) async fn chunk(shared: &Shared, height: Height, index: u32, hash: Hash) -> Result<Answer, Denial> {
     let Some(snapshots) = shared.snapshots.clone() else { return Ok(Answer::Chunk(None)) };
-    let turn = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
+    let permit = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
     let found = blocking(shared.store.completion(), move || {
-        let _turn = turn;
+        let _permit = permit;
         snapshots.chunk(height, index, hash)
     });
     let chunk = found.await.unwrap_or_else(|error| {

@@ -1,8 +1,8 @@
-//! The seam to the cluster transport: bytes to a member and back.
+//! Interface to the cluster transport, which carries encoded requests and replies between members.
 //!
-//! What is in the bytes is this actor's matter (`wire`), how they get there is the transport's:
-//! connections, TLS, handshake, frames. `node/transport/src/cluster` has the one over TCP; a simulation
-//! runs the same one over a simulated network.
+//! The `wire` module defines the content. The transport handles connections, TLS, the handshake and framing.
+//! The TCP implementation is in `node/transport/src/cluster`. Simulations run the same implementation over a
+//! simulated network.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,23 +12,23 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use uuid::Uuid;
 
-/// What a call is for. Each class has a connection of its own to each member: a heartbeat never
-/// waits behind a block, and a block never behind history (hazard S15).
+/// The traffic class of a call. Each class has its own connection to each member, so a heartbeat never waits
+/// behind a new block, nor a new block behind old ones (hazard S15).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// Heartbeats, votes, transfers, conditions: small, at once.
+    /// Small, latency-sensitive calls: heartbeats, votes, leadership transfers and status reports.
     Urgent,
     /// Log entries.
     Append,
-    /// Snapshots, history, forwarded transactions, questions of operators.
+    /// Snapshots, old blocks, forwarded transactions and operator requests.
     Bulk,
 }
 
 impl Class {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 3] = [Self::Urgent, Self::Append, Self::Bulk];
 
-    /// The word in logs and metrics.
+    /// Returns the name used in logs and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -39,72 +39,73 @@ impl Class {
     }
 }
 
-/// Who is at the other end, as the handshake showed it.
+/// The remote node's identity, as established by the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// The id that follows from its storage.
+    /// The member id, derived from the storage UUID.
     pub id: MemberId,
-    /// Its name; with TLS the name in its certificate.
+    /// The node's name. With TLS, this is the name in its certificate.
     pub name: String,
-    /// The UUID of its storage.
+    /// The UUID of the node's storage.
     pub storage: Uuid,
-    /// The life of its storage.
+    /// The storage's boot number, which increases with each start.
     pub boot: u64,
-    /// The cluster it belongs to; `None` when it belongs to none yet.
+    /// The node's cluster, or `None` if it has not joined one yet.
     pub cluster: Option<Uuid>,
 }
 
-/// Why a call has no answer.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// Nobody is there, or the connection broke. The call may have been carried out.
+    /// The connection could not be established or broke. The call may have been executed.
     #[error("unreachable: {0}")]
     Unreachable(String),
-    /// No answer in time. The call may have been carried out.
+    /// No reply arrived in time. The call may have been executed.
     #[error("no reply within {0:?}")]
     TimedOut(Duration),
-    /// The handshake failed: another cluster, chain, version, life or certificate.
+    /// The handshake failed because of a mismatch in cluster, chain, version, boot or certificate.
     #[error("refused in the handshake: {0}")]
     Refused(String),
-    /// The other end has read the call and will not answer it.
+    /// The receiver read the call and denied it.
     #[error("refused: {0}")]
     Denied(String),
-    /// A frame over the limit of its class. Nothing was sent.
+    /// The request exceeds the frame limit of its class. Nothing was sent.
     #[error("{bytes} bytes exceed the limit of {limit}")]
     TooLarge {
-        /// Its size.
+        /// The size of the request.
         bytes: usize,
         limit: usize,
     },
 }
 
 impl CallError {
-    /// What the other end says of a storage that has, or had, another life than this process: a copy, or a disk that
-    /// was put back.
+    /// Handshake error text for a storage that the remote node knows from a conflicting boot. This indicates
+    /// a copied or rolled-back disk.
     pub const OUTLIVED: &str = "it knows another life of this storage";
 
-    /// Whether that is why it refuses.
+    /// Returns whether the handshake failed with `OUTLIVED`.
     #[must_use]
     pub fn is_outlived(&self) -> bool {
         matches!(self, Self::Refused(reason) if reason.contains(Self::OUTLIVED))
     }
 }
 
-/// Answers what other members ask. An error becomes [`CallError::Denied`] at the caller.
+/// Handler for incoming calls. The caller receives an error as [`CallError::Denied`].
 pub type Serve = Arc<dyn Fn(Caller, Class, Bytes) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
-/// The name under which the membership has a storage; `None` when it is not in it.
+/// Looks up the member name for a storage UUID. Returns `None` for a non-member.
 pub type Names = Arc<dyn Fn(Uuid) -> Option<String> + Send + Sync>;
 
-/// Called when the other end has closed or reset every connection to a storage: its process ended.
+/// Callback for a node whose process ended, detected when the remote side has closed or reset every
+/// connection.
 pub type Gone = Arc<dyn Fn(Uuid) + Send + Sync>;
 
-/// A way to other members, and of them to here. One per process.
+/// Sends calls to other members and receives their calls. Each process has one transport.
 pub trait Transport: Send + Sync + 'static {
-    /// Calls a member and waits for its answer. Connects when there is no connection. The storage
-    /// UUID at the other end must be the member's; otherwise the call is refused. `to.storage` is
-    /// nil for a node that is only known by its address (joining, bootstrap): then anybody of the
-    /// right chain answers.
+    /// Calls a member and waits for its reply, connecting first if necessary.
+    ///
+    /// The call is refused if the remote storage UUID differs from `to.storage`. During joining and bootstrap
+    /// only the address is known, and `to.storage` is nil. Any node of the same chain may then reply.
     fn call(
         &self,
         to: Member,
@@ -113,24 +114,26 @@ pub trait Transport: Send + Sync + 'static {
         within: Duration,
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>>;
 
-    /// From now on calls of others are answered by this; `None`: by nobody.
+    /// Sets the handler for incoming calls. With `None`, no calls are served.
     fn serve(&self, serve: Option<Serve>);
 
-    /// From now on a storage that the membership has under another name than its node says is
-    /// turned away: a copy of a member's disk under a name of its own.
+    /// Sets the name lookup. A node whose name differs from the member name for its storage is then refused,
+    /// because it runs on a copy of that member's disk.
     fn know(&self, _: Option<Names>) {}
 
-    /// Calls this from now on when the process of a node ended. A machine that vanished closes no connection.
+    /// Sets the callback for nodes whose process ended. It is not invoked for a machine that vanishes without
+    /// closing its connections.
     fn watch(&self, _: Option<Gone>) {}
 
-    /// This node belongs to this cluster now; shown in handshakes. Others are refused from now on.
+    /// Sets this node's cluster, which is sent in handshakes. Nodes of other clusters are refused from then
+    /// on.
     fn belongs_to(&self, cluster: Uuid);
 
-    /// The largest request and answer of a class, bytes.
+    /// Returns the maximum size of a request or reply in a class, in bytes.
     fn limit(&self, class: Class) -> usize;
 }
 
-/// A transport that reaches nobody: for a sole voter without an address.
+/// A transport without connections, for a sole voter that has no cluster address.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Nobody;
 

@@ -1,8 +1,8 @@
-//! What members say to each other, in bytes: own records behind the versioned codec.
+//! Wire format of the requests and replies between members, encoded with the versioned codec.
 //!
-//! openraft's layouts are not stable between its versions, so nothing of openraft's is sent. A
-//! change of any type here changes golden bytes and needs a new format version: nodes of two
-//! versions talk to each other while an upgrade rolls through.
+//! openraft's types are never sent, because their layout is not stable across openraft versions. Changing any
+//! type here changes the golden bytes in the tests and requires a new format version, because nodes of two
+//! versions communicate during a rolling upgrade.
 
 use baton_messages::cluster::{
     ChangeError, Condition, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
@@ -25,84 +25,84 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// Most reasons a condition may carry.
+/// Maximum number of reasons in a status report.
 const MAX_REASONS: usize = 8;
-/// Most bytes of each.
+/// Maximum length of each reason, in bytes.
 const MAX_REASON: usize = 200;
 
-/// A question to another member.
+/// A request to another member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// One of Raft's own calls.
+    /// A Raft protocol call.
     Raft(RaftCall),
-    /// How the caller is. Answered with [`Answer::Taken`].
+    /// The caller's status report. The reply is [`Answer::Taken`].
     Condition(Condition),
     /// Transactions for the leader's queue.
     Forward {
         /// The transactions.
         txs: Vec<Tx>,
-        /// None of them is in a block at or below this height.
+        /// The height up to which no block contains any of these transactions.
         checked: Height,
     },
-    /// Blocks, downwards from a height.
+    /// Requests blocks in descending order of height.
     Fetch {
-        /// The highest.
+        /// Height of the highest block.
         from: Height,
-        /// Its header hash.
+        /// Header hash of the highest block.
         hash: Hash,
-        /// Most bytes; one block in any case.
+        /// Size limit of the reply, in bytes. The first block is returned even if it is larger.
         max_bytes: u64,
-        /// The lowest.
+        /// Height of the lowest block.
         down_to: Height,
     },
-    /// Who are you?
+    /// Requests the receiver's identity.
     Identify,
-    /// The caller asks to become a learner.
+    /// Requests to add the caller as a learner.
     Join {
-        /// As it should stand in the membership; its storage must be the caller's.
+        /// The membership entry to add. Its storage must be the caller's.
         member: Member,
     },
-    /// An operator asked the caller to stop production, or to let it go on.
+    /// Forwards an operator's command to pause or resume block production.
     Pause {
-        /// Why; `None` lets it go on.
+        /// The reason for the pause, or `None` to resume.
         reason: Option<String>,
     },
-    /// Where the caller's peer-to-peer network is reached, a multiaddress. Answered with
-    /// [`Answer::Taken`].
+    /// Announces the caller's peer-to-peer address. The reply is [`Answer::Taken`].
     Peer {
-        /// Ends in `/p2p/<id>`.
+        /// A multiaddress that ends in `/p2p/<id>`.
         address: String,
     },
-    /// How many accepted transactions does the member hold? A leader asks that is to remove it.
+    /// Requests the receiver's count of accepted transactions. The leader sends this before it removes the
+    /// receiver.
     Accepted,
-    /// How far is your DA layer? The caller leads, and its blocks do not come to its own.
+    /// Requests the receiver's DA height. The leader sends this when its blocks do not reach the DA layer.
     DaHead,
-    /// What the caller posts to DA. Answered with [`Answer::Taken`].
+    /// Reports the caller's DA submissions. The reply is [`Answer::Taken`].
     Report(DaReport),
-    /// The settings that members compare; an operator looks at them.
+    /// Requests the receiver's settings, for an operator to compare.
     Settings,
-    /// Which snapshots of the engine's state does the member hold?
+    /// Requests the list of the receiver's engine state snapshots.
     Offers {
-        /// The lowest height that is of use.
+        /// The lowest useful snapshot height.
         from: Height,
     },
-    /// One chunk of such a snapshot.
+    /// Requests one chunk of an engine state snapshot.
     Chunk {
         /// The snapshot's height.
         height: Height,
         /// The index of the chunk.
         index: u32,
-        /// Its SHA-256.
+        /// The SHA-256 hash of the chunk.
         hash: Hash,
     },
-    /// Not in use: keeps the number of the next kind.
+    /// Unused. Preserves the wire tag of the next variant.
     Reserved,
-    /// What the leader's engine made of a block. Answered with [`Answer::Taken`].
+    /// The block that the leader's engine built. The reply is [`Answer::Taken`].
     Hint(BuildHint),
 }
 
 impl Request {
-    /// The word in logs and metrics.
+    /// Returns the name used in logs and metrics.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -126,43 +126,43 @@ impl Request {
     }
 }
 
-/// One of Raft's own calls, and in which cluster it is meant.
+/// A Raft protocol call, with the cluster that it is meant for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftCall {
-    /// The caller's cluster. A connection may be older than the caller's membership, so the
-    /// handshake cannot say it.
+    /// The caller's cluster. The handshake cannot provide it, because the connection may predate the caller's
+    /// membership.
     pub cluster: Uuid,
     pub call: Call,
 }
 
-/// Raft's own calls.
+/// The calls of the Raft protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Call {
-    /// Asks for a vote.
+    /// Requests a vote.
     Vote(Ballot),
-    /// Asks whether a vote would be given.
+    /// Checks whether a vote would be granted.
     PreVote(Ballot),
-    /// Entries, or a heartbeat.
+    /// Log entries or a heartbeat.
     Append(Append),
-    /// A snapshot: an encoded [`Head`].
+    /// Installs a snapshot, sent as an encoded [`Head`].
     Snapshot {
         /// The leader's vote.
         vote: VoteRecord,
         head: Bytes,
     },
-    /// The leader hands over.
+    /// Transfers leadership.
     Transfer {
         /// The leader's vote.
         from: VoteRecord,
-        /// To whom.
+        /// The designated successor.
         to: MemberId,
-        /// What the new leader must have.
+        /// The last entry that the successor must have.
         last: Option<LogIdRecord>,
     },
 }
 
 impl Call {
-    /// The word in logs and metrics.
+    /// Returns the name used in logs and metrics.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -174,7 +174,7 @@ impl Call {
         }
     }
 
-    /// In whose name it speaks: a candidate, or the leader of a term.
+    /// Returns the candidate or leader that the call claims to come from.
     #[must_use]
     pub const fn speaker(&self) -> MemberId {
         match self {
@@ -186,14 +186,14 @@ impl Call {
     }
 }
 
-/// A candidate and its log.
+/// A vote or pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ballot {
-    /// The vote it asks for.
+    /// The requested vote.
     pub vote: VoteRecord,
-    /// The end of its log.
+    /// The candidate's last log entry.
     pub last: Option<LogIdRecord>,
-    /// The leader told it to stand: leases do not count.
+    /// Whether the leader chose this candidate in a transfer. If so, voters ignore the leader's lease.
     pub transfer: bool,
 }
 
@@ -202,142 +202,142 @@ pub struct Ballot {
 pub struct Append {
     /// The leader's vote.
     pub vote: VoteRecord,
-    /// What must stand before the entries.
+    /// The entry that must precede `entries` in the receiver's log.
     pub previous: Option<LogIdRecord>,
-    /// What the leader knows to be committed.
+    /// The leader's last committed entry.
     pub committed: Option<LogIdRecord>,
     pub entries: Vec<Record>,
 }
 
-/// A log entry with everything in it.
+/// A log entry with its full payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its identity.
+    /// The entry's term and index.
     pub id: LogIdRecord,
-    /// What it holds.
+    /// The entry's payload.
     pub content: Content,
 }
 
-/// What an entry holds.
+/// The payload of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
-    /// Nothing: a new leader's first entry.
+    /// The empty entry that starts a leader's term.
     Blank,
     Membership(MembersRecord),
     Command(Command),
 }
 
-/// The answer to a [`Request`].
+/// The reply to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// To a vote or a pre-vote.
+    /// Reply to a vote or pre-vote request.
     Vote {
-        /// The vote there is now.
+        /// The voter's current vote.
         vote: VoteRecord,
-        /// Whether it was given.
+        /// Whether the vote was granted.
         granted: bool,
-        /// The end of the log there.
+        /// The voter's last log entry.
         last: Option<LogIdRecord>,
     },
-    /// To an append.
+    /// Reply to an append.
     Append(Appended),
-    /// To a snapshot: the vote there is now.
+    /// Reply to a snapshot, with the receiver's current vote.
     Snapshot(VoteRecord),
-    /// To a transfer.
+    /// Reply to a leadership transfer.
     Transfer(Result<(), TransferRefusal>),
-    /// To a condition.
+    /// Acknowledges a request that has no result, such as a status report.
     Taken,
-    /// To forwarded transactions.
+    /// Reply to forwarded transactions.
     Forward(Result<Vec<Receipt>, ForwardError>),
-    /// To a fetch.
+    /// Reply to a block fetch.
     Fetch(Result<Vec<FetchedBlock>, FetchError>),
-    /// To "who are you".
+    /// Reply to `Request::Identify`.
     Identity(Identity),
-    /// To a wish to join.
+    /// Reply to a join request.
     Join(Result<(), JoinRefusal>),
-    /// To a pause: the entry.
+    /// Reply to a pause or resume command, with the index of its log entry.
     Pause(Result<LogIndex, ChangeError>),
-    /// To the question what is accepted: how many, when it can be read now.
+    /// The number of accepted transactions, or `None` if the queue cannot be read now.
     Accepted(Option<u64>),
-    /// To the question about DA; `None`: there is no DA layer, or it does not answer in time.
+    /// The DA height, or `None` if the member has no DA layer or the DA layer did not reply in time.
     DaHead(Option<DaHeight>),
-    /// To the question about settings.
+    /// The member's settings.
     Settings(MemberSettings),
-    /// To the question about snapshots, the newest first.
+    /// The available snapshots, newest first.
     Offers(Vec<Offer>),
-    /// To the request for a chunk; `None`: it is not there.
+    /// The requested chunk, or `None` if the member does not have it.
     Chunk(Option<Bytes>),
 }
 
-/// What became of entries.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Appended {
-    /// They are durable there.
+    /// All entries are durable on the receiver.
     Success,
-    /// Those up to here are.
+    /// The entries up to this one are durable on the receiver.
     Partial(Option<LogIdRecord>),
-    /// What must stand before them does not.
+    /// The receiver's log does not contain the previous entry.
     Conflict,
-    /// There is a higher vote.
+    /// The receiver has a higher vote.
     HigherVote(VoteRecord),
 }
 
-/// Why a member does not take over.
+/// The reason why a member refuses a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TransferRefusal {
-    /// The term is over.
+    /// The sender's term has ended.
     VoteChanged {
-        /// What the call says.
+        /// The vote in the request.
         expected: VoteRecord,
-        /// What there is.
+        /// The receiver's current vote.
         actual: VoteRecord,
     },
-    /// Its log is not there yet.
+    /// The receiver has not flushed the required log entries yet.
     NotFlushed {
-        /// What it must have.
+        /// The required last entry.
         expected: Option<LogIdRecord>,
-        /// What it has.
+        /// The receiver's last flushed entry.
         actual: Option<LogIdRecord>,
     },
 }
 
-/// Who somebody is.
+/// A node's description of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// As it says it should stand in a membership.
+    /// The membership entry that the node wants for itself.
     pub member: Member,
-    /// The cluster it belongs to.
+    /// The cluster that the node belongs to.
     pub cluster: Option<Uuid>,
-    /// It has a membership.
+    /// Whether the node has a membership.
     pub initialised: bool,
-    /// Who leads, when it knows.
+    /// The current leader, if known.
     pub leader: Option<LeaderHint>,
-    /// The names with which it wants to form a cluster, sorted; empty when it does not.
+    /// The sorted member names of the cluster that the node wants to form. Empty if it has no peer list.
     pub forming: Vec<String>,
 }
 
-/// Why somebody did not become a learner.
+/// The reason why a join request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinRefusal {
-    /// Ask the leader.
+    /// The receiver is not the leader. Contains the leader, if known.
     NotLeader(Option<LeaderHint>),
-    /// Not now: another change is on its way, or there is no quorum.
+    /// A temporary failure: another change is in progress, or there is no quorum.
     Later(String),
-    /// An operator must do something first.
+    /// A failure that requires manual intervention.
     Refused(String),
 }
 
-/// Encodes a question or an answer.
+/// Encodes a request or a reply.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Bytes {
     codec::encode(value).into()
 }
 
-/// Decodes a question; what is too much in it is cut off.
+/// Decodes a request and truncates its oversized fields.
 ///
 /// # Errors
 ///
-/// `CodecError` when it is none.
+/// Returns an error if the bytes are not a valid request.
 pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
     let mut request = codec::decode(bytes)?;
     if let Request::Report(report) = &mut request {
@@ -359,16 +359,16 @@ pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
     Ok(request)
 }
 
-/// Decodes an answer.
+/// Decodes a reply.
 ///
 /// # Errors
 ///
-/// `CodecError` when it is none.
+/// Returns an error if the bytes are not a valid reply.
 pub fn answer(bytes: &[u8]) -> Result<Answer, CodecError> {
     codec::decode(bytes)
 }
 
-/// An entry as it is sent.
+/// Converts a log entry to its wire form.
 #[must_use]
 pub fn record_of(entry: Entry) -> Record {
     let content = match entry.payload {
@@ -379,11 +379,11 @@ pub fn record_of(entry: Entry) -> Record {
     Record { id: entry.log_id.into(), content }
 }
 
-/// An entry as it was sent.
+/// Converts a log entry from its wire form.
 ///
 /// # Errors
 ///
-/// Why its membership contradicts itself.
+/// Returns an error if the entry contains an inconsistent membership.
 pub fn entry_of(record: Record) -> Result<Entry, String> {
     let payload: Payload = match record.content {
         Content::Blank => EntryPayload::Blank,
@@ -506,7 +506,7 @@ impl From<TransferRefusal> for TransferLeaderError<TypeConfig> {
     }
 }
 
-/// A snapshot as it is sent.
+/// Encodes a snapshot for sending.
 #[must_use]
 pub fn head_bytes(head: &Head) -> Bytes {
     head.encode().into()
@@ -680,7 +680,8 @@ mod tests {
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
     }
 
-    /// A block that a member could not read would never be committed, and anybody can force one.
+    /// A block that members cannot decode would never be committed, and any user can force a block of maximum
+    /// size.
     #[test]
     fn the_largest_possible_block_is_decodable_by_every_member() {
         use baton_messages::chain::{Block, Data, Header};

@@ -1,8 +1,9 @@
-//! How a node without a membership gets one: the rules, without the network around them.
+//! Rules for how a node without a membership forms or joins a cluster. This module does no I/O.
 //!
-//! An empty data directory never forms a cluster by itself (hazard E4). If a listed peer belongs to a cluster, the
-//! node joins it. Only if every listed peer replies, is empty and has the same list, the first node by name forms the
-//! cluster, with the storage ids of all of them in the membership.
+//! A node with listed peers never forms a cluster alone (hazard E4). If any listed peer belongs to a cluster,
+//! the node joins that cluster. A new cluster forms only if all listed peers reply, are empty and have the
+//! same peer list. The first node by name then forms it, and records every peer's storage id in the
+//! membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,28 +13,28 @@ use uuid::Uuid;
 
 use crate::members::wire::Identity;
 
-/// A node in the list of a new cluster.
+/// An entry in the peer list of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
     pub name: String,
-    /// The address of its cluster transport.
+    /// The peer's cluster transport address.
     pub address: String,
 }
 
-/// How a node without a membership gets one. A member ignores it.
+/// The way to form or join a cluster. Ignored once the node has a membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Bootstrap {
-    /// It forms a cluster of one.
+    /// Form a single-node cluster.
     #[default]
     Sole,
-    /// It forms a cluster with these, or joins theirs. The list may contain the node itself.
+    /// Form a cluster with these peers, or join their cluster. The list may include this node.
     Peers(Vec<Peer>),
-    /// It joins the cluster of the nodes at these addresses.
+    /// Join the cluster of the nodes at these addresses.
     Join(Vec<String>),
 }
 
 impl Bootstrap {
-    /// The names of the new cluster's members, with this node's, sorted; empty for a node that forms none.
+    /// Returns the sorted names of the new cluster's members, including this node. Empty without a peer list.
     #[must_use]
     pub fn names(&self, own: &str) -> Vec<String> {
         match self {
@@ -45,7 +46,7 @@ impl Bootstrap {
         }
     }
 
-    /// The addresses of the listed nodes, without this node's.
+    /// Returns the addresses of the listed nodes, excluding this node.
     #[must_use]
     pub fn addresses(&self, own: &Member) -> Vec<String> {
         let all: Vec<&str> = match self {
@@ -60,35 +61,35 @@ impl Bootstrap {
     }
 }
 
-/// What to do next.
+/// The next bootstrap action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Form the cluster, with these voters.
+    /// Form the cluster with these voters.
     Initialise(BTreeMap<MemberId, Member>),
-    /// Ask to join; the nodes at these addresses belong to a cluster.
+    /// Send a join request to the cluster members at these addresses.
     Join(Vec<String>),
     /// Wait, then query the listed nodes again.
     Wait(Waiting),
 }
 
-/// Why a node without a membership does not get one yet.
+/// The reason why a node cannot form or join a cluster yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Waiting {
-    /// Both nodes belong to clusters.
+    /// A listed node belongs to a different cluster than this node.
     #[error("{address} belongs to cluster {cluster}, this node to another one")]
     OtherCluster {
-        /// The node's address.
+        /// The other node's address.
         address: String,
-        /// Its cluster; `none` in a store older than cluster ids.
+        /// The other node's cluster id, or `none` if its store predates cluster ids.
         cluster: String,
     },
-    /// Listed nodes do not reply: each address with the reason.
+    /// Some listed nodes do not reply. Contains each address with its error.
     #[error("waiting for {}", .0.join(", "))]
     NoReply(Vec<String>),
-    /// This node can only join a cluster.
+    /// This node is configured to join, but no listed node belongs to a cluster.
     #[error("none of the nodes in raft.join belongs to a cluster yet")]
     NoCluster,
-    /// Two nodes have different lists.
+    /// Another node has a different peer list.
     #[error(
         "{address} ({name}) wants to form a cluster of {theirs:?}, this node of {ours:?}: correct raft.peers"
     )]
@@ -96,37 +97,37 @@ pub enum Waiting {
         /// The other node's address.
         address: String,
         name: String,
-        /// The names in its list.
+        /// The names in the other node's list.
         theirs: Vec<String>,
         /// The names in this node's list.
         ours: Vec<String>,
     },
-    /// A leader has added the node, so a cluster exists.
+    /// A leader has already added a listed node, so a cluster exists.
     #[error("{address} ({name}) was already added to cluster {cluster}")]
     Added {
-        /// The node's address.
+        /// The added node's address.
         address: String,
         name: String,
         cluster: Uuid,
     },
-    /// Two of the nodes have the same name.
+    /// Two nodes have the same name.
     #[error("two nodes are called {0}")]
     SameName(String),
-    /// All addresses reply, but with other names.
+    /// All listed addresses reply, but no node has these listed names.
     #[error("no listed address belongs to {0:?}: check names and addresses")]
     NotFound(Vec<String>),
-    /// Two of the nodes have the same storage id.
+    /// Two nodes have the same storage id.
     #[error("two nodes have the same storage: one is a copy")]
     Copy,
-    /// The first node by name forms the cluster.
+    /// Another node is first by name and will form the cluster.
     #[error("waiting for {0} to form the cluster")]
     First(String),
-    /// A cluster exists, but cannot add this node now.
+    /// A cluster exists, but has no leader to add this node.
     #[error("the cluster has no leader now")]
     NoLeader,
 }
 
-/// Decides by the replies of the listed nodes.
+/// Chooses the next action from the replies of the listed nodes.
 #[must_use]
 pub fn decide(
     bootstrap: &Bootstrap,
@@ -138,7 +139,7 @@ pub fn decide(
     let mut missing = vec![];
     for (address, answer) in answers {
         match answer {
-            // This node, under another name for its own address.
+            // This node reached itself through an alias of its address.
             Ok(identity) if identity.member.storage == own.storage => {}
             Ok(identity) => found.push((address, identity)),
             Err(reason) => missing.push(format!("{address} ({reason})")),
@@ -178,7 +179,7 @@ fn form(bootstrap: &Bootstrap, peers: &[Peer], own: &Member, empty: &[(&String, 
             let waiting = Waiting::OtherList { address, name: name.clone(), theirs, ours: names };
             return Step::Wait(waiting);
         }
-        // A leader of that cluster has connected to it, so the cluster has members.
+        // A leader has connected to this peer, so a cluster already exists.
         if let Some(cluster) = identity.cluster {
             return Step::Wait(Waiting::Added { address, name: name.clone(), cluster });
         }

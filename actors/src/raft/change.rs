@@ -1,4 +1,4 @@
-//! Carrying out a change of the membership on the leader.
+//! Executes membership changes on the leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,15 +19,15 @@ use crate::members::shared::{self, Shared, View};
 use crate::members::transport::{CallError, Class};
 use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
 
-/// A change that was checked, and what it was checked against.
+/// A validated change, with the Raft state that it was validated against.
 struct Prepared {
     raft: Openraft,
     view: View,
-    /// `None`: it is so already.
+    /// `None` if the membership already matches the request.
     change: Option<Change>,
 }
 
-/// Checks a change against the members as they are now.
+/// Validates a change against the current state of the members.
 async fn prepare(
     shared: &Arc<Shared>,
     change: &MemberChange,
@@ -44,7 +44,7 @@ async fn prepare(
         Some(name) => accepted(shared, name).await,
         None => None,
     };
-    // What was true before the questions may be over.
+    // Check leadership again, because it may have been lost during the requests above.
     let (raft, view) = leading(shared)?;
     let current = shared::version(&view);
     if let Some(expected) = expected
@@ -57,16 +57,16 @@ async fn prepare(
     Ok(Prepared { raft, view, change })
 }
 
-/// What a change would do, or why it would be refused. Nothing is changed.
+/// Returns the membership that a change would produce, without changing anything.
 ///
 /// # Errors
 ///
-/// Those of the change itself.
+/// Returns an error if `carry_out` would refuse the change.
 pub(crate) async fn plan(
     shared: &Arc<Shared>,
     message: &baton_messages::cluster::ChangeMembers,
 ) -> Result<PlannedChange, ChangeError> {
-    let _turn = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
+    let _lock = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
     let prepared = prepare(shared, &message.change, message.version, message.force, None).await?;
     let before = names(prepared.view.membership_config.membership());
     let after = match prepared.change {
@@ -76,11 +76,11 @@ pub(crate) async fn plan(
     Ok(PlannedChange { version: shared::version(&prepared.view), before, after })
 }
 
-/// Checks a change and carries it out. Returns the new config version.
+/// Validates and executes a change, and returns the new membership version.
 ///
 /// # Errors
 ///
-/// Why it was not done, or was not confirmed.
+/// Returns an error if the change is refused or its outcome cannot be confirmed.
 pub(crate) async fn carry_out(
     shared: &Arc<Shared>,
     change: &MemberChange,
@@ -88,7 +88,7 @@ pub(crate) async fn carry_out(
     force: bool,
     identified: Option<Identity>,
 ) -> Result<LogIndex, ChangeError> {
-    let _turn = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
+    let _lock = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
     let Prepared { raft, view, change: planned } =
         prepare(shared, change, expected, force, identified).await?;
     let current = shared::version(&view);
@@ -98,15 +98,15 @@ pub(crate) async fn carry_out(
         Precondition::LastMembershipLogId { last_membership_log_id: *view.membership_config.log_id() };
     let changed = raft.change_membership_if(planned, retain, [unchanged]).await;
     let version = changed.map(|written| LogIndex(written.log_id.index));
-    let version = version.map_err(|error| unchanged_because(shared, error))?;
+    let version = version.map_err(|error| change_error(shared, error))?;
     debug!(version = version.0, "changed the membership");
-    shows(shared, &raft, version).await;
+    wait_until_visible(shared, &raft, version).await;
     Ok(version)
 }
 
-/// Waits until this node's views show the change: who has the answer reads it there. The change
-/// stands whether or not they do.
-async fn shows(shared: &Shared, raft: &Openraft, version: LogIndex) {
+/// Waits until this node's view reflects the change, so that the client can read the new membership after the
+/// reply. A timeout does not affect the change itself.
+async fn wait_until_visible(shared: &Shared, raft: &Openraft, version: LogIndex) {
     let shown = raft.wait(Some(shared.times.question));
     let shown = shown.metrics(|view| shared::version(view) >= version, "the change is shown");
     if let Err(error) = shown.await {
@@ -121,15 +121,15 @@ pub(crate) fn leading(shared: &Shared) -> Result<(Openraft, View), ChangeError> 
 }
 
 async fn identify(shared: &Shared, address: &str) -> Result<Identity, ChangeError> {
-    let asked = shared.ask(shared::somebody(address), Class::Bulk, &Request::Identify, shared.times.question);
-    match asked.await {
+    let reply = shared.send_request(shared::unidentified(address), Class::Bulk, &Request::Identify, shared.times.question);
+    match reply.await {
         Ok(Answer::Identity(identity)) => Ok(identity),
         Ok(other) => Err(ChangeError::Refused(format!("unexpected reply from {address}: {other:?}"))),
         Err(error) => Err(ChangeError::Refused(format!("cannot add the node at {address}: {error}"))),
     }
 }
 
-/// Who answered a heartbeat lately; this node too.
+/// Returns this node and the members that recently acknowledged a heartbeat.
 pub(crate) fn reachable(shared: &Shared, view: &View) -> BTreeSet<MemberId> {
     let fresh = shared.times.election_max * 2;
     let answered = view
@@ -160,7 +160,10 @@ fn situation(shared: &Shared, view: &View) -> Situation {
     }
 }
 
-/// What a member holds; `None` of a dead one. One whose store is being opened again is heard by nobody, and answers.
+/// Requests a member's count of accepted transactions. Returns `None` if the member is down.
+///
+/// The request is sent even to a member that looks unreachable. A member that is reopening its store sends no
+/// status reports, but still replies to this request.
 async fn accepted(shared: &Shared, name: &str) -> Option<Holds> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
@@ -169,29 +172,29 @@ async fn accepted(shared: &Shared, name: &str) -> Option<Holds> {
         return None;
     }
     let within = shared.times.question.min(Duration::from_secs(1));
-    let asked = shared.ask(member.clone(), Class::Bulk, &Request::Accepted, within).await;
-    Some(match asked {
+    let reply = shared.send_request(member.clone(), Class::Bulk, &Request::Accepted, within).await;
+    Some(match reply {
         Ok(Answer::Accepted(Some(count))) => Holds::Known(count),
         Ok(Answer::Accepted(None)) => Holds::Unknown("its queue cannot be read now".to_owned()),
         Ok(other) => Holds::Unknown(format!("unexpected reply: {other:?}")),
         Err(error @ CallError::Denied(_)) => Holds::Unknown(error.to_string()),
-        Err(error) if is_heard(shared, &shared.view()?, *id) => Holds::Unknown(error.to_string()),
+        Err(error) if is_responsive(shared, &shared.view()?, *id) => Holds::Unknown(error.to_string()),
         Err(_) => return None,
     })
 }
 
-/// Whether a member has told how it is, or answered a heartbeat, lately.
-fn is_heard(shared: &Shared, view: &View, id: MemberId) -> bool {
-    let told = shared.conditions().get(&id).map(|(_, age)| *age);
-    told.is_some_and(|age| age < shared.times.election_max * 2) || reachable(shared, view).contains(&id)
+/// Returns whether a member recently sent a status report or acknowledged a heartbeat.
+fn is_responsive(shared: &Shared, view: &View, id: MemberId) -> bool {
+    let report = shared.conditions().get(&id).map(|(_, age)| *age);
+    report.is_some_and(|age| age < shared.times.election_max * 2) || reachable(shared, view).contains(&id)
 }
 
-/// The error of a change while a leader loses its term.
+/// Error message for a change that fails because this node is losing leadership.
 const DEPOSED: &str = "this node just lost leadership and no new leader is known: repeat the command, it changes \
                        nothing twice";
 
-/// Every error of openraft's is named.
-fn unchanged_because(
+/// Converts an openraft error. The match has no wildcard, so every variant is handled explicitly.
+fn change_error(
     shared: &Shared,
     error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
 ) -> ChangeError {
@@ -211,7 +214,7 @@ fn unchanged_because(
     }
 }
 
-/// What a node that asked to join is told.
+/// Converts a failed change into the reply to a join request.
 pub(crate) fn join_refusal(error: ChangeError) -> JoinRefusal {
     match error {
         ChangeError::NotLeader(hint) => JoinRefusal::NotLeader(hint),
@@ -222,28 +225,33 @@ pub(crate) fn join_refusal(error: ChangeError) -> JoinRefusal {
     }
 }
 
-/// Whether both configurations of a change are in force: the step to the new one is missing.
-pub(crate) fn is_half_done(view: &View) -> bool {
+/// Returns whether the membership is a joint configuration, which means that the second step of a change is
+/// pending.
+pub(crate) fn is_joint(view: &View) -> bool {
     view.membership_config.membership().get_joint_config().len() > 1
 }
 
-/// Whether a change that is half done both takes a voter, who is not this one, and gives one: only a replacement
-/// does.
+/// Returns whether the joint configuration replaces a voter other than this node. Only a replacement both
+/// removes and adds a voter.
 fn replaces_another(view: &View, own: MemberId) -> bool {
     let joint = view.membership_config.membership().get_joint_config();
     let (Some(before), Some(after)) = (joint.first(), joint.last()) else { return false };
     !before.is_subset(after) && !after.is_subset(before) && after.contains(&own)
 }
 
-/// A leader that finds a change half done ends it, once nobody is carrying one out: an earlier
-/// leader left it, or this one's second step was refused, for its lease had lapsed. Until then every
-/// other change and every hand-over is refused. Who was removed stays as a learner, because it may have been
-/// demoted; only who was replaced goes.
+/// Completes an interrupted membership change, after waiting for any running change. If no change was
+/// interrupted, updates this leader's own membership entry instead.
+///
+/// A joint configuration remains if an earlier leader failed between the two steps, or if this leader's lease
+/// expired before the second step. It blocks all other changes and all hand-offs.
+///
+/// A replaced voter leaves the cluster. Any other outgoing voter stays as a learner, because the interrupted
+/// change may have been a demotion.
 pub(crate) async fn finish(shared: Arc<Shared>) {
-    let _turn = shared.changing.lock().await;
+    let _lock = shared.changing.lock().await;
     let Ok((raft, view)) = leading(&shared) else { return };
-    if !is_half_done(&view) {
-        return introduce(&shared, &raft, &view).await;
+    if !is_joint(&view) {
+        return update_own_entry(&shared, &raft, &view).await;
     }
     info!("an earlier leader left a change of the membership unfinished: completing it");
     let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
@@ -255,15 +263,15 @@ pub(crate) async fn finish(shared: Arc<Shared>) {
     }
 }
 
-/// A leader that was given another name or address since the membership was made says so: a sole
-/// voter without an address could not be joined by anybody.
-async fn introduce(shared: &Shared, raft: &Openraft, view: &View) {
+/// Updates this leader's membership entry if its configured name or address has changed. Otherwise no node
+/// could join a sole voter that was first started without an address.
+async fn update_own_entry(shared: &Shared, raft: &Openraft, view: &View) {
     let (own, id) = (shared.own.clone(), shared.id());
     let known = view.membership_config.membership().get_node(&id);
     if !known.is_some_and(|known| known.storage == own.storage && *known != own) {
         return;
     }
-    // A node that is started without its address for once is still where it was.
+    // A node that is temporarily started without an address keeps its recorded address.
     if own.address.is_empty() {
         return;
     }

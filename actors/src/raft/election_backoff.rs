@@ -1,9 +1,9 @@
-//! Longer election time-outs for as long as elections are in vain.
+//! Extends the election timeouts while elections keep failing.
 //!
-//! A vote is on a disk at both ends before it counts. Where that takes longer than the time-outs allow, a
-//! cluster that lost its leader would elect for ever: every candidate is given up before its votes are there.
-//! Blocks need the disks just as much, and are made all the same, only slower. So time-outs double while terms
-//! pass without a leader, and are what they were after a while of calm (hazard S6).
+//! A vote counts only after both the candidate and the voter have synced it to disk. If syncing takes longer
+//! than the election timeout, every election times out and the cluster never gets a leader. Block production,
+//! in contrast, only slows down on such disks. The timeouts therefore double after a series of leaderless
+//! terms, and return to the configured values after a stable period (hazard S6).
 
 use std::time::Duration;
 
@@ -15,34 +15,37 @@ use tracing::warn;
 use super::Raft;
 use super::notify::role;
 
-/// So many terms in a row without a leader: that many times nobody splits votes by chance.
-const IN_VAIN: u64 = 8;
-/// The time-outs grow to this many times what is set.
-const MOST: u32 = 8;
-/// A member that was led for so long tries the time-outs that are set again.
-const CALM: Duration = Duration::from_secs(600);
+/// Number of consecutive leaderless terms after which the timeouts double. Random split votes are very
+/// unlikely to last this long.
+const LEADERLESS_TERMS: u64 = 8;
+/// Maximum factor applied to the configured timeouts.
+const MAX_FACTOR: u32 = 8;
+/// Time under the same leader after which a follower returns to the configured timeouts.
+const STABLE_PERIOD: Duration = Duration::from_secs(600);
 
-/// How much longer than set the time-outs are, and what speaks for another factor.
+/// The current timeout factor, and the observations that determine the next change.
 #[derive(Debug)]
 pub(crate) struct ElectionBackoff {
-    /// The shortest time-out and the longest, as they are set.
+    /// The configured minimum and maximum election timeouts.
     set: (Duration, Duration),
     factor: u32,
-    /// The last term that had a leader, or in which the factor was changed.
+    /// The last term that had a leader or in which the factor changed.
     since: Option<Term>,
-    /// Who leads, and since when.
+    /// The current leader, and the time when it was first observed.
     led: Option<(MemberId, Instant)>,
 }
 
 impl ElectionBackoff {
-    /// Nothing speaks against what is set.
+    /// Starts with the configured timeouts.
     pub(crate) const fn new(shortest: Duration, longest: Duration) -> Self {
         Self { set: (shortest, longest), factor: 1, since: None, led: None }
     }
 
-    /// Looks again, every heartbeat interval. Returns the new factor when it is another one. `rank` keeps members
-    /// from trying at the same moment.
-    fn look(
+    /// Updates the state and returns the new factor if it changed. Called once per heartbeat interval.
+    ///
+    /// `rank` is this node's position among the voters. It staggers the voters' return to the configured
+    /// timeouts.
+    fn update(
         &mut self,
         now: Instant,
         term: Term,
@@ -56,13 +59,13 @@ impl ElectionBackoff {
                 Some((known, since)) if known == leader => (known, since),
                 Some(_) | None => (leader, now),
             });
-            let is_calm = self.factor > 1 && role != Role::Leader && now - since >= CALM + CALM / 4 * rank;
-            return is_calm.then(|| self.change(term, 1));
+            let is_stable = self.factor > 1 && role != Role::Leader && now - since >= STABLE_PERIOD + STABLE_PERIOD / 4 * rank;
+            return is_stable.then(|| self.change(term, 1));
         }
         self.led = None;
         let since = *self.since.get_or_insert(term);
-        let is_vain = term.0.saturating_sub(since.0) >= IN_VAIN && self.factor < MOST;
-        is_vain.then(|| self.change(term, self.factor * 2))
+        let should_extend = term.0.saturating_sub(since.0) >= LEADERLESS_TERMS && self.factor < MAX_FACTOR;
+        should_extend.then(|| self.change(term, self.factor * 2))
     }
 
     const fn change(&mut self, term: Term, factor: u32) -> u32 {
@@ -74,8 +77,8 @@ impl ElectionBackoff {
 }
 
 impl Raft {
-    /// Builds the instance anew with other time-outs when those it has do not fit the disks.
-    pub(crate) fn review_patience(&mut self, ctx: &mut Context<Self>) {
+    /// Restarts the openraft instance with new election timeouts if the backoff factor has changed.
+    pub(crate) fn adjust_election_timeouts(&mut self, ctx: &mut Context<Self>) {
         let Some(view) = self.shared.view() else { return };
         let own = self.shared.id();
         let Some(rank) = view.membership_config.membership().voter_ids().position(|voter| voter == own)
@@ -84,7 +87,7 @@ impl Raft {
         };
         let (term, role) = (Term(view.current_term), role(view.state));
         let rank = u32::try_from(rank).unwrap_or(u32::MAX);
-        let changed = self.backoff.look(Instant::now(), term, view.current_leader, role, rank);
+        let changed = self.backoff.update(Instant::now(), term, view.current_leader, role, rank);
         let Some(factor) = changed else { return };
         let (shortest, longest) = self.backoff.set;
         self.config.election_timeout_min = shortest * factor;
@@ -108,41 +111,41 @@ mod tests {
 
     const LEADER: Option<MemberId> = Some(MemberId(2));
 
-    fn looks(
+    fn updater(
         backoff: &mut ElectionBackoff,
         begin: Instant,
     ) -> impl FnMut(u64, u64, Option<MemberId>, Role) -> Option<u32> {
         move |seconds, term, leader, role| {
-            backoff.look(begin + Duration::from_secs(seconds), Term(term), leader, role, 1)
+            backoff.update(begin + Duration::from_secs(seconds), Term(term), leader, role, 1)
         }
     }
 
     #[test]
     fn election_timeouts_grow_in_leaderless_terms_then_shrink_again() {
         let mut backoff = ElectionBackoff::new(Duration::from_millis(150), Duration::from_millis(250));
-        let mut look = looks(&mut backoff, Instant::now());
-        assert_eq!(look(0, 70, None, Role::Follower), None, "terms of before it started say nothing");
-        assert_eq!(look(1, 77, None, Role::Candidate), None);
-        assert_eq!(look(2, 78, LEADER, Role::Follower), None);
-        assert_eq!(look(3, 85, None, Role::Candidate), None);
-        assert_eq!(look(4, 86, None, Role::Candidate), Some(2));
-        assert_eq!(look(5, 93, None, Role::Candidate), None);
-        assert_eq!(look(6, 94, None, Role::Candidate), Some(4));
-        assert_eq!(look(7, 102, None, Role::Candidate), Some(8));
-        assert_eq!(look(8, 190, None, Role::Candidate), None, "not for ever longer");
-        assert_eq!(look(10, 191, LEADER, Role::Follower), None);
-        assert_eq!(look(759, 191, LEADER, Role::Follower), None, "its turn is after the first member's");
-        assert_eq!(look(760, 191, LEADER, Role::Follower), Some(1));
-        assert_eq!(look(9_000, 191, LEADER, Role::Follower), None);
+        let mut update = updater(&mut backoff, Instant::now());
+        assert_eq!(update(0, 70, None, Role::Follower), None, "terms of before it started say nothing");
+        assert_eq!(update(1, 77, None, Role::Candidate), None);
+        assert_eq!(update(2, 78, LEADER, Role::Follower), None);
+        assert_eq!(update(3, 85, None, Role::Candidate), None);
+        assert_eq!(update(4, 86, None, Role::Candidate), Some(2));
+        assert_eq!(update(5, 93, None, Role::Candidate), None);
+        assert_eq!(update(6, 94, None, Role::Candidate), Some(4));
+        assert_eq!(update(7, 102, None, Role::Candidate), Some(8));
+        assert_eq!(update(8, 190, None, Role::Candidate), None, "not for ever longer");
+        assert_eq!(update(10, 191, LEADER, Role::Follower), None);
+        assert_eq!(update(759, 191, LEADER, Role::Follower), None, "its turn is after the first member's");
+        assert_eq!(update(760, 191, LEADER, Role::Follower), Some(1));
+        assert_eq!(update(9_000, 191, LEADER, Role::Follower), None);
     }
 
     #[test]
     fn a_leader_keeps_its_time_outs() {
         let mut backoff = ElectionBackoff::new(Duration::from_millis(150), Duration::from_millis(250));
-        let mut look = looks(&mut backoff, Instant::now());
-        assert_eq!(look(0, 1, None, Role::Follower), None);
-        assert_eq!(look(1, 9, None, Role::Candidate), Some(2));
-        assert_eq!(look(2, 9, LEADER, Role::Leader), None);
-        assert_eq!(look(9_000, 9, LEADER, Role::Leader), None, "building anew would end its term");
+        let mut update = updater(&mut backoff, Instant::now());
+        assert_eq!(update(0, 1, None, Role::Follower), None);
+        assert_eq!(update(1, 9, None, Role::Candidate), Some(2));
+        assert_eq!(update(2, 9, LEADER, Role::Leader), None);
+        assert_eq!(update(9_000, 9, LEADER, Role::Leader), None, "building anew would end its term");
     }
 }

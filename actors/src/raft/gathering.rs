@@ -1,7 +1,7 @@
-//! What a follower gets in one request: the commit of a block goes with the next entries.
+//! Combines a commit index update and the next log entries into one append request.
 //!
-//! openraft sends each new commit index at once, in a request of its own where there is no new entry. Where blocks
-//! follow each other quickly the next entry comes within a millisecond, and would wait behind that request.
+//! openraft sends each new commit index immediately, in an empty request if there is no new entry. At high
+//! block rates the next entry arrives within a millisecond and would have to wait behind that request.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// A commit index waits so long for an entry to go with.
+/// Maximum time that a commit index update waits for a new entry.
 const COMMIT_WITHIN: Duration = Duration::from_millis(2);
 
-/// The same requests, of a log with this `last` index. After one that reaches the end of the log, the next waits a moment
-/// for more entries.
+/// Paces a stream of append requests. After a request that reaches the end of the log, the next request waits
+/// up to `COMMIT_WITHIN` for a new entry. `last` watches the last log index.
 pub(super) fn gathered<S>(
     requests: S,
     last: watch::Receiver<u64>,
@@ -25,7 +25,7 @@ where
 {
     Box::pin(stream::unfold((requests, last, None), |(mut requests, mut last, sent)| async move {
         if let Some(sent) = sent {
-            // A closed store ends the requests themselves.
+            // Ignore errors: if the store is closed, the request stream ends anyway.
             let _ = timeout(COMMIT_WITHIN, last.wait_for(|last| *last > sent)).await;
         }
         let request = requests.next().await?;
@@ -43,7 +43,7 @@ mod tests {
 
     use super::*;
 
-    /// A request without entries, from a follower that has everything up to an index.
+    /// Returns an empty request for a follower whose log ends at `index`.
     fn request(index: u64) -> AppendEntriesRequest<TypeConfig> {
         let vote = Vote::new(1, MemberId::default());
         let prev_log_id = Some(log_id(1, index));

@@ -1,7 +1,7 @@
-//! Changes of the membership: the request, its checks and its result.
+//! Validates membership change requests and translates them for openraft.
 //!
-//! One change at a time, compare-and-set on the entry that carried the membership (I12). Voters
-//! change in one joint step. A change that could lose quorum is refused, even with `--force`.
+//! Only one change runs at a time, as a compare-and-set on the membership's log entry (I12). Voters change
+//! through one joint configuration. A change that could lose the quorum is refused, even with `--force`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,46 +13,47 @@ use uuid::Uuid;
 
 use crate::members::wire::Identity;
 
-/// A learner may lag the end of the log by this many entries and still be promoted.
-const NEAR: u64 = 256;
+/// Maximum number of log entries that a learner may lag and still be promoted.
+const MAX_LOG_LAG: u64 = 256;
 
-/// Its engine may lag its own tip by so many blocks: a voter that has not executed the chain cannot take over.
-const NEARLY_EXECUTED: u64 = 32;
+/// Maximum number of blocks that a learner's engine may lag the learner's tip at promotion. A voter that has
+/// not executed the chain cannot take over.
+const MAX_EXECUTION_LAG: u64 = 32;
 
-/// What the leader knows when it is asked.
+/// The leader's view of the cluster at the time of a request.
 #[derive(Clone, Debug)]
 pub struct Situation {
-    /// The leader.
+    /// The leader's id.
     pub own: MemberId,
     pub cluster: Option<Uuid>,
     /// The effective membership.
     pub membership: Membership,
-    /// The entry that carried it.
+    /// Log index of the effective membership.
     pub version: LogIndex,
     /// The last index in the leader's log.
     pub last_log: u64,
-    /// Up to where each member's log is known to be the leader's.
+    /// The last log index known to be replicated to each member.
     pub matched: BTreeMap<MemberId, u64>,
-    /// Who answered a heartbeat lately; the leader too.
+    /// The leader and the members that recently acknowledged a heartbeat.
     pub reachable: BTreeSet<MemberId>,
-    /// How each member is, as it said last.
+    /// The latest status report of each member.
     pub conditions: BTreeMap<MemberId, Condition>,
-    /// From here to its tip the leader has every body.
+    /// The height from which the leader has every block body up to its tip.
     pub first_body: Height,
-    /// What the member holds that is to go, as it said just now; `None`: it does not answer.
+    /// The queue length just reported by the member to be removed. `None` if that member is down.
     pub holds: Option<Holds>,
 }
 
-/// Accepted transactions that a member holds and that are in no block it has seen.
+/// The number of accepted transactions that a member has not yet seen in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holds {
-    /// So many.
+    /// The reported count.
     Known(u64),
-    /// It is there, and this is why it did not say.
+    /// The member is running but reported no count, for this reason.
     Unknown(String),
 }
 
-/// Who is no member any more after a change.
+/// Returns the name of the member that a change removes, if any.
 #[must_use]
 pub fn leaver(change: &MemberChange) -> Option<&str> {
     match change {
@@ -61,7 +62,7 @@ pub fn leaver(change: &MemberChange) -> Option<&str> {
     }
 }
 
-/// The members of a membership by name.
+/// Returns the sorted names of the voters and the learners.
 #[must_use]
 pub fn names(membership: &Membership) -> MemberNames {
     let voters: BTreeSet<MemberId> = membership.voter_ids().collect();
@@ -75,7 +76,7 @@ pub fn names(membership: &Membership) -> MemberNames {
     names
 }
 
-/// The members after a change that was accepted.
+/// Returns the member names after a validated change.
 #[must_use]
 pub fn after(before: &MemberNames, change: &MemberChange) -> MemberNames {
     let mut voters: BTreeSet<String> = before.voters.iter().cloned().collect();
@@ -106,25 +107,25 @@ pub fn after(before: &MemberNames, change: &MemberChange) -> MemberNames {
     MemberNames { voters: voters.into_iter().collect(), learners: learners.into_iter().collect() }
 }
 
-/// What is to be proposed.
+/// A validated change, ready to be proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// In openraft's words.
+    /// The change in openraft's representation.
     pub change: ChangeMembers<MemberId, Member>,
-    /// Whether voters that are removed stay as learners.
+    /// Whether removed voters stay as learners.
     pub retain: bool,
 }
 
-/// Why the leader refuses a change of the membership. Nothing is changed then.
+/// The reason why the leader refuses a membership change. A refused change has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// An earlier change has not ended.
+    /// An earlier change has not finished.
     #[error("another change of the membership is in progress")]
     InProgress,
-    /// The address of an addition.
+    /// No node replies at the address to add.
     #[error("no node replies at {0}")]
     NoReply(String),
-    /// Another node replies at the address.
+    /// The node at the address has a different name than requested.
     #[error("the node at {address} is called {found}, not {name}")]
     OtherName {
         address: String,
@@ -133,77 +134,77 @@ pub enum Refusal {
         /// The name in the request.
         name: String,
     },
-    /// The storage is in the membership under another name.
+    /// The node's storage is already in the membership under another name.
     #[error("the storage at {address} belongs to member {member}")]
     KnownStorage { address: String, member: String },
-    /// The name is taken by a member with another storage.
+    /// A member with a different storage already has this name.
     #[error(
         "member {0} exists with another storage: a node that lost its disk is a new member. Add it under a new \
          name and replace {0}, or remove {0} first"
     )]
     OtherStorage(String),
-    /// The node has a cluster.
+    /// The node belongs to another cluster.
     #[error("the node at {address} belongs to cluster {cluster}")]
     OtherCluster {
         address: String,
         /// The node's cluster.
         cluster: Uuid,
     },
-    /// The node has members, but no cluster id.
+    /// The node has a membership, but no cluster id.
     #[error("the node at {0} has a membership of its own")]
     OwnMembership(String),
-    /// A promotion without names.
+    /// The promotion names no learner.
     #[error("name at least one learner")]
     NoNames,
     /// The name is not in the membership.
     #[error("there is no member {0}")]
     Unknown(String),
-    /// A voter is required.
+    /// The change requires a voter, but this member is a learner.
     #[error("{0} is a learner, not a voter")]
     Learner(String),
-    /// A learner is required.
+    /// The change requires a learner, but this member is a voter.
     #[error("{0} is already a voter")]
     Voter(String),
-    /// The member leads.
+    /// The member is the leader.
     #[error("{0} is the leader: transfer leadership first (`baton handoff`)")]
     Leader(String),
-    /// A learner that is to vote.
+    /// The learner to promote does not reply.
     #[error("{0} does not reply")]
     Unreachable(String),
-    /// The learner's log lacks entries.
+    /// The learner's log is too far behind.
     #[error("{name} has {matched} of {last} log entries: wait until it has caught up")]
     LogBehind {
         /// The learner.
         name: String,
-        /// The last entry that it shares with the leader.
+        /// The last index replicated to the learner.
         matched: u64,
-        /// The leader's last entry.
+        /// The leader's last log index.
         last: u64,
     },
-    /// The learner has just connected.
+    /// The learner has sent no status report yet.
     #[error("{0} has not reported its state yet: retry in a moment")]
     NoReport(String),
-    /// The learner's engine lags.
+    /// The learner's engine is too far behind.
     #[error(
         "{name} has executed {executed} of {tip} blocks and could not take over: wait until it has caught up"
     )]
     NotExecuted {
         /// The learner.
         name: String,
-        /// Its last executed block.
+        /// The learner's last executed block.
         executed: Height,
         tip: Height,
     },
-    /// The learner still fetches old blocks.
+    /// The learner is still fetching old blocks.
     #[error(
         "{name} has block bodies from height {first} on, the cluster from {wanted} on: wait until it has fetched the rest"
     )]
     BodiesMissing {
         /// The learner.
         name: String,
-        /// Its lowest body.
+        /// Height of the learner's lowest block body.
         first: Height,
-        /// The lowest body in the cluster.
+        /// Height of the lowest block body in the cluster.
         wanted: Height,
     },
     /// The member to remove has transactions that would be lost.
@@ -214,10 +215,10 @@ pub enum Refusal {
     HasTxs {
         /// The member.
         name: String,
-        /// The length of its queue.
+        /// The length of the member's queue.
         count: u64,
     },
-    /// The member to remove replies, but not about its queue.
+    /// The member to remove is running, but does not report its queue length.
     #[error(
         "{name} replies, but does not report whether it has accepted transactions ({reason}): wait until its \
          evnode_queue_txs is 0, then use --force"
@@ -225,31 +226,31 @@ pub enum Refusal {
     TxsUnknown {
         /// The member.
         name: String,
-        /// Why the length of its queue is unknown.
+        /// The reason why the queue length is unknown.
         reason: String,
     },
-    /// The blocks before a height would depend on a minority.
+    /// No majority of the new voters would store the oldest blocks.
     #[error(
         "only {complete} of the {voters} voters after this change would have block bodies from height {first} on: \
          wait until more voters have fetched them"
     )]
     FewBodies {
-        /// Voters after the change.
+        /// Number of voters after the change.
         voters: usize,
-        /// Those with all bodies.
+        /// Number of those voters that have all block bodies.
         complete: usize,
-        /// The lowest body in the cluster.
+        /// Height of the lowest block body in the cluster.
         first: Height,
     },
-    /// The change would lose quorum.
+    /// The change would lose the quorum.
     #[error("only {reachable} of the {voters} voters after this change reply now, which is no majority")]
     NoMajority {
-        /// Voters after the change.
+        /// Number of voters after the change.
         voters: usize,
-        /// Those that reply.
+        /// Number of those voters that are reachable.
         reachable: usize,
     },
-    /// Two voters tolerate no failure.
+    /// The change would leave two voters, which cannot tolerate any failure.
     #[error("with two voters, the chain stops if either fails: have one or three, or use --force")]
     TwoVoters,
 }
@@ -264,12 +265,13 @@ impl From<Refusal> for ChangeError {
 }
 
 impl Situation {
-    /// Checks a change. `identified` is the node that replies at the address of an addition.
-    /// `None`: there is nothing to change.
+    /// Validates a change. Returns `None` if the membership already matches the request.
+    ///
+    /// When a node is being added, `identified` is the identity that it reported.
     ///
     /// # Errors
     ///
-    /// Why the change is refused.
+    /// Returns an error if the change is invalid or unsafe, or another change is in progress.
     pub fn plan(
         &self,
         change: &MemberChange,
@@ -318,7 +320,7 @@ impl Situation {
                 let (address, member) = (address.to_owned(), known.name.clone());
                 return Err(Refusal::KnownStorage { address, member });
             }
-            // The same storage under another address: it has moved.
+            // The member has moved: its storage is known, but its address is new.
             let change = ChangeMembers::SetNodes(BTreeMap::from([(id, member)]));
             return Ok(Some(Change { change, retain: true }));
         }
@@ -343,12 +345,12 @@ impl Situation {
         }
         let mut ids = BTreeSet::new();
         for name in names {
-            // A repeated request, after an unknown outcome.
+            // Skip existing voters, so that a request with an unknown outcome can be retried.
             if self.id(name).is_ok_and(|id| self.is_voter(id)) {
                 continue;
             }
             let id = self.learner(name)?;
-            self.is_level(id, name, force)?;
+            self.check_caught_up(id, name, force)?;
             ids.insert(id);
         }
         if ids.is_empty() {
@@ -361,10 +363,11 @@ impl Situation {
     }
 
     fn remove(&self, name: &str, force: bool) -> Result<Option<Change>, Refusal> {
-        // A repeated request, after a lost reply. The command reports when there was no such member.
+        // An unknown name may be a retry after a lost reply. The CLI command reports if the member never
+        // existed.
         let Ok(id) = self.id(name) else { return Ok(None) };
-        self.holds_nothing(name, force)?;
-        // A leader may be a learner: it was elected while its removal was in progress.
+        self.check_queue_empty(name, force)?;
+        // Even a learner can be the leader, if it was elected while its removal was in progress.
         self.not_the_leader(id, name)?;
         if !self.is_voter(id) {
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
@@ -372,22 +375,23 @@ impl Situation {
         }
         let without = |voters: &mut BTreeSet<MemberId>| voters.retain(|voter| *voter != id);
         self.keeps_quorum(without, force)?;
-        // A responding member can still serve its blocks.
-        if self.reachable.contains(&id) && self.is_whole(id) {
+        // Check the bodies only if the member is reachable, because only then can others still fetch its
+        // blocks.
+        if self.reachable.contains(&id) && self.has_all_bodies(id) {
             self.keeps_bodies(without)?;
         }
         Ok(Some(Change { change: ChangeMembers::RemoveVoters(BTreeSet::from([id])), retain: false }))
     }
 
     fn replace(&self, old: &str, new: &str, force: bool) -> Result<Option<Change>, Refusal> {
-        // A repeated request: the leader failed before it could reply.
+        // The replacement is already done. This is a retry after the leader failed before replying.
         if self.id(new).is_ok_and(|id| self.is_voter(id)) && self.id(old).is_err() {
             return Ok(None);
         }
         let (out, into) = (self.voter(old)?, self.learner(new)?);
         self.not_the_leader(out, old)?;
-        self.holds_nothing(old, force)?;
-        self.is_level(into, new, force)?;
+        self.check_queue_empty(old, force)?;
+        self.check_caught_up(into, new, force)?;
         let swap = |voters: &mut BTreeSet<MemberId>| {
             voters.remove(&out);
             voters.insert(into);
@@ -427,7 +431,7 @@ impl Situation {
         Ok(())
     }
 
-    fn is_level(&self, id: MemberId, name: &str, force: bool) -> Result<(), Refusal> {
+    fn check_caught_up(&self, id: MemberId, name: &str, force: bool) -> Result<(), Refusal> {
         if !self.reachable.contains(&id) {
             return Err(Refusal::Unreachable(name.to_owned()));
         }
@@ -435,14 +439,14 @@ impl Situation {
             return Ok(());
         }
         let matched = self.matched.get(&id).copied().unwrap_or(0);
-        if matched.saturating_add(NEAR) < self.last_log {
+        if matched.saturating_add(MAX_LOG_LAG) < self.last_log {
             return Err(Refusal::LogBehind { name: name.to_owned(), matched, last: self.last_log });
         }
         let Some(condition) = self.conditions.get(&id) else {
             return Err(Refusal::NoReport(name.to_owned()));
         };
         let (tip, executed) = (condition.tip, condition.executed);
-        if !condition.witness && executed.0.saturating_add(NEARLY_EXECUTED) < tip.0 {
+        if !condition.witness && executed.0.saturating_add(MAX_EXECUTION_LAG) < tip.0 {
             return Err(Refusal::NotExecuted { name: name.to_owned(), executed, tip });
         }
         let wanted = self.lowest_body();
@@ -456,9 +460,10 @@ impl Situation {
         Ok(())
     }
 
-    /// Accepted transactions stay on the disk of a removed member, and the leader takes none from a node that is no
-    /// member (P3). Of a dead member nothing can be saved.
-    fn holds_nothing(&self, name: &str, force: bool) -> Result<(), Refusal> {
+    /// Refuses to remove a member that has accepted transactions (P3). They would be stranded on its disk,
+    /// because the leader accepts no forwarded transactions from a non-member. A member that is down passes
+    /// the check, because its transactions cannot be recovered anyway.
+    fn check_queue_empty(&self, name: &str, force: bool) -> Result<(), Refusal> {
         match &self.holds {
             _ if force => Ok(()),
             None | Some(Holds::Known(0)) => Ok(()),
@@ -469,32 +474,34 @@ impl Situation {
         }
     }
 
-    /// The lowest body that any responding member has: the leader may still be fetching its own.
+    /// Returns the height of the lowest block body on any reachable member. The leader itself may still be
+    /// fetching old blocks.
     fn lowest_body(&self) -> Height {
         let answer = self.conditions.iter().filter(|(id, _)| self.reachable.contains(id));
         answer.map(|(_, condition)| condition.first_body).chain([self.first_body]).min().unwrap_or_default()
     }
 
-    /// Whether a member has every body that there is.
-    fn is_whole(&self, id: MemberId) -> bool {
-        let told = self.conditions.get(&id).map(|condition| condition.first_body);
-        let first = if id == self.own { Some(self.first_body) } else { told };
+    /// Returns whether a member has every block body that is available in the cluster.
+    fn has_all_bodies(&self, id: MemberId) -> bool {
+        let reported = self.conditions.get(&id).map(|condition| condition.first_body);
+        let first = if id == self.own { Some(self.first_body) } else { reported };
         first.is_some_and(|first| first <= self.lowest_body())
     }
 
-    /// A majority of the new voters must have every block body, even with `--force`: history that only a minority
-    /// stores is lost with that minority.
+    /// Checks that a majority of the new voters has every block body, even with `--force`. History stored by
+    /// only a minority is lost if that minority fails.
     fn keeps_bodies(&self, change: impl FnOnce(&mut BTreeSet<MemberId>)) -> Result<(), Refusal> {
         let mut voters: BTreeSet<MemberId> = self.membership.voter_ids().collect();
         change(&mut voters);
-        let complete = voters.iter().filter(|id| self.is_whole(**id)).count();
+        let complete = voters.iter().filter(|id| self.has_all_bodies(**id)).count();
         if complete <= voters.len() / 2 {
             return Err(Refusal::FewBodies { voters: voters.len(), complete, first: self.lowest_body() });
         }
         Ok(())
     }
 
-    /// A majority of the new voters must reply. Two voters require `--force`: the chain stops if either fails.
+    /// Checks that a majority of the new voters is reachable. Exactly two voters require `--force`, because
+    /// the chain stops if either fails.
     fn keeps_quorum(&self, change: impl FnOnce(&mut BTreeSet<MemberId>), force: bool) -> Result<(), Refusal> {
         let mut voters: BTreeSet<MemberId> = self.membership.voter_ids().collect();
         change(&mut voters);
@@ -530,7 +537,7 @@ mod tests {
         }
     }
 
-    /// The first leads; every member replies and has caught up.
+    /// Returns a cluster led by the first member, in which every member is reachable and caught up.
     fn situation(voters: u64, learners: u64) -> Situation {
         let nodes: BTreeMap<_, _> = (1..=voters + learners).map(|n| (id(n), member(n))).collect();
         let config: BTreeSet<_> = (1..=voters).map(id).collect();
@@ -565,7 +572,7 @@ mod tests {
         Identity { member: member(number), ..Identity::default() }
     }
 
-    /// A dry run shows what the change itself does.
+    /// A dry run predicts the result of the real change.
     #[test]
     fn the_members_after_a_change_are_those_of_the_plan() {
         let now = names(&situation(3, 1).membership);
@@ -643,7 +650,7 @@ mod tests {
     fn a_learner_is_promoted_only_once_it_has_caught_up() {
         let both = promote(&["n2", "n3"]);
         let mut now = situation(1, 2);
-        let matched = 1000 - NEAR - 1;
+        let matched = 1000 - MAX_LOG_LAG - 1;
         now.matched.insert(id(3), matched);
         let behind = Refusal::LogBehind { name: "n3".into(), matched, last: 1000 };
         assert_eq!(planned(&now, &both), Err(behind));
@@ -693,7 +700,7 @@ mod tests {
                 "{change:?}: {refused:?}"
             );
         }
-        // What a dead one had is gone whatever is done.
+        // A dead member's blocks are lost either way, so they do not prevent the change.
         now.reachable.remove(&id(3));
         assert!(now.plan(&replace, true, None).is_ok());
     }

@@ -1,4 +1,4 @@
-//! What Raft counts and measures.
+//! Prometheus metrics of the Raft actor.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -18,37 +18,37 @@ use crate::members::admit::Denial;
 use crate::members::disk_rollback::Lost;
 use crate::members::transport::{CallError, Class};
 
-/// Pause between two log lines about a member whose disk was restored.
-const NAMED_EVERY: Duration = Duration::from_secs(60);
+/// Minimum interval between log lines about the same member's disk rollback.
+const ROLLBACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The log line about a member whose disk lacks log entries that it had before.
+/// Log message for a member whose disk has lost log entries.
 pub const REVERTED: &str = "a member's disk was restored to an earlier state: ignoring its votes and replies";
 
-/// About one other member.
+/// Labels of per-member metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Peer {
-    /// Its name.
+    /// The member's name.
     pub member: String,
 }
 
-/// Calls to a member that have no answer.
+/// Labels of failed calls to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Failure {
-    /// Its name.
+    /// The member's name.
     pub member: String,
-    /// The class of the call.
+    /// The transport class of the call.
     pub class: &'static str,
-    /// Why there is none.
+    /// The cause of the failure.
     pub cause: &'static str,
 }
 
-/// Calls of others that were not answered.
+/// Labels of incoming calls that this node denied.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Refused {
     pub cause: &'static str,
 }
 
-/// What Raft counts.
+/// The Raft actor's metrics.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// The last log index.
@@ -61,57 +61,58 @@ pub struct Metrics {
     pub purged: Gauge,
     pub voters: Gauge,
     pub learners: Gauge,
-    /// The version of log entries in force.
+    /// The active log entry version.
     pub command_version: Gauge,
-    /// Proposals refused before the append because their term is over or there is no quorum.
+    /// Proposals refused before the append, because their term had ended or there was no quorum.
     pub fenced: Counter,
-    /// Proposals refused by apply.
+    /// Proposals refused by the state machine.
     pub refused: Counter,
-    /// Times the store had to be opened again.
+    /// Number of times that the store was reopened.
     pub reopened: Counter,
-    /// Restarts of the Raft instance over an open store, after a failed transfer or failed elections.
+    /// Restarts of the openraft instance without reopening the store, after a failed transfer or failed
+    /// elections.
     pub rebuilt: Counter,
-    /// Factor on the configured election time-outs.
+    /// Factor applied to the configured election timeouts.
     pub patience: Gauge,
     /// Elections that this node started.
     pub elections: Counter,
     /// Changes of leader that this node observed.
     pub leader_changes: Counter,
-    /// Snapshots sent to members behind the log.
+    /// Snapshots sent to members that need purged log entries.
     pub snapshots_sent: Counter,
     /// Snapshots installed from a leader.
     pub snapshots_installed: Counter,
-    /// The last index that the newest of them covers.
+    /// The last index covered by the newest installed snapshot.
     pub snapshot_index: Gauge,
     /// Transactions forwarded to a leader.
     pub forwarded: Counter,
-    /// Transactions taken for others while leading.
+    /// Forwarded transactions that this node accepted as leader.
     pub forwarded_here: Counter,
-    /// Blocks served to others.
+    /// Blocks served to other members.
     pub blocks_served: Counter,
-    /// Conditions dropped because the one before was still on its way.
+    /// Status reports dropped because the previous one was still in flight or the recipient was busy.
     pub conditions_dropped: Counter,
-    /// From a proposal to its verdict: one quorum round, fsync and apply.
+    /// Time from a proposal to its verdict: one quorum round trip, fsync and apply.
     pub commit: Histogram,
-    /// From commit to apply, here.
+    /// Time from commit to apply on this node.
     pub apply: Histogram,
-    /// From sending entries to a member to their being durable there.
+    /// Time from sending entries to a member until they are durable there.
     pub append: Family<Peer, Histogram, fn() -> Histogram>,
-    /// Entries a member's log is behind this leader's.
+    /// Number of log entries that each member lags this leader.
     pub lag: Family<Peer, Gauge>,
-    /// Up to where a member's log is this leader's.
+    /// The last log index replicated to each member.
     pub matched: Family<Peer, Gauge>,
-    /// Seconds since a member answered.
+    /// Seconds since the last message from each member.
     pub last_contact: Family<Peer, Gauge<f64, AtomicU64>>,
-    /// Calls to members without an answer.
+    /// Failed calls to members.
     pub failures: Family<Failure, Counter>,
-    /// Calls of others that were denied.
+    /// Incoming calls that this node denied.
     pub denied: Family<Refused, Counter>,
     /// Ignored messages of members whose disk was restored to an earlier state.
     pub reverted: Family<Peer, Counter>,
     contacts: Arc<Mutex<BTreeMap<String, Instant>>>,
-    /// When such a member was named in the log last.
-    named: Arc<Mutex<BTreeMap<String, Instant>>>,
+    /// The time when each member's disk rollback was last logged.
+    rollback_logged_at: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 fn latency() -> Histogram {
@@ -152,13 +153,13 @@ impl Default for Metrics {
             denied: Family::default(),
             reverted: Family::default(),
             contacts: Arc::default(),
-            named: Arc::default(),
+            rollback_logged_at: Arc::default(),
         }
     }
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `raft`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("raft");
         registry.register("last_log_index", "Last log index", self.last_log.clone());
@@ -260,7 +261,7 @@ impl Metrics {
         }
     }
 
-    /// A call has no answer.
+    /// Counts a failed call to a member.
     pub(crate) fn call_failed(&self, member: &str, class: Class, error: &CallError) {
         let cause = match error {
             CallError::Unreachable(_) => "unreachable",
@@ -273,27 +274,28 @@ impl Metrics {
         self.failures.get_or_create(&label).inc();
     }
 
-    /// A call of another is not answered.
+    /// Counts a denied incoming call.
     pub(crate) fn deny(&self, denial: Denial) {
         self.denied.get_or_create(&Refused { cause: denial.name() }).inc();
     }
 
-    /// A member lacks log entries that it had. Logged once a minute.
+    /// Counts a message from a member whose disk was rolled back. Logs an error at most once a minute per
+    /// member.
     pub(crate) fn found_reverted(&self, member: &str, lost: &Lost) {
         self.reverted.get_or_create(&Peer { member: member.to_owned() }).inc();
-        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
-        if named.get(member).is_none_or(|at| at.elapsed() >= NAMED_EVERY) {
-            named.insert(member.to_owned(), Instant::now());
+        let mut rollback_logged_at = self.rollback_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if rollback_logged_at.get(member).is_none_or(|at| at.elapsed() >= ROLLBACK_LOG_INTERVAL) {
+            rollback_logged_at.insert(member.to_owned(), Instant::now());
             error!(member, reason = %lost, "{REVERTED}");
         }
     }
 
-    /// A member answered.
-    pub(crate) fn heard(&self, member: &str) {
+    /// Records the time of a message from a member.
+    pub(crate) fn record_contact(&self, member: &str) {
         self.contacts().insert(member.to_owned(), Instant::now());
     }
 
-    /// Entries are durable at a member.
+    /// Records the latency of an append to a member.
     pub(crate) fn appended(&self, member: &str, took: Duration) {
         self.append.get_or_create(&Peer { member: member.to_owned() }).observe(took.as_secs_f64());
     }
@@ -302,7 +304,7 @@ impl Metrics {
         self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Says how long members have not answered; those that are no members are forgotten.
+    /// Updates the time since the last contact with each member, and removes the gauges of former members.
     pub(crate) fn age_contacts(&self, is_member: impl Fn(&str) -> bool) {
         self.contacts().retain(|name, at| {
             let peer = Peer { member: name.clone() };
@@ -318,7 +320,7 @@ impl Metrics {
         });
     }
 
-    /// Up to where a member's log is this leader's.
+    /// Records a member's replication progress.
     pub(crate) fn progress(&self, member: &str, matched: u64, last: u64) {
         let gauge = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         let peer = Peer { member: member.to_owned() };
@@ -326,7 +328,7 @@ impl Metrics {
         self.lag.get_or_create(&peer).set(gauge(last.saturating_sub(matched)));
     }
 
-    /// This node does not lead: it knows nobody's progress.
+    /// Clears the replication progress, which only a leader knows.
     pub(crate) fn forget_progress(&self) {
         self.matched.clear();
         self.lag.clear();

@@ -1,7 +1,7 @@
-//! What openraft says to other members, over the transport.
+//! openraft's network interface, implemented on the cluster transport.
 //!
-//! Heartbeats, votes and transfers go on the urgent class, entries and snapshots on classes of
-//! their own: a heartbeat never waits behind a block (hazard S15).
+//! Heartbeats, votes and leadership transfers use the urgent class. Log entries and snapshots each use a
+//! separate class, so a heartbeat never waits behind a block (hazard S15).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -38,27 +38,29 @@ use crate::members::wire::{self, Answer, Append, Appended, Call, RaftCall, Reque
 
 type SnapshotData = <StateMachine as RaftStateMachine<TypeConfig>>::SnapshotData;
 
-/// That the actors of this node run. openraft has threads of its own: without this it would go on sending heartbeats
-/// for a leader whose actors stand still, and nobody else would be elected (hazard E3).
+/// Liveness signal of this node's actors.
+///
+/// openraft runs on its own threads. Without this signal it would keep sending heartbeats for a leader whose
+/// actors hang, and no other member would be elected (hazard E3).
 #[derive(Debug)]
 pub(crate) struct Pulse {
-    born: Instant,
-    /// Milliseconds from there to the last beat.
+    created_at: Instant,
+    /// Time of the last beat, in milliseconds since `created_at`.
     beat: AtomicU64,
 }
 
 impl Default for Pulse {
     fn default() -> Self {
-        Self { born: Instant::now(), beat: AtomicU64::new(0) }
+        Self { created_at: Instant::now(), beat: AtomicU64::new(0) }
     }
 }
 
 impl Pulse {
     fn age(&self) -> u64 {
-        u64::try_from(self.born.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// An actor does something.
+    /// Records that the actors are running.
     pub(crate) fn beat(&self) {
         self.beat.store(self.age(), Ordering::Relaxed);
     }
@@ -69,30 +71,29 @@ impl Pulse {
     }
 }
 
-/// So many heartbeat intervals the actors may stand still.
-const STILL: u32 = 40;
+/// Time without a beat after which the actors count as hung, in heartbeat intervals.
+const HANG_AFTER_BEATS: u32 = 40;
 
-/// Makes lines to members.
+/// Factory for openraft's clients to other members.
 #[derive(Clone)]
 pub struct Network {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) store: Store,
     pub(crate) own: MemberId,
     pub(crate) metrics: Metrics,
-    /// What each member is known to have had.
-    pub(crate) kept: Arc<Kept>,
-    /// Where members are that have moved.
+    /// Detects members whose disk was rolled back.
+    pub(crate) rollbacks: Arc<Kept>,
+    /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
-    /// Between two attempts to reach a member that is not there: it must be found soon after it
-    /// came back.
+    /// Retry interval for an unreachable member. It is short so that a returning member is found quickly.
     pub(crate) heartbeat: Duration,
-    /// How long an append may take, fsync at the other end included.
+    /// Timeout for an append, including the receiver's fsync.
     pub(crate) append_within: Duration,
-    /// How long a snapshot may take.
+    /// Timeout for sending a snapshot.
     pub(crate) snapshot_within: Duration,
-    /// Nothing is said as a leader: entries that are sent again and again would keep followers
-    /// from electing another as well as heartbeats do.
-    pub(crate) silent: Arc<AtomicBool>,
+    /// Whether this leader withholds all appends. Pausing only heartbeats is not enough, because retried
+    /// entries also keep followers from electing a new leader.
+    pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) pulse: Arc<Pulse>,
 }
 
@@ -106,35 +107,37 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Line;
 
     async fn new_client(&mut self, _: MemberId, member: &Member) -> Line {
-        Line { network: Arc::new(self.clone()), member: member.clone(), append: Class::Append, most: MOST }
+        Line { network: Arc::new(self.clone()), member: member.clone(), append: Class::Append, batch_limit: MAX_BATCH }
     }
 
     async fn new_heartbeat_client(&mut self, _: MemberId, member: &Member) -> Line {
-        Line { network: Arc::new(self.clone()), member: member.clone(), append: Class::Urgent, most: MOST }
+        Line { network: Arc::new(self.clone()), member: member.clone(), append: Class::Urgent, batch_limit: MAX_BATCH }
     }
 }
 
-/// A line to one member.
+/// openraft's client for one member.
 #[derive(Debug)]
 pub struct Line {
     network: Arc<Network>,
     member: Member,
-    /// Heartbeats and entries have lines of their own.
+    /// Transport class for appends. Heartbeats and log entries use separate clients.
     append: Class,
-    /// Entries that are sent at a time.
-    most: usize,
+    /// Current limit on the entries per request.
+    batch_limit: usize,
 }
 
-/// As many entries as openraft gives.
-const MOST: usize = MAX_ENTRIES as usize;
+/// Initial and maximum number of entries per request, equal to openraft's batch size.
+const MAX_BATCH: usize = MAX_ENTRIES as usize;
 
-/// How many entries are sent next. What took too long would take as long again, and the member would never be
-/// level with the leader: a narrow line carries a part in the time of a call, and then the next.
-fn next_most<T>(most: usize, sent: usize, appended: &Result<T, CallError>) -> usize {
+/// Returns the entry limit for the next request: smaller after a timeout, larger after a full batch succeeds.
+///
+/// A batch that timed out would time out again at the same size, so a member on a slow link would never catch
+/// up.
+fn next_batch_limit<T>(batch_limit: usize, sent: usize, appended: &Result<T, CallError>) -> usize {
     match appended {
         Err(CallError::TimedOut(_)) if sent > 1 => sent / 2,
-        Ok(_) if sent == most => (most * 2).min(MOST),
-        Ok(_) | Err(_) => most,
+        Ok(_) if sent == batch_limit => (batch_limit * 2).min(MAX_BATCH),
+        Ok(_) | Err(_) => batch_limit,
     }
 }
 
@@ -143,7 +146,8 @@ impl Line {
         MemberId::of(self.member.storage)
     }
 
-    /// The member where it is now: it may have moved since openraft made the line (hazard S17).
+    /// Returns the member with its current address, which may have changed since openraft created this client
+    /// (hazard S17).
     fn member(&self) -> Member {
         let member = self.network.store.reader().member(self.target());
         self.network.moved.find(member.unwrap_or_else(|| self.member.clone()))
@@ -157,7 +161,7 @@ impl Line {
         self.send(class, request, within).await
     }
 
-    /// The answer, and the life of the member that gave it.
+    /// Sends a request, and returns the member's boot number and its reply.
     async fn send(&self, class: Class, request: Bytes, within: Duration) -> Result<(u64, Answer), CallError> {
         let Network { transport, metrics, .. } = &*self.network;
         let limit = transport.limit(class);
@@ -168,14 +172,14 @@ impl Line {
             .call(self.member(), class, request, within)
             .await
             .inspect_err(|error| metrics.call_failed(&self.member.name, class, error))?;
-        metrics.heard(&self.member.name);
+        metrics.record_contact(&self.member.name);
         let answer = wire::answer(&answer);
         let answer = answer.map_err(|error| CallError::Denied(format!("invalid reply: {error}")))?;
         Ok((caller.boot, answer))
     }
 
-    /// What a member that has lost something answers does not count.
-    fn judge(&self, judged: Result<(), Lost>) -> Result<(), CallError> {
+    /// Converts a detected disk rollback into an error, so that the member's reply is ignored.
+    fn reject_rollback(&self, judged: Result<(), Lost>) -> Result<(), CallError> {
         judged.map_err(|lost| {
             self.network.metrics.found_reverted(&self.member.name, &lost);
             CallError::Denied(lost.to_string())
@@ -187,7 +191,7 @@ impl Line {
             CallError::TimedOut(timeout) => {
                 RPCError::Timeout(Timeout { action, id: self.network.own, target: self.target(), timeout })
             }
-            // Without openraft's pause after `Unreachable`, it would retry in a tight loop.
+            // openraft backs off only after `Unreachable`. With another error it would retry in a tight loop.
             CallError::Unreachable(_)
             | CallError::Refused(_)
             | CallError::Denied(_)
@@ -195,8 +199,8 @@ impl Line {
         }
     }
 
-    /// A vote that is named in an answer is taken over when it is newer: it must be one that a
-    /// cluster comes to.
+    /// Rejects a vote with an implausibly high term. openraft would adopt any newer vote that it finds in a
+    /// reply.
     fn plausible(&self, vote: VoteRecord) -> Result<VoteRecord, CallError> {
         let term = self.network.store.log().vote().map_or(0, |vote| vote.leader_id.term);
         validate::vote(&vote, term).map_err(|fault| CallError::Denied(fault.to_string()))?;
@@ -207,9 +211,9 @@ impl Line {
         RPCError::Network(NetworkError::from_string(format!("unexpected reply: {answer:?}")))
     }
 
-    /// A node whose actors hang sends nothing, neither as a leader nor as a candidate.
+    /// Returns an error if this node's actors hang. Such a node must send neither appends nor vote requests.
     fn is_alive(&self) -> Result<(), CallError> {
-        match self.network.pulse.is_missed_for(self.network.heartbeat * STILL) {
+        match self.network.pulse.is_missed_for(self.network.heartbeat * HANG_AFTER_BEATS) {
             true => Err(CallError::Unreachable("the actors of this node hang".to_owned())),
             false => Ok(()),
         }
@@ -220,16 +224,17 @@ impl Line {
         call: Call,
         option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        // The answer to a pre-vote gives nothing away, and names the term that is over.
+        // The double-vote check below skips pre-votes: a pre-vote reply promises nothing, and carries the old
+        // term.
         let is_vote = matches!(call, Call::Vote(_));
         self.is_alive().map_err(|error| self.failed(RPCTypes::Vote, error))?;
         match self.call(Class::Urgent, call, option.hard_ttl()).await {
             Ok((boot, Answer::Vote { vote, granted, last })) => {
                 let vote = self.plausible(vote).map_err(|error| self.failed(RPCTypes::Vote, error))?;
-                let (kept, target) = (&self.network.kept, self.target());
-                self.judge(kept.shown(target, boot, last))
+                let (rollbacks, target) = (&self.network.rollbacks, self.target());
+                self.reject_rollback(rollbacks.shown(target, boot, last))
                     .map_err(|error| self.failed(RPCTypes::Vote, error))?;
-                let granted = granted && (!is_vote || kept.may_vote(target, boot, vote.term));
+                let granted = granted && (!is_vote || rollbacks.may_vote(target, boot, vote.term));
                 Ok(VoteResponse::new(Vote::from(vote), last.map(Into::into), granted))
             }
             Ok((_, answer)) => Err(Self::unexpected(&answer)),
@@ -237,16 +242,16 @@ impl Line {
         }
     }
 
-    /// As many of the entries as fit the line and a frame: the encoded call, and up to which entry it goes
-    /// when it is not all.
+    /// Encodes as many entries as the entry limit and the frame size allow. Returns the encoded request and,
+    /// if entries were left out, the last entry included.
     fn fitting(&self, mut append: Append) -> Result<(Bytes, Option<wire::Record>), CallError> {
         let Some(cluster) = self.network.store.cluster() else {
             return Err(CallError::Unreachable("this node belongs to no cluster yet".to_owned()));
         };
         let limit = self.network.transport.limit(self.append);
         let mut last_sent = None;
-        if append.entries.len() > self.most {
-            append.entries.truncate(self.most);
+        if append.entries.len() > self.batch_limit {
+            append.entries.truncate(self.batch_limit);
             last_sent = append.entries.last().cloned();
         }
         loop {
@@ -273,7 +278,7 @@ impl Line {
         append: Append,
         option: &RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, CallError> {
-        if self.network.silent.load(Ordering::Relaxed) {
+        if self.network.appends_paused.load(Ordering::Relaxed) {
             return Err(CallError::Unreachable("this leader has paused its heartbeats".to_owned()));
         }
         self.is_alive()?;
@@ -282,23 +287,23 @@ impl Line {
         let (request, last_sent) = self.fitting(append)?;
         let within = match self.append {
             Class::Urgent => option.hard_ttl(),
-            // openraft's own time for an append is one heartbeat interval; a block and its fsync
-            // may take longer, and heartbeats have their own line.
+            // openraft's append timeout is one heartbeat interval, which may be too short for a block and its
+            // fsync. A longer timeout does not delay heartbeats, which use a separate connection.
             Class::Append | Class::Bulk => {
-                self.network.append_within.max(option.soft_ttl()) + on_the_way(request.len())
+                self.network.append_within.max(option.soft_ttl()) + transfer_time(request.len())
             }
         };
         let began = Instant::now();
         let (boot, answer) = self.send(self.append, request, within).await?;
-        let (kept, target) = (&self.network.kept, self.target());
-        self.judge(match answer {
-            Answer::Append(wire::Appended::Conflict) => kept.lacks(target, boot, term, previous),
-            _ => kept.check(target, boot),
+        let (rollbacks, target) = (&self.network.rollbacks, self.target());
+        self.reject_rollback(match answer {
+            Answer::Append(wire::Appended::Conflict) => rollbacks.lacks(target, boot, term, previous),
+            _ => rollbacks.check(target, boot),
         })?;
         if matches!(answer, Answer::Append(Appended::Success)) {
             let part = last_sent.as_ref().map(|last| last.id.index);
             let index = part.or(last).or(previous.map(|previous| previous.index));
-            kept.acknowledged(target, boot, term, index.unwrap_or_default());
+            rollbacks.acknowledged(target, boot, term, index.unwrap_or_default());
         }
         if entries > 0 {
             self.network.metrics.appended(&self.member.name, began.elapsed());
@@ -311,7 +316,7 @@ impl Line {
             (Answer::Append(Appended::HigherVote(vote)), _) => {
                 Ok(AppendEntriesResponse::HigherVote(self.plausible(vote)?.into()))
             }
-            // Only the sender splits a request.
+            // Only the sender splits a request, so a partial reply violates the protocol.
             (Answer::Append(Appended::Partial(_)), _) => {
                 Err(CallError::Denied("the member accepted only some of the entries".to_owned()))
             }
@@ -321,15 +326,16 @@ impl Line {
     }
 }
 
-/// How long so many bytes are on their way, to the other end and to its disk, where that takes in 4 MiB in a
-/// second. A large block that is given up before it can be there is sent again and again, and nothing after
-/// it is committed.
-pub(crate) fn on_the_way(bytes: usize) -> Duration {
+/// Returns the time needed to transfer and store `bytes` at about 4 MiB per second.
+///
+/// Callers add this time to their timeouts. Otherwise a large block would time out on every attempt, and no
+/// later entry could be committed.
+pub(crate) fn transfer_time(bytes: usize) -> Duration {
     let units = u64::try_from(bytes >> 16).unwrap_or(u64::MAX);
     Duration::from_millis(units.saturating_mul(16))
 }
 
-/// What became of each request.
+/// Stream of append results, one per request.
 type Appends<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl RaftNetworkV2<TypeConfig> for Line {
@@ -340,9 +346,9 @@ impl RaftNetworkV2<TypeConfig> for Line {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let sent = request.entries.len().min(self.most);
+        let sent = request.entries.len().min(self.batch_limit);
         let appended = self.append(request.into(), &option).await;
-        self.most = next_most(self.most, sent, &appended);
+        self.batch_limit = next_batch_limit(self.batch_limit, sent, &appended);
         if appended.is_err() && planted(Mutation::CommitWithoutQuorum) {
             return Ok(AppendEntriesResponse::Success);
         }
@@ -369,7 +375,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         self.ballot(Call::Vote(request.into()), &option).await
     }
 
-    /// Without this, openraft takes every pre-vote as granted.
+    /// Overrides openraft's default implementation, which treats every pre-vote as granted.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
@@ -430,18 +436,18 @@ mod tests {
     fn what_took_too_long_is_sent_in_parts() {
         let (late, done) = (Err::<(), _>(CallError::TimedOut(Duration::ZERO)), Ok(()));
         let away = Err::<(), _>(CallError::Unreachable(String::new()));
-        assert_eq!(next_most(MOST, 20, &late), 10);
-        assert_eq!(next_most(10, 10, &away), 10, "that says nothing about the line");
-        assert_eq!(next_most(10, 10, &done), 20);
-        assert_eq!(next_most(10, 3, &done), 10, "nor does what is small");
-        assert_eq!((next_most(1, 1, &late), next_most(MOST, MOST, &done)), (1, MOST));
+        assert_eq!(next_batch_limit(MAX_BATCH, 20, &late), 10);
+        assert_eq!(next_batch_limit(10, 10, &away), 10, "that says nothing about the line");
+        assert_eq!(next_batch_limit(10, 10, &done), 20);
+        assert_eq!(next_batch_limit(10, 3, &done), 10, "nor does what is small");
+        assert_eq!((next_batch_limit(1, 1, &late), next_batch_limit(MAX_BATCH, MAX_BATCH, &done)), (1, MAX_BATCH));
     }
 
     #[test]
     fn the_append_timeout_grows_with_large_blocks_only() {
-        assert_eq!([0, 1_000, 65_535].map(on_the_way), [Duration::ZERO; 3]);
-        assert_eq!(on_the_way(4 << 20), Duration::from_millis(1_024));
-        assert_eq!(on_the_way(48 << 20), Duration::from_millis(12_288));
-        assert!(on_the_way(usize::MAX) > Duration::from_secs(3_600), "no overflow");
+        assert_eq!([0, 1_000, 65_535].map(transfer_time), [Duration::ZERO; 3]);
+        assert_eq!(transfer_time(4 << 20), Duration::from_millis(1_024));
+        assert_eq!(transfer_time(48 << 20), Duration::from_millis(12_288));
+        assert!(transfer_time(usize::MAX) > Duration::from_secs(3_600), "no overflow");
     }
 }

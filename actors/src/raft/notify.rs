@@ -1,4 +1,4 @@
-//! What Raft tells of itself: terms, roles, members, the lease.
+//! Notifies other actors of changes to the term, the role, the membership and the leader's lease.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::members::shared;
 type MetricsWatch = openraft::alias::WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
 
 impl Raft {
-    /// Tells what the metrics say and waits for the next change.
+    /// Publishes the changes in openraft's metrics, then waits for the next update.
     pub(crate) fn observe(&mut self, watch: &MetricsWatch, instance: u64, ctx: &mut Context<Self>) {
         if self.closing || self.instance != instance {
             return;
@@ -28,7 +28,7 @@ impl Raft {
         if let Err(fatal) = &metrics.running_state {
             return self.end_in_fatal(fatal, ctx);
         }
-        self.tell(&metrics, ctx);
+        self.publish_changes(&metrics, ctx);
         let mut next = watch.clone();
         let changed = async move {
             let alive = next.changed().await.is_ok();
@@ -43,7 +43,7 @@ impl Raft {
         }));
     }
 
-    fn tell(&mut self, metrics: &RaftMetrics<TypeConfig>, ctx: &mut Context<Self>) {
+    fn publish_changes(&mut self, metrics: &RaftMetrics<TypeConfig>, ctx: &mut Context<Self>) {
         let term = Term(metrics.current_term);
         let role = role(metrics.state);
         let index = |id: Option<_>| id.map_or(0, |id: baton_storage::raft_types::LogId| id.index);
@@ -52,25 +52,25 @@ impl Raft {
         self.metrics.committed.set(gauge(index(metrics.local_committed)));
         self.metrics.applied.set(gauge(index(metrics.last_applied)));
         self.metrics.purged.set(gauge(index(metrics.purged)));
-        self.tell_members(metrics);
+        self.notify_members(metrics);
         let leader = metrics.current_leader;
         let handed_over = self.shared.was_handed_over(term, leader);
-        self.tell_leadership(LeadershipChanged { term, role, leader, handed_over });
+        self.notify_leadership(LeadershipChanged { term, role, leader, handed_over });
         let own_entry_applied =
             metrics.last_applied.is_some_and(|id| id.committed_leader_id().term == term.0)
                 || planted(Mutation::LeadBeforeOwnEntry);
-        if role == Role::Leader && own_entry_applied && self.told_applied != Some(term) {
-            self.told_applied = Some(term);
+        if role == Role::Leader && own_entry_applied && self.notified_term != Some(term) {
+            self.notified_term = Some(term);
             let applied = TermApplied { term, tip: self.store.reader().tip() };
             for link in &self.links.term_applied {
                 link.do_send(applied);
             }
             self.begin_finishing(ctx);
         }
-        self.tended.observe(metrics, &self.metrics);
+        self.maintenance.observe(metrics, &self.metrics);
     }
 
-    fn tell_leadership(&mut self, leadership: LeadershipChanged) {
+    fn notify_leadership(&mut self, leadership: LeadershipChanged) {
         if self.told.as_ref() == Some(&leadership) {
             return;
         }
@@ -89,13 +89,13 @@ impl Raft {
         }
     }
 
-    fn tell_members(&mut self, metrics: &RaftMetrics<TypeConfig>) {
+    fn notify_members(&mut self, metrics: &RaftMetrics<TypeConfig>) {
         let membership = metrics.membership_config.membership();
         let version = shared::version(metrics);
         let joint = membership.get_joint_config().len() > 1;
-        let told = self.told_members.as_ref();
+        let notified = self.notified_members.as_ref();
         if !shared::is_initialised(metrics)
-            || told.is_some_and(|told| told.version == version && told.joint == joint)
+            || notified.is_some_and(|notified| notified.version == version && notified.joint == joint)
         {
             return;
         }
@@ -111,13 +111,15 @@ impl Raft {
         self.metrics.voters.set(gauge(changed.voters.len()));
         self.metrics.learners.set(gauge(changed.learners.len()));
         self.shared.forget_strangers(membership);
-        self.told_members = Some(changed.clone());
+        self.notified_members = Some(changed.clone());
         for link in &self.links.members {
             link.do_send(changed.clone());
         }
     }
 
-    /// The leader's lease: openraft refuses proposals when it has lapsed, this tells why.
+    /// Reports changes of the leader's lease, and pauses or resumes appends while the quorum is lost.
+    ///
+    /// openraft itself refuses proposals once the lease has expired. The notification gives the reason.
     pub(crate) fn check_lease(&mut self) {
         let Some(raft) = &self.raft else { return };
         let longest = self.config.election_timeout_max;
@@ -135,23 +137,23 @@ impl Raft {
             Some((known, since)) if known == term => (term, since),
             Some(_) | None => (term, now),
         });
-        // Without any acknowledgement, the time counts from the start of its leadership.
+        // Before the first acknowledgement, measure from the start of this node's leadership.
         let last_ack = self.leads_since.filter(|_| !sole).map(|(_, since)| age.unwrap_or(now - since));
-        let silent = !self.heartbeats || last_ack.is_some_and(|age| is_silent(age, longest));
-        if self.silent.swap(silent, Ordering::Relaxed) != silent {
-            let change = if silent { "paused" } else { "resumed" };
+        let appends_paused = !self.heartbeats || last_ack.is_some_and(|age| should_pause(age, longest));
+        if self.appends_paused.swap(appends_paused, Ordering::Relaxed) != appends_paused {
+            let change = if appends_paused { "paused" } else { "resumed" };
             debug!(?last_ack, "{change} heartbeats and log entries");
         }
-        self.quorum_log.look(last_ack, term, longest);
+        self.quorum_log.update(last_ack, term, longest);
         if held != self.lease_held {
             self.lease_held = held;
             self.links.lease.do_send(LeaseChanged { term, held });
         }
     }
 
-    pub(crate) fn tell_nobody_leads(&mut self) {
+    pub(crate) fn notify_no_leader(&mut self) {
         let term = self.told.as_ref().map_or(Term(0), |told| told.term);
-        self.tell_leadership(LeadershipChanged {
+        self.notify_leadership(LeadershipChanged {
             term,
             role: Role::Learner,
             leader: None,
@@ -160,27 +162,29 @@ impl Raft {
     }
 }
 
-/// A leader that a quorum does not answer is silent for long enough that its followers can elect
-/// another, then speaks for as long, and so on: with a cut in one direction only they would hear
-/// it for ever (hazard S9). Followers wait for up to two of the longest election time-outs. Theirs may be longer than
-/// this one's (`patience`), so each turn is twice as long as the one before.
+/// Returns whether a leader should withhold appends, given the time since a quorum last acknowledged it.
 ///
-/// openraft's own `quorum_loss_probe_interval` is not used: it leaves out heartbeats only, and
-/// entries that are sent again and again hold followers as well.
-fn is_silent(unheard: Duration, longest: Duration) -> bool {
-    let Some(mut since) = unheard.checked_sub(longest) else { return false };
-    for turn in (0..LONGER).map(|turn| longest * 3 * 2u32.pow(turn)) {
-        if since < turn * 2 {
-            return since < turn;
+/// In a one-way partition, the followers still receive heartbeats and would never elect a new leader (hazard
+/// S9). A leader without a quorum therefore alternates between pausing and sending, in phases of equal
+/// length. The first pause outlasts the followers' wait of up to two maximum election timeouts. The phases
+/// then double, because the followers may have extended their timeouts (see `election_backoff`).
+///
+/// openraft's `quorum_loss_probe_interval` is not enough, because it pauses only heartbeats. Retried log
+/// entries also reset the followers' election timers.
+fn should_pause(since_ack: Duration, longest: Duration) -> bool {
+    let Some(mut since) = since_ack.checked_sub(longest) else { return false };
+    for phase in (0..MAX_DOUBLINGS).map(|phase| longest * 3 * 2u32.pow(phase)) {
+        if since < phase * 2 {
+            return since < phase;
         }
-        since -= turn * 2;
+        since -= phase * 2;
     }
-    let turn = (longest * 3 * 2u32.pow(LONGER)).as_nanos().max(1);
-    (since.as_nanos() / turn).is_multiple_of(2)
+    let phase = (longest * 3 * 2u32.pow(MAX_DOUBLINGS)).as_nanos().max(1);
+    (since.as_nanos() / phase).is_multiple_of(2)
 }
 
-/// So often the turns get longer.
-const LONGER: u32 = 3;
+/// Number of times that the phase length doubles.
+const MAX_DOUBLINGS: u32 = 3;
 
 pub(crate) const fn role(state: ServerState) -> Role {
     match state {
@@ -198,7 +202,7 @@ mod tests {
     #[test]
     fn a_leader_without_a_quorum_is_silent_and_speaks_in_turns() {
         let longest = Duration::from_millis(100);
-        let at = |millis| is_silent(Duration::from_millis(millis), longest);
+        let at = |millis| should_pause(Duration::from_millis(millis), longest);
         assert!(!at(0) && !at(99), "its lease holds");
         assert!(at(100) && at(399), "long enough for an election");
         assert!(!at(400) && !at(699), "somebody may hear it again");

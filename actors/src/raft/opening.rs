@@ -1,4 +1,4 @@
-//! Building an instance of openraft over the open store.
+//! Starts an openraft instance on the open store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,17 +16,19 @@ use super::{Bootstrap, Config, Error, Openraft};
 use crate::members::joining;
 use crate::members::shared::Shared;
 
-/// Waits until the state machine of an instance that was shut down is gone: it may be applying
-/// still, and two of them would apply the same entries twice.
+/// Waits until the previous instance's state machine has been dropped. It may still be applying entries,
+/// which a second state machine would apply again.
 pub(crate) async fn released(machine: &Arc<()>) {
-    // This one, and the one the actor keeps.
+    // Two references remain: the caller's and the actor's.
     while Arc::strong_count(machine) > 2 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 
-/// Starts openraft over the store. A sole node without a membership becomes a cluster of one here;
-/// one with peers goes on with `joining`.
+/// Starts openraft on the store.
+///
+/// A standalone node without a membership forms a single-node cluster here. A node with peers forms or joins
+/// a cluster later, in `joining`.
 pub(crate) async fn open(
     config: Config,
     (applied, records): (Vec<Recipient<Applied>>, Vec<Recipient<BlocksApplied>>),
@@ -39,7 +41,7 @@ pub(crate) async fn open(
     let settings = settings(&config).map_err(|error| Error::Start(error.to_string()))?;
     let log = shared.store.log();
     let state_machine = shared.store.state_machine(Box::new(move |event| {
-        // Held for as long as the state machine is.
+        // The closure owns the token, so the token is dropped with the state machine.
         let _alive = &machine;
         for link in &applied {
             link.do_send(Applied { tip: event.tip });
@@ -53,10 +55,10 @@ pub(crate) async fn open(
     let start = |error: Fatal<TypeConfig>| Error::Start(error.to_string());
     let raft = Openraft::new(id, settings, network, log, state_machine).await.map_err(start)?;
     let initialised = raft.is_initialized().await.map_err(start)?;
-    // Stores older than cluster ids have a membership but no cluster id. A node that has only voted has neither: it
-    // gets them from its leader.
+    // A store that predates cluster ids has a membership but no cluster id. A node that has only voted has
+    // neither, and receives both from its leader.
     let legacy = shared.reader().is_sole_voter() && shared.store.cluster().is_none();
-    // A node already added to a cluster waits for its leader; `joining` reports that.
+    // A node that was already added to a cluster waits for its leader. `joining` reports the wait.
     let given = shared.store.was_given().map_err(|error| Error::Start(error.to_string()))?;
     if legacy || (!initialised && !given && config.bootstrap == Bootstrap::Sole) {
         joining::initialise(&shared, &raft, config.fresh_cluster, [(id, config.member)].into())
@@ -66,7 +68,7 @@ pub(crate) async fn open(
     Ok(raft)
 }
 
-/// Log records that openraft sends at a time; their bytes are bounded by the transport's frame.
+/// Maximum number of log entries per append request. The transport's frame limit bounds their total size.
 pub(crate) const MAX_ENTRIES: u64 = 256;
 
 fn settings(config: &Config) -> Result<Arc<openraft::Config>, openraft::ConfigError> {
@@ -79,12 +81,12 @@ fn settings(config: &Config) -> Result<Arc<openraft::Config>, openraft::ConfigEr
         install_snapshot_timeout: millis(config.question_within),
         max_payload_entries: MAX_ENTRIES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_after),
-        // What is purged is decided in `retention`.
+        // The `retention` module decides when to purge the log.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A sequencer that comes back asks again: nobody knows what happened meanwhile.
+        // A restarted leader must win a new election, because the cluster may have changed while it was down.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // A leader hands over before it is removed.
+        // A leader transfers leadership before it is removed.
         removed_leader_step_down: StepDownPolicy::Never,
         ..openraft::Config::default()
     };

@@ -1,4 +1,4 @@
-//! What supervisor, sequencer, syncer and operators ask of Raft in a cluster.
+//! Handlers for the cluster requests of the supervisor, the sequencer, the syncer and operators.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use baton_messages::sequencer::Receipt;
 use baton_messages::types::{LogIndex, Member};
 use tracing::{debug, warn};
 
-use super::network::on_the_way;
+use super::network::transfer_time;
 use super::{Raft, change};
 use crate::members::shared::Shared;
 use crate::members::transport::{CallError, Class};
@@ -23,7 +23,7 @@ impl Handler<TellCondition> for Raft {
     type Result = ();
 
     fn handle(&mut self, message: TellCondition, ctx: &mut Context<Self>) {
-        self.begin_telling(message.0, ctx);
+        self.broadcast_status(message.0, ctx);
     }
 }
 
@@ -64,7 +64,7 @@ impl Handler<Heartbeats> for Raft {
             debug!(enabled = message.enabled, "switched heartbeats");
         }
         self.heartbeats = message.enabled;
-        // Entries that are sent would hold the followers as well.
+        // Also pause or resume log entries, because they reset the followers' election timers too.
         self.check_lease();
         if let Some(raft) = &self.raft {
             raft.runtime_config().heartbeat(message.enabled);
@@ -115,13 +115,14 @@ async fn forward(shared: &Shared, message: ForwardTxs) -> Result<Vec<Receipt>, F
     if hint.id == shared.id() {
         return no_leader("this node is the leader".to_owned());
     }
-    // The sequencer does not know this leader yet, which lacks the transactions before these (B7).
+    // The sequencer addressed an earlier leader. The new leader lacks the preceding transactions, so
+    // forwarding these would reorder them (B7).
     if hint.id != meant {
         return no_leader(format!("{} is the leader now", hint.name));
     }
     let count = txs.len() as u64;
     let request = Request::Forward { txs, checked };
-    match shared.ask(leader, Class::Bulk, &request, shared.times.question).await {
+    match shared.send_request(leader, Class::Bulk, &request, shared.times.question).await {
         Ok(Answer::Forward(taken)) => {
             if taken.is_ok() {
                 shared.metrics.forwarded.inc_by(count);
@@ -143,20 +144,21 @@ impl Handler<FetchBlocks> for Raft {
     }
 }
 
-/// Asks one member after the other, those first that said they have the block, followers before
-/// the leader: it has more to do.
+/// Requests the blocks from one member at a time. Members that reported having the block are tried first.
+/// Followers are preferred, because the leader is busier.
 async fn fetch(shared: &Arc<Shared>, message: FetchBlocks) -> Result<Vec<FetchedBlock>, FetchError> {
     let FetchBlocks { from, hash, max_bytes, down_to, attempt } = message;
     let max_bytes = max_bytes as u64;
     for member in sources(shared, &message) {
         let name = member.name.clone();
         let request = Request::Fetch { from, hash, max_bytes, down_to };
-        // One block comes in any case, however large it is. An answer that is lost is not waited for as long as the
-        // largest would take: only after others failed, or where there are large ones.
+        // A reply contains at least one block, however large. A timeout sized for the largest possible block
+        // would be slow to detect a lost reply. The timeout therefore grows with failed attempts and with the
+        // largest block fetched so far.
         let known = shared.largest_fetched.load(Ordering::Relaxed).saturating_mul(2);
         let expected = (1_usize << 20).max(known).saturating_mul(4usize.saturating_pow(attempt));
-        let within = shared.times.question + on_the_way(expected.min(MAX_BLOCK_BYTES));
-        match shared.ask(member, Class::Bulk, &request, within).await {
+        let within = shared.times.question + transfer_time(expected.min(MAX_BLOCK_BYTES));
+        match shared.send_request(member, Class::Bulk, &request, within).await {
             Ok(Answer::Fetch(Ok(blocks)))
                 if blocks.first().is_some_and(|first| first.block.hash() == hash) =>
             {
@@ -181,18 +183,18 @@ fn sources(shared: &Shared, message: &FetchBlocks) -> Vec<Member> {
     let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
     let mut ranked: Vec<_> = others
         .map(|(id, member)| {
-            let told = conditions.get(id);
-            let has = told.is_some_and(|(condition, _)| {
+            let report = conditions.get(id);
+            let has = report.is_some_and(|(condition, _)| {
                 condition.first_body <= message.from && condition.tip >= message.from
             });
-            let age = told.map(|(_, age)| *age);
-            // `None` sorts first: who never said anything comes last by the first part.
+            let age = report.map(|(_, age)| *age);
+            // An `age` of `None` sorts first, but `!has` already ranks members without a report last.
             ((!has, leader == Some(*id), age), member.clone())
         })
         .collect();
     ranked.sort_by_key(|(rank, _)| *rank);
     let mut members: Vec<Member> = ranked.into_iter().map(|(_, member)| member).collect();
-    // What the first gave was of no use: it comes last.
+    // Start with a different member on each attempt, because the previous attempt's result was unusable.
     let turns = usize::try_from(message.attempt).unwrap_or(0).checked_rem(members.len());
     members.rotate_left(turns.unwrap_or(0));
     members

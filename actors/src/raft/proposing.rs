@@ -1,4 +1,4 @@
-//! Putting entries into the log: one block at a time, fenced by the term of its grant.
+//! Appends proposals to the log. Only one block is in flight at a time, fenced by the term of its grant.
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::{BlockEntry, Command, Verdict};
@@ -24,18 +24,18 @@ impl Raft {
         async move { write(raft.ok_or(ProposeError::Stopped(trouble))?, term, command).await }
     }
 
-    /// The error of a proposal while the previous one has no result.
+    /// Returns the error for a proposal that arrives while the previous one is still in flight.
     fn undecided(&mut self, term: Term) -> ProposeError {
         self.check_lease();
         match self.lease_held {
             true => ProposeError::NotLeader { term, reason: "another proposal is in flight".to_owned() },
-            // The previous one waits for a quorum, or for another leader.
+            // The previous proposal is waiting for a quorum or a new leader.
             false => ProposeError::NoQuorum,
         }
     }
 }
 
-/// Appends an entry in a term and waits until it is applied.
+/// Appends an entry in the given term and waits until it is applied.
 pub(crate) async fn write(
     raft: Openraft,
     term: Term,
@@ -47,9 +47,9 @@ pub(crate) async fn write(
     let write = raft.write(command);
     let write = if planted(Mutation::NoTermFence) { write } else { write.with_leader(term.0) };
     write.responder(responder).await.map_err(stopped)?;
-    // From here on the entry may be in the log.
+    // The entry may now be in the log, so a failure leaves its outcome unknown.
     let reply = done.await.map_err(|_| ProposeError::Unknown("raft stopped".to_owned()))?;
-    let reply = reply.map_err(|error| unwritten(&raft, error))?;
+    let reply = reply.map_err(|error| propose_error(&raft, error))?;
     fail::fail_point!("raft.after_write");
     Ok((LogIndex(reply.log_id.index), reply.data))
 }
@@ -59,7 +59,8 @@ impl Handler<ProposeBlock> for Raft {
 
     fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
         let term = message.grant.term;
-        // What is in the log already takes no more room, and somebody wants to know what became of it.
+        // Allow a retry of the last block even if disks are full. That block is already in the log, and the
+        // proposer needs its outcome.
         if let Some(names) = self.full.as_ref().filter(|_| self.appended != Some(message.block.hash())) {
             return Box::pin(std::future::ready(Err(ProposeError::NoRoom(names.clone()))));
         }
@@ -129,8 +130,9 @@ impl Handler<Record> for Raft {
     }
 }
 
-/// Chooses the outcome of a proposal that has no verdict: every case of openraft's is named.
-fn unwritten(raft: &Openraft, error: ClientWriteError<TypeConfig>) -> ProposeError {
+/// Converts openraft's error for a proposal without a verdict. The match has no wildcard, so every variant is
+/// handled explicitly.
+fn propose_error(raft: &Openraft, error: ClientWriteError<TypeConfig>) -> ProposeError {
     let term = Term(raft.metrics().borrow_watched().current_term);
     match error {
         ClientWriteError::ForwardToLeader(ForwardToLeader {

@@ -1,61 +1,62 @@
-//! How much of the log is kept: the rule, without the log around it.
+//! Rules for how much of the log to retain. This module does no I/O.
 //!
-//! Bodies of committed blocks stay in the store when the log is purged; what a purge takes away is
-//! the short way to catch up. So nothing is purged that a member which answers still needs, and
-//! nothing before a majority of voters has the blocks complete: a history that only a minority
-//! holds must be served from the log for as long as there is one.
+//! Purging keeps the bodies of committed blocks in the store, but removes the fastest way to catch up.
+//! Entries that a responsive member still needs are therefore retained, up to a limit. Nothing is purged
+//! until a majority of voters has all the block bodies, so that history stored by only a minority stays
+//! available from the log.
 
 use baton_messages::types::Height;
 
-/// How much is kept.
+/// Log retention limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// At least so many entries behind the last snapshot.
+    /// Number of entries to retain before the last snapshot.
     pub entries: u64,
-    /// Records (without bodies) of more bytes than this are purged, also when they are fewer
-    /// entries than that.
+    /// Maximum size of the retained records in bytes, excluding block bodies. Takes precedence over
+    /// `entries`.
     pub bytes: u64,
 }
 
-/// A member, as far as the log is concerned.
+/// The state of one member's log and blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Holder {
-    /// It votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// The last index in its log; `None`: it has not been heard for long.
+    /// The member's last log index, or `None` if it has not reported recently.
     pub last_log: Option<u64>,
-    /// From here to its tip it has every body.
+    /// The height from which the member has every block body up to its tip.
     pub first_body: Height,
     pub tip: Height,
 }
 
-/// What is known here.
+/// The inputs of a purge decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Situation {
-    /// The last purged index; zero: none.
+    /// The last purged index, or zero if nothing has been purged.
     pub purged: u64,
-    /// The last index.
+    /// The last log index.
     pub last: u64,
-    /// The last index in a snapshot; nothing after it can be purged.
+    /// The last index covered by a snapshot. Later entries cannot be purged.
     pub snapshot: u64,
-    /// How many entries at the end have records within the limit of bytes.
+    /// Number of newest entries whose records fit within the byte limit.
     pub newest_within: u64,
-    /// The lowest block in the log.
+    /// Height of the lowest block in the log.
     pub lowest_block: Option<Height>,
-    /// The tip here.
+    /// This node's tip.
     pub tip: Height,
-    /// Every member, this one too.
+    /// All members, including this node.
     pub members: Vec<Holder>,
 }
 
-/// A member that is slow keeps entries for itself up to so many times the usual number; then it
-/// gets a snapshot, or the log of everybody grows without end.
-const PATIENCE: u64 = 8;
+/// Maximum number of entries retained for a slow member, as a multiple of `Limits::entries`. A member that
+/// lags further receives a snapshot, so that it cannot make the other members' logs grow without bound.
+const SLOW_MEMBER_FACTOR: u64 = 8;
 
-/// Purging reads what goes, some ten microseconds an entry, and Raft stands still meanwhile: more goes in turns.
-const MOST: u64 = 4096;
+/// Maximum number of entries per purge. Purging reads each entry, which takes about ten microseconds and
+/// blocks Raft.
+const MAX_PURGE_ENTRIES: u64 = 4096;
 
-/// The index up to which the log may be purged now, if that is worth doing.
+/// Returns the index up to which to purge the log, or `None` if no purge is due.
 #[must_use]
 pub fn purge_to(limits: &Limits, now: &Situation) -> Option<u64> {
     if !is_complete_on_a_majority(now) {
@@ -65,11 +66,11 @@ pub fn purge_to(limits: &Limits, now: &Situation) -> Option<u64> {
     let by_bytes = now.last.saturating_sub(now.newest_within);
     let wanted = by_entries.max(by_bytes);
     let needed = now.members.iter().filter_map(|member| member.last_log).min().unwrap_or(wanted);
-    let patience = now.last.saturating_sub(limits.entries.saturating_mul(PATIENCE));
-    let to = wanted.min(needed.max(patience)).min(now.snapshot);
-    // Small steps are not worth a write each.
+    let slow_member_limit = now.last.saturating_sub(limits.entries.saturating_mul(SLOW_MEMBER_FACTOR));
+    let to = wanted.min(needed.max(slow_member_limit)).min(now.snapshot);
+    // Skip small purges, because each purge costs a write.
     let worth = (limits.entries / 4).max(1);
-    (to >= now.purged.saturating_add(worth)).then(|| to.min(now.purged.saturating_add(MOST)))
+    (to >= now.purged.saturating_add(worth)).then(|| to.min(now.purged.saturating_add(MAX_PURGE_ENTRIES)))
 }
 
 fn is_complete_on_a_majority(now: &Situation) -> bool {
@@ -78,15 +79,15 @@ fn is_complete_on_a_majority(now: &Situation) -> bool {
     let complete = |member: &&Holder| {
         member.last_log.is_some()
             && member.first_body <= lowest
-            && member.tip.0.saturating_add(LAG) >= now.tip.0
+            && member.tip.0.saturating_add(MAX_TIP_LAG) >= now.tip.0
     };
     let (all, good) = (voters.clone().count(), voters.filter(complete).count());
     good > all / 2
 }
 
-/// A voter may lag the tip by this many blocks and still count as complete: what it lacks is at
-/// the end of the log, far from what is purged.
-const LAG: u64 = 64;
+/// Number of blocks that a voter may lag the tip and still count as complete. Its missing blocks are at the
+/// end of the log, far from the purged entries.
+const MAX_TIP_LAG: u64 = 64;
 
 #[cfg(test)]
 mod tests {
@@ -115,7 +116,7 @@ mod tests {
         let mut now = situation(vec![voter(100_000)]);
         (now.last, now.snapshot, now.newest_within) = (100_000, 100_000, 100_000);
         now.purged = 10;
-        assert_eq!(purge_to(&LIMITS, &now), Some(10 + MOST));
+        assert_eq!(purge_to(&LIMITS, &now), Some(10 + MAX_PURGE_ENTRIES));
     }
 
     #[test]
@@ -154,7 +155,7 @@ mod tests {
         assert_eq!(purge_to(&LIMITS, &situation(vec![voter(1000), behind, hollow])), None);
     }
 
-    /// What a member tells of itself may be anything.
+    /// A member can report any value as its tip.
     #[test]
     fn a_tip_at_the_end_of_the_numbers_is_no_overflow() {
         let odd = Holder { tip: Height(u64::MAX), ..voter(1000) };

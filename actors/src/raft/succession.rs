@@ -1,9 +1,12 @@
-//! An election right after the leader's process ended.
+//! Starts an election immediately after the leader's process ends.
 //!
-//! An operating system closes the connections of a process that ends, so the other members know at once. Each voter whose
-//! own connections to the leader were closed grants votes without waiting for the leader's lease. A quorum of such
-//! voters is needed: one broken line changes nothing, and a wrong guess costs an election. A machine that vanished
-//! closes nothing: there the election time-outs count, as they do when this fails.
+//! When a process ends, the operating system closes its connections, so the other members notice at once. A
+//! voter whose connections to the leader were all closed grants votes without waiting for the leader's lease
+//! to expire. Winning requires a quorum of such voters, so a single broken link has no effect. A false alarm
+//! costs one election.
+//!
+//! A machine that vanishes closes no connections. In that case, or if the early election fails, the normal
+//! election timeouts apply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,31 +25,32 @@ use crate::members::shared::{Shared, View};
 use crate::members::transport::{Class, Gone};
 use crate::members::wire::{Answer, Ballot, Call, RaftCall, Request};
 
-/// Voters begin one after the other, so that they do not split the votes.
-const TURN: Duration = Duration::from_millis(10);
-/// A vote that is on two disks after so long counts; then another one may be needed.
-const VOTE: Duration = Duration::from_millis(20);
-/// Pause before the next pre-vote: other voters may notice a little later.
-const AGAIN: Duration = Duration::from_millis(2);
+/// Offset between the start times of the voters, which avoids split votes.
+const STAGGER: Duration = Duration::from_millis(10);
+/// Time allowed for a vote to be synced by the candidate and the voter, before another election may start.
+const VOTE_WAIT: Duration = Duration::from_millis(20);
+/// Delay between pre-vote attempts. Other voters may notice the leader's exit slightly later.
+const RETRY_DELAY: Duration = Duration::from_millis(2);
 
-/// The process of a member ended: all of its connections to this node were closed by the other end.
+/// A member's process ended: the remote side closed all of its connections to this node.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct MemberGone(MemberId);
 
-/// What the transport calls.
+/// Returns the callback that the transport invokes when a member's process ends.
 pub(crate) fn watch(shared: &Arc<Shared>, ctx: &Context<Raft>) -> Gone {
     let (shared, raft) = (Arc::downgrade(shared), ctx.address().downgrade());
     Arc::new(move |storage| {
         let member = MemberId::of(storage);
         let Some((shared, raft)) = shared.upgrade().zip(raft.upgrade()) else { return };
         shared.gone(member);
-        // A full mailbox leaves it to the election time-outs.
+        // If the mailbox is full, the normal election timeouts apply.
         let _ = raft.try_send(MemberGone(member));
     })
 }
 
-/// Whether this voter grants a pre-vote. `answer` is that of openraft, which respects the lease of a leader that is gone.
+/// Returns whether this voter grants a pre-vote. Overrides openraft's `answer` if it refused only because of
+/// the lease of a leader whose process has ended.
 pub(crate) fn grants(
     ballot: &Ballot,
     answer: &VoteResponse<TypeConfig>,
@@ -58,7 +62,7 @@ pub(crate) fn grants(
     answer.vote_granted || (is_free && ballot.last >= last && ballot.vote.term > own.term)
 }
 
-/// Whether these members are a majority of every configuration in force.
+/// Returns whether `granted` contains a majority of every active configuration.
 fn is_quorum(membership: &Membership, granted: &[MemberId]) -> bool {
     let joint = membership.get_joint_config();
     !joint.is_empty()
@@ -80,16 +84,16 @@ impl Handler<MemberGone> for Raft {
             return;
         }
         let conditions = self.shared.conditions();
-        let can_lead = |id: &MemberId| conditions.get(id).is_some_and(|(told, _)| told.is_eligible());
+        let can_lead = |id: &MemberId| conditions.get(id).is_some_and(|(report, _)| report.is_eligible());
         let first = membership.voter_ids().filter(|id| *id < own && *id != gone && can_lead(id)).count();
-        let turn = TURN * u32::try_from(first).unwrap_or(u32::MAX);
+        let turn = STAGGER * u32::try_from(first).unwrap_or(u32::MAX);
         let election = Succession {
             shared: self.shared.clone(),
             raft,
             gone,
             until: Instant::now() + self.config.election_timeout_min,
         };
-        // A leader whose connections break again and again is succeeded once.
+        // Run one early election at a time, even if the leader's connections break repeatedly.
         if let Some(before) = self.succession.take() {
             ctx.cancel_future(before);
         }
@@ -97,17 +101,18 @@ impl Handler<MemberGone> for Raft {
     }
 }
 
-/// An election in place of a leader whose process ended.
+/// An early election to replace a leader whose process ended.
 struct Succession {
     shared: Arc<Shared>,
     raft: Openraft,
     gone: MemberId,
-    /// From then on the election time-outs count.
+    /// Deadline after which the normal election timeouts apply.
     until: Instant,
 }
 
 impl Succession {
-    /// Asks and stands until a leader is known. Another voter may lack votes too: it has fewer entries, and stood first.
+    /// Repeats pre-votes and elections until a new leader is known or the deadline passes. One attempt may
+    /// not be enough, for example if a voter with a shorter log became a candidate first.
     async fn run(self, turn: Duration) {
         sleep(turn).await;
         let mut highest = 0;
@@ -118,7 +123,7 @@ impl Succession {
                 return;
             }
             highest = highest.max(view.current_term);
-            if self.is_wanted(&view, &mut highest).await || planted(Mutation::ElectUnasked) {
+            if self.wins_pre_vote(&view, &mut highest).await || planted(Mutation::ElectUnasked) {
                 let leader =
                     view.membership_config.membership().get_node(&self.gone).map(|member| &member.name);
                 info!(
@@ -129,27 +134,28 @@ impl Succession {
                 if let Err(fatal) = self.raft.trigger().elect(false).await {
                     return debug!(%fatal, "cannot start an election");
                 }
-                sleep(VOTE + turn).await;
+                sleep(VOTE_WAIT + turn).await;
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// A pre-vote: whether a quorum would vote for this member in the term after the highest. Nothing is written for it.
-    async fn is_wanted(&self, view: &View, highest: &mut u64) -> bool {
+    /// Runs a pre-vote, and returns whether a quorum would elect this node in the term after `highest`.
+    /// Raises `highest` to the highest term in the replies. Nothing is written to disk.
+    async fn wins_pre_vote(&self, view: &View, highest: &mut u64) -> bool {
         let own = self.shared.id();
         let vote = VoteRecord { term: *highest + 1, voted_for: own, committed: false };
-        // The answer of openraft contains the end of this log.
-        let asked = self.raft.pre_vote(VoteRequest::new(vote.into(), None)).await;
-        let (Ok(here), Some(cluster)) = (asked, self.shared.store.cluster()) else { return false };
+        // A local pre-vote returns this node's last log id.
+        let pending = self.raft.pre_vote(VoteRequest::new(vote.into(), None)).await;
+        let (Ok(here), Some(cluster)) = (pending, self.shared.store.cluster()) else { return false };
         let ballot = Ballot { vote, last: here.last_log_id.map(Into::into), transfer: false };
         let membership = view.membership_config.membership();
         let voters = membership.voter_ids().filter(|id| *id != own && *id != self.gone);
         let voters = voters.filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
         let request = Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) });
-        let asked = voters.map(|(id, member)| self.ask(id, member, &request));
+        let pending = voters.map(|(id, member)| self.send_request(id, member, &request));
         let mut granted = vec![own];
-        for (id, term, is_granted) in futures::future::join_all(asked).await.into_iter().flatten() {
+        for (id, term, is_granted) in futures::future::join_all(pending).await.into_iter().flatten() {
             *highest = (*highest).max(term);
             if is_granted {
                 granted.push(id);
@@ -158,10 +164,10 @@ impl Succession {
         is_quorum(membership, &granted)
     }
 
-    /// The term of a voter, and whether it would vote for this member.
-    async fn ask(&self, id: MemberId, member: Member, request: &Request) -> Option<(MemberId, u64, bool)> {
+    /// Requests a pre-vote, and returns the voter's id, its term and whether it granted the pre-vote.
+    async fn send_request(&self, id: MemberId, member: Member, request: &Request) -> Option<(MemberId, u64, bool)> {
         let within = self.until.saturating_duration_since(Instant::now());
-        match self.shared.ask(member, Class::Urgent, request, within).await {
+        match self.shared.send_request(member, Class::Urgent, request, within).await {
             Ok(Answer::Vote { vote, granted, .. }) => Some((id, vote.term, granted)),
             Ok(_) => None,
             Err(error) => {
@@ -188,7 +194,7 @@ mod tests {
         Ballot { vote, last: Some(LogIdRecord { term: 3, index: last }), transfer: false }
     }
 
-    /// What openraft answers while the lease of a leader of term 3 counts.
+    /// Returns openraft's reply while the leader of term 3 still holds its lease.
     fn refused() -> VoteResponse<TypeConfig> {
         VoteResponse::new(Vote::new_committed(3, LEADER), Some(log_id(3, 10)), false)
     }

@@ -1,6 +1,11 @@
-//! What Raft does every heartbeat interval besides consensus: measures, purges what is not needed
-//! any more, activates a newer version of log entries once every voter knows it, and tells the
-//! leader when this node has moved to another address.
+//! Periodic maintenance in the Raft actor, and the status reports sent to other members.
+//!
+//! A timer that fires every heartbeat interval drives the maintenance. It updates the metrics, purges the
+//! log, activates a newer log entry version once all voters support it, completes interrupted membership
+//! changes, and notifies the leader if this node's address has changed.
+//!
+//! A status report (`Condition`) describes this node's health and progress. The replies to it reveal whether
+//! the other members still accept this node as a member.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -25,32 +30,33 @@ use crate::members::shared::View;
 use crate::members::transport::CallError;
 use crate::members::wire::Answer;
 
-/// Conditions older than so many heartbeat intervals are not counted any more.
-const STALE: u32 = 100;
-/// The log is looked at every so many heartbeat intervals.
-const EVERY: u32 = 16;
-/// Most commits that are waited for, for the histogram.
+/// Age at which a status report is ignored, in heartbeat intervals.
+const REPORT_MAX_AGE_BEATS: u32 = 100;
+/// Interval between maintenance runs, in heartbeat intervals.
+const MAINTENANCE_INTERVAL_BEATS: u32 = 16;
+/// Maximum number of pending commits tracked for the apply latency histogram.
 const MAX_MEASURED: usize = 64;
 
-/// What is being watched from one time to the next.
+/// State carried between maintenance runs.
 #[derive(Debug, Default)]
-pub(crate) struct Tended {
+pub(crate) struct Maintenance {
     beats: u32,
-    /// Committed, not yet applied: index and since when.
+    /// Committed indexes that are not applied yet, each with the time when its commit was observed.
     committing: VecDeque<(u64, Instant)>,
     activating: bool,
-    /// This node is telling the leader where it is now.
+    /// Whether an address update to the leader is in flight.
     announcing: bool,
-    /// Another member has taken this node for one since it started.
-    is_taken: bool,
-    /// Who says that this node lacks what it had acknowledged.
+    /// Whether any member has accepted a status report from this node since it started.
+    is_accepted: bool,
+    /// Members that reject this node's disk as rolled back or copied, with the reason and the time of the
+    /// reply.
     reverted: BTreeMap<MemberId, (String, Instant)>,
-    /// A change of the membership that was left half done is being ended.
+    /// Whether a task is completing an interrupted membership change.
     finishing: bool,
 }
 
-impl Tended {
-    /// Measures how long applying takes.
+impl Maintenance {
+    /// Records the latency from commit to apply.
     pub(crate) fn observe(&mut self, view: &View, metrics: &Metrics) {
         let committed = view.local_committed.map_or(0, |id| id.index);
         let applied = view.last_applied.map_or(0, |id| id.index);
@@ -69,7 +75,7 @@ impl Tended {
 }
 
 impl Raft {
-    pub(crate) fn tend(&mut self, ctx: &mut Context<Self>) {
+    pub(crate) fn run_maintenance(&mut self, ctx: &mut Context<Self>) {
         let Some(view) = self.shared.view() else { return };
         let last = view.last_log_index.unwrap_or(0);
         let membership = view.membership_config.membership();
@@ -84,29 +90,30 @@ impl Raft {
         }
         self.metrics.age_contacts(|name| membership.nodes().any(|(_, member)| member.name == name));
         self.metrics.command_version.set(i64::from(self.shared.reader().command_version()));
-        self.tended.beats = self.tended.beats.wrapping_add(1);
-        if self.tended.beats.is_multiple_of(EVERY) {
+        self.maintenance.beats = self.maintenance.beats.wrapping_add(1);
+        if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
             self.begin_purge(&view, ctx);
             self.begin_activation(&view, ctx);
             self.begin_announcing(&view, ctx);
             let leads = view.state == ServerState::Leader;
-            let unfinished = change::is_half_done(&view) || self.shared.has_moved(&view);
-            if leads && self.told_applied == Some(Term(view.current_term)) && unfinished {
+            let unfinished = change::is_joint(&view) || self.shared.has_moved(&view);
+            if leads && self.notified_term == Some(Term(view.current_term)) && unfinished {
                 self.begin_finishing(ctx);
             }
         }
     }
 
-    /// Ends a change of the membership that is half done, when nobody is at it; then says where this leader is.
+    /// Spawns `change::finish` unless it is already running. That task completes an interrupted membership
+    /// change, or updates this leader's name and address in the membership.
     pub(crate) fn begin_finishing(&mut self, ctx: &mut Context<Self>) {
-        if std::mem::replace(&mut self.tended.finishing, true) {
+        if std::mem::replace(&mut self.maintenance.finishing, true) {
             return;
         }
         let finished = change::finish(self.shared.clone());
-        ctx.spawn(finished.into_actor(self).map(|(), this, _| this.tended.finishing = false));
+        ctx.spawn(finished.into_actor(self).map(|(), this, _| this.maintenance.finishing = false));
     }
 
-    /// What the log may lose is decided by what members said last.
+    /// Purges the log as far as the retention limits and the members' latest status reports allow.
     fn begin_purge(&mut self, view: &View, ctx: &mut Context<Self>) {
         let Some(raft) = self.raft.clone() else { return };
         let Some(to) = retention::purge_to(&self.limits(), &self.log_situation(view)) else { return };
@@ -129,7 +136,7 @@ impl Raft {
         let reader = self.shared.reader();
         let (own, last) = (self.shared.id(), view.last_log_index.unwrap_or(0));
         let conditions = self.shared.conditions();
-        let fresh = self.config.heartbeat_interval * STALE;
+        let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
         let membership = view.membership_config.membership();
         let members = membership.nodes().map(|(id, _)| {
             let voter = membership.voter_ids().any(|voter| voter == *id);
@@ -137,8 +144,8 @@ impl Raft {
                 let (first_body, tip) = (reader.complete_from(), reader.tip().height);
                 return Holder { voter, last_log: Some(last), first_body, tip };
             }
-            let told = conditions.get(id).filter(|(_, age)| *age < fresh);
-            told.map_or(Holder { voter, last_log: None, ..Holder::default() }, |(condition, _)| Holder {
+            let report = conditions.get(id).filter(|(_, age)| *age < fresh);
+            report.map_or(Holder { voter, last_log: None, ..Holder::default() }, |(condition, _)| Holder {
                 voter,
                 last_log: Some(condition.last_log.0),
                 first_body: condition.first_body,
@@ -156,15 +163,15 @@ impl Raft {
         }
     }
 
-    /// The leader activates a newer version of log entries once every voter can apply it (A25).
+    /// On the leader, activates a newer log entry version once every voter can apply it (A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
         let term = Term(view.current_term);
-        if view.state != ServerState::Leader || self.told_applied != Some(term) || self.tended.activating {
+        if view.state != ServerState::Leader || self.notified_term != Some(term) || self.maintenance.activating {
             return;
         }
         let conditions = self.shared.conditions();
         let (own, known) = (self.shared.id(), self.store.known_command_version());
-        let fresh = self.config.heartbeat_interval * STALE;
+        let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
         let voters = view.membership_config.membership().voter_ids().map(|id| match conditions.get(&id) {
             _ if id == own => Some(known),
             Some((condition, age)) if *age < fresh => Some(condition.command_version),
@@ -175,35 +182,37 @@ impl Raft {
             return;
         }
         debug!(version, "every voter knows log entries of this version: activating it");
-        self.tended.activating = true;
+        self.maintenance.activating = true;
         let written = self.write(term, Command::Activate(version));
         ctx.spawn(written.into_actor(self).map(move |written, this, _| {
-            this.tended.activating = false;
+            this.maintenance.activating = false;
             match written {
                 Ok(_) => info!(version, "activated a new version of log entries"),
-                // The next leader activates it.
+                // The next leader will activate the version.
                 Err(error) => debug!(version, %error, "cannot activate this version of log entries yet"),
             }
         }));
     }
 
-    /// A member that was started at another address than the membership has asks the leader to write
-    /// down where it is (hazard S17). A leader does that for itself. One that was removed while it was away would
-    /// come back in this way: first another member must take it for one.
+    /// Requests an address update from the leader if this node's address differs from its membership entry
+    /// (hazard S17). A leader updates its own entry directly.
+    ///
+    /// The request is a join request, so it would also re-add a node that was removed while it was down. The
+    /// node therefore waits until another member has accepted it as a member.
     fn begin_announcing(&mut self, view: &View, ctx: &mut Context<Self>) {
-        let is_member = self.tended.is_taken && self.told_standing.stranger_to.is_none();
+        let is_member = self.maintenance.is_accepted && self.notified_standing.stranger_to.is_none();
         if view.state == ServerState::Leader
-            || self.tended.announcing
+            || self.maintenance.announcing
             || !is_member
             || !self.shared.has_moved(view)
         {
             return;
         }
-        self.tended.announcing = true;
-        let told = joining::announce(self.shared.clone());
-        ctx.spawn(told.into_actor(self).map(|told, this, _| {
-            this.tended.announcing = false;
-            match told {
+        self.maintenance.announcing = true;
+        let announced = joining::announce(self.shared.clone());
+        ctx.spawn(announced.into_actor(self).map(|announced, this, _| {
+            this.maintenance.announcing = false;
+            match announced {
                 Ok(()) => {
                     info!(address = %this.config.member.address, "updated this node's address in the membership")
                 }
@@ -212,79 +221,79 @@ impl Raft {
         }));
     }
 
-    /// Tells every other member how this one is. One condition is on its way to each at a time.
-    pub(crate) fn begin_telling(&mut self, condition: Condition, ctx: &mut Context<Self>) {
-        self.shared.told(condition.clone());
+    /// Sends this node's status report to every other member, with at most one report in flight per member.
+    pub(crate) fn broadcast_status(&mut self, condition: Condition, ctx: &mut Context<Self>) {
+        self.shared.sent(condition.clone());
         let Some(view) = self.shared.view() else { return };
         let own = self.shared.id();
         let membership = view.membership_config.membership();
         self.removal.retain(|id| membership.get_node(&id).is_some());
-        self.tended.reverted.retain(|id, _| membership.get_node(id).is_some());
-        self.full = match self.shared.somebody_is_full() {
+        self.maintenance.reverted.retain(|id, _| membership.get_node(id).is_some());
+        self.full = match self.shared.any_disk_is_full() {
             true => {
                 let reachable = super::change::reachable(&self.shared, &view);
                 crate::members::disk_space::without(membership, &self.shared.conditions(), &reachable, own)
             }
             false => None,
         };
-        self.tell_standing(view.state == ServerState::Leader);
+        self.notify_standing(view.state == ServerState::Leader);
         for (id, member) in membership.nodes() {
             if *id == own {
                 continue;
             }
-            if !self.telling.insert(*id) {
+            if !self.reports_in_flight.insert(*id) {
                 self.metrics.conditions_dropped.inc();
                 continue;
             }
             let (shared, member, id) = (self.shared.clone(), member.clone(), *id);
             let request = crate::members::wire::Request::Condition(condition.clone());
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
-            let told = async move {
+            let sent = async move {
                 let name = member.name.clone();
-                // Who does not answer hears the next one.
+                // No retry is needed, because the next report supersedes this one.
                 let answer =
-                    shared.ask(member, crate::members::transport::Class::Urgent, &request, within).await;
+                    shared.send_request(member, crate::members::transport::Class::Urgent, &request, within).await;
                 (name, answer)
             };
-            ctx.spawn(told.into_actor(self).map(move |(name, answer), this, _| {
-                this.telling.remove(&id);
-                this.end_telling(id, &name, answer);
+            ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {
+                this.reports_in_flight.remove(&id);
+                this.on_status_reply(id, &name, answer);
             }));
         }
     }
 }
 
 impl Raft {
-    fn end_telling(&mut self, id: MemberId, name: &str, answer: Result<Answer, CallError>) {
+    fn on_status_reply(&mut self, id: MemberId, name: &str, answer: Result<Answer, CallError>) {
         let denied = match answer {
             Ok(_) => false,
             Err(CallError::Denied(reason)) if Denial::Stranger.is_said_in(&reason) => true,
             Err(error) if is_outlived(&error) => {
-                self.tended.reverted.insert(id, (format!("{name}: {error}"), Instant::now()));
+                self.maintenance.reverted.insert(id, (format!("{name}: {error}"), Instant::now()));
                 let leads = self.shared.view().is_some_and(|view| view.state == ServerState::Leader);
-                return self.tell_standing(leads);
+                return self.notify_standing(leads);
             }
-            // That says nothing about the membership.
+            // Other errors reveal nothing about this node's membership.
             Err(_) => return,
         };
-        self.tended.reverted.remove(&id);
-        self.tended.is_taken |= !denied;
+        self.maintenance.reverted.remove(&id);
+        self.maintenance.is_accepted |= !denied;
         self.removal.answered(id, name, denied, Instant::now());
         let leads = self.shared.view().is_some_and(|view| view.state == ServerState::Leader);
-        self.tell_standing(leads);
+        self.notify_standing(leads);
     }
 
-    fn tell_standing(&mut self, leads: bool) {
-        let led_by = self.shared.heard_leader();
+    fn notify_standing(&mut self, leads: bool) {
+        let led_by = self.shared.last_leader_contact();
         let by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
-        // Whoever lacks what it had acknowledged has no say until it is level again.
-        let believed = self.config.election_timeout_max * BELIEVED_FOR;
-        let lately = |(_, said): &&(String, Instant)| said.elapsed() < believed;
-        let by = by.or(self.tended.reverted.values().find(lately).map(|(who, _)| who.as_str()));
+        // A node that has lost acknowledged entries is treated as a non-member until it has caught up.
+        let max_age = self.config.election_timeout_max * ROLLBACK_REPORT_TIMEOUTS;
+        let is_recent = |(_, received_at): &&(String, Instant)| received_at.elapsed() < max_age;
+        let by = by.or(self.maintenance.reverted.values().find(is_recent).map(|(reason, _)| reason.as_str()));
         let standing = StandingChanged { stranger_to: by.filter(|_| !leads).map(str::to_owned) };
-        // Who says so is no news.
-        if standing.stranger_to.is_some() != self.told_standing.stranger_to.is_some() {
-            self.told_standing = standing.clone();
+        // Notify only if the rejection starts or ends, not if another member is now its source.
+        if standing.stranger_to.is_some() != self.notified_standing.stranger_to.is_some() {
+            self.notified_standing = standing.clone();
             for link in &self.links.standing {
                 link.do_send(standing.clone());
             }
@@ -292,16 +301,16 @@ impl Raft {
     }
 }
 
-/// The word of a member that this node lacks what it had counts for so many of the longest election time-outs: it says so
-/// every heartbeat while it lives.
-const BELIEVED_FOR: u32 = 10;
+/// Validity of a member's report that this node's disk was rolled back, in maximum election timeouts. A
+/// running member repeats the report every heartbeat interval.
+const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
 
-/// Whether a member says that this disk was put back, or that it is a copy.
+/// Returns whether a member rejected the request because this node's disk was rolled back or copied.
 fn is_outlived(error: &CallError) -> bool {
     error.is_outlived() || matches!(error, CallError::Denied(reason) if Denial::Reverted.is_said_in(reason))
 }
 
-/// The newest version that all of them know; `None` when one has not said.
+/// Returns the newest version that all voters support, or `None` if any voter's version is unknown.
 fn common_version(voters: impl Iterator<Item = Option<u8>>) -> Option<u8> {
     let known = voters.collect::<Option<Vec<u8>>>()?.into_iter();
     if planted(Mutation::ActivateEarly) { known.max() } else { known.min() }

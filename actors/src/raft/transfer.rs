@@ -1,8 +1,8 @@
-//! Handing leadership to another voter.
+//! Transfers leadership to another voter.
 //!
-//! Up to openraft's transfer everything can be called off. After it this leader takes no entries
-//! any more, for ever: openraft never clears its mark. So when nobody takes over, the instance is
-//! built anew in place, and this node follows or is elected like any other.
+//! A hand-off can be aborted until openraft's transfer starts. From then on this leader accepts no more
+//! entries, because openraft never clears its transfer flag. If no member takes over, the actor therefore
+//! restarts the openraft instance. The node can then follow a new leader or win an election as usual.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use tracing::{debug, info};
 use super::{Openraft, Raft};
 use crate::members::shared::View;
 
-/// What openraft is asked before there is no way back.
+/// Checks the preconditions of a transfer, which cannot be undone once it has started.
 fn check(view: &View, own: MemberId, term: Term, to: MemberId) -> Result<(), TransferError> {
     if view.state != ServerState::Leader || view.current_term != term.0 {
         return Err(TransferError::NotLeader(term));
@@ -40,8 +40,8 @@ fn check(view: &View, own: MemberId, term: Term, to: MemberId) -> Result<(), Tra
     Ok(())
 }
 
-/// Whether the target has answered a heartbeat lately.
-fn answers(view: &View, to: MemberId, within: Duration) -> bool {
+/// Returns whether the target recently acknowledged a heartbeat.
+fn is_responsive(view: &View, to: MemberId, within: Duration) -> bool {
     let at = view.heartbeat.as_ref().and_then(|all| all.get(&to)).and_then(Option::as_ref);
     at.is_some_and(|at| openraft::Instant::elapsed(&**at) < within)
 }
@@ -49,8 +49,8 @@ fn answers(view: &View, to: MemberId, within: Duration) -> bool {
 enum Outcome {
     Done(Term, MemberId),
     Refused(TransferError),
-    /// There is no way back, and nobody took over.
-    Nobody,
+    /// The transfer started, but no member took over in time.
+    NoTakeover,
 }
 
 async fn hand_over(raft: Openraft, view: View, term: Term, to: MemberId, within: Duration) -> Outcome {
@@ -58,7 +58,7 @@ async fn hand_over(raft: Openraft, view: View, term: Term, to: MemberId, within:
     if let Err(refused) = check(&view, own, term, to) {
         return Outcome::Refused(refused);
     }
-    if !answers(&view, to, within / 2) {
+    if !is_responsive(&view, to, within / 2) {
         return Outcome::Refused(TransferError::Target("it does not reply".to_owned()));
     }
     debug!(term = term.0, %to, "handing leadership over");
@@ -85,7 +85,7 @@ async fn hand_over(raft: Openraft, view: View, term: Term, to: MemberId, within:
     match tokio::time::timeout(within, successor).await {
         Ok(Some((term, leader))) => Outcome::Done(term, leader),
         Ok(None) => Outcome::Refused(TransferError::Stopped("it ended during the transfer".to_owned())),
-        Err(_) => Outcome::Nobody,
+        Err(_) => Outcome::NoTakeover,
     }
 }
 
@@ -108,7 +108,7 @@ impl Handler<TransferLeadership> for Raft {
                 Ok((term, leader))
             }
             Outcome::Refused(refused) => Err(refused),
-            Outcome::Nobody => {
+            Outcome::NoTakeover => {
                 if this.instance == instance {
                     this.begin_rebuild("no member took over leadership", ctx);
                 }
@@ -119,7 +119,7 @@ impl Handler<TransferLeadership> for Raft {
 }
 
 impl Raft {
-    /// Ends the instance and builds another over the same open store. Nobody leads here meanwhile.
+    /// Replaces the openraft instance without closing the store. The node reports no leader in the meantime.
     pub(crate) fn begin_rebuild(&mut self, why: &str, ctx: &mut Context<Self>) {
         let Some(raft) = self.raft.take() else { return };
         let trouble = format!("{why}: restarting raft");
@@ -129,11 +129,11 @@ impl Raft {
         self.metrics.rebuilt.inc();
         self.instance += 1;
         self.shared.set_raft(None);
-        self.told_applied = None;
-        self.tell_nobody_leads();
+        self.notified_term = None;
+        self.notify_no_leader();
         let store = self.store.clone();
-        // The next instance takes the log that it finds for flushed, and acknowledges it when the leader sends it
-        // again: what this one has not synced yet is synced first (hazard B13).
+        // Sync the store before the restart (hazard B13). The next instance assumes that the existing log is
+        // durable, and acknowledges those entries if the leader resends them.
         let ended = async move {
             drop(raft.shutdown().await);
             store.sync().await
@@ -196,6 +196,6 @@ mod tests {
 
     #[test]
     fn who_has_never_answered_a_heartbeat_does_not_answer() {
-        assert!(!answers(&leading(&[1, 2, 3], 10), OTHER, Duration::from_secs(1)));
+        assert!(!is_responsive(&leading(&[1, 2, 3], 10), OTHER, Duration::from_secs(1)));
     }
 }

@@ -1,30 +1,33 @@
-//! Whether a call of another member keeps to the protocol.
+//! Checks that the Raft calls of other members follow the protocol.
 //!
-//! openraft does not check that. A failed assertion in it would end this process; it detects a gap in the log in debug
-//! builds only; and it would store a term near the end of `u64`, which overflows at the next election and again after
-//! every restart (P9). A member that is damaged or of a wrong version must not stop the others.
+//! A damaged or incompatible member must not stop the other members (P9). openraft does not validate its
+//! input:
+//!
+//! - A failed assertion in openraft ends the process.
+//! - It detects a gap in the log only in debug builds.
+//! - It stores a term near `u64::MAX`, which overflows at the next election and again after every restart.
 
 use baton_storage::{LogIdRecord, VoteRecord};
 
 use crate::members::wire::{Append, Ballot, Call};
 
-/// Most terms that a member may be ahead of this one: more than a cluster ever has.
+/// Maximum number of terms that a member may be ahead of this node. No real cluster reaches this many terms.
 const MAX_AHEAD: u64 = 1 << 32;
-/// No log ever has an index above this.
+/// Upper bound on log indexes. No real log reaches it.
 const MAX_INDEX: u64 = 1 << 60;
 
-/// The state of this node.
+/// The local state that calls are checked against.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Known {
     pub term: u64,
-    /// The last committed entry that this node knows.
+    /// The last entry that this node knows to be committed.
     pub committed: Option<LogIdRecord>,
 }
 
-/// How a call contradicts the protocol.
+/// A protocol violation in a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// The term is impossible.
+    /// The term is implausibly high.
     #[error("term {term} cannot be reached from term {known}")]
     Term {
         /// The term in the call.
@@ -32,54 +35,54 @@ pub enum Fault {
         /// The term of this node.
         known: u64,
     },
-    /// The vote of a candidate is marked as committed.
+    /// A candidate's vote is marked as committed.
     #[error("a candidate's vote cannot be committed yet")]
     Elected,
-    /// A leader's call without an election.
+    /// The sender acts as leader, but its vote is not committed.
     #[error("no quorum elected the sender as leader of term {0}")]
     NotElected(u64),
-    /// Entries without the one between them, or one entry twice.
+    /// The entry indexes are not consecutive.
     #[error("entry {found} instead of entry {expected}")]
     Gap {
         /// The index in the call.
         found: u64,
-        /// The next index.
+        /// The expected index.
         expected: u64,
     },
-    /// Terms never fall within a log.
+    /// An entry has a lower term than its predecessor.
     #[error("entry {0} has an earlier term than the entry before it")]
     TermFalls(u64),
-    /// The entry is newer than its sender.
+    /// An entry has a higher term than its sender.
     #[error("{entry} has term {term}, but the sender is in term {sender}")]
     FutureTerm {
-        /// Which entry.
+        /// Description of the entry.
         entry: &'static str,
         term: u64,
         /// The sender's term.
         sender: u64,
     },
-    /// The index is impossible.
+    /// The index is implausibly high.
     #[error("{entry} has index {index}, which no log reaches")]
     Index {
-        /// Which entry.
+        /// Description of the entry.
         entry: &'static str,
         index: u64,
     },
-    /// Two entries for one index.
+    /// The snapshot conflicts with a committed entry.
     #[error("the snapshot ends with entry {} of term {}, but entry {} of term {} is committed here", .covered.index, .covered.term, .committed.index, .committed.term)]
     Contradiction {
         /// The last entry in the snapshot.
         covered: LogIdRecord,
-        /// The last committed entry here.
+        /// This node's last committed entry.
         committed: LogIdRecord,
     },
 }
 
-/// Whether a call is plausible. The head of a snapshot is checked by [`snapshot`].
+/// Validates a call. The head of a snapshot is validated separately, by [`snapshot`].
 ///
 /// # Errors
 ///
-/// How it contradicts the protocol.
+/// Returns an error if the call violates the protocol.
 pub fn call(call: &Call, known: &Known) -> Result<(), Fault> {
     match call {
         Call::Vote(ballot) | Call::PreVote(ballot) => candidate(ballot, known),
@@ -92,11 +95,11 @@ pub fn call(call: &Call, known: &Known) -> Result<(), Fault> {
     }
 }
 
-/// Whether this node can adopt the vote in a request or a reply.
+/// Checks that this node can adopt the vote in a request or a reply.
 ///
 /// # Errors
 ///
-/// Its term is impossible.
+/// Returns an error if the vote's term is implausibly far ahead of `term`.
 pub fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
     if vote.term > term.saturating_add(MAX_AHEAD) {
         return Err(Fault::Term { term: vote.term, known: term });
@@ -104,11 +107,12 @@ pub fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether the leader with this vote can send a snapshot that covers the log up to this entry.
+/// Checks that the leader with this vote can send a snapshot that ends at `covered`.
 ///
 /// # Errors
 ///
-/// How that contradicts the protocol.
+/// Returns an error if `covered` is newer than the leader's term, has an implausible index, or conflicts with
+/// a committed entry.
 pub fn snapshot(vote: &VoteRecord, covered: Option<LogIdRecord>, known: &Known) -> Result<(), Fault> {
     position("the end of the snapshot", covered, vote.term)?;
     let (Some(covered), Some(committed)) = (covered, known.committed) else { return Ok(()) };
@@ -133,7 +137,8 @@ fn leader(leader: &VoteRecord, known: &Known) -> Result<(), Fault> {
     vote(leader, known.term)
 }
 
-/// A leader has only entries of its own term and of earlier ones, each index once.
+/// Checks that the entries are consecutive, and that their terms neither decrease nor exceed the leader's
+/// term.
 fn entries(append: &Append, known: &Known) -> Result<(), Fault> {
     let term = append.vote.term;
     leader(&append.vote, known)?;
