@@ -1,9 +1,10 @@
-//! The notary keeps the guard level with the signatures that other members make.
+//! The notary actor, which advances this node's guard to the signatures made by other members.
 //!
-//! A member that follows signs nothing, and its guard would stay behind. The signatures are in the
-//! log: once in a while the newest is shown to the signer, which checks it and moves the guard.
-//! What was signed since this member is the only voter it signed itself, and a guard that is behind that is an
-//! old copy: nothing of it is shown (`docs/adr/0007-double-sign-guard.md`).
+//! A follower signs nothing, so its guard would fall behind. The notary periodically reads the newest signed
+//! header from the store and sends it to the signer, which verifies it and advances the guard.
+//!
+//! Blocks signed since this node became the only voter are skipped. The node signed them itself, so a guard
+//! that lags them is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +18,12 @@ use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use tracing::{debug, error, warn};
 
-/// How the notary behaves.
+/// Notary settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
-    /// How often the guard is moved: each time it is written and synced.
+    /// Interval between guard updates. Each update is written and synced.
     pub interval: Duration,
-    /// How long the signer may take.
+    /// Timeout for the signer's reply.
     pub reply_within: Duration,
 }
 
@@ -32,17 +33,17 @@ impl Default for Config {
     }
 }
 
-/// Everything the notary says, and to whom.
+/// Recipients of the notary's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Moves the guard.
+    /// Verifies a signed header and advances the guard.
     pub note_signed: Recipient<NoteSigned>,
-    /// Ends the process when a person is needed.
+    /// Ends the process when manual intervention is required.
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// So many heights below the tip the newest signature is looked for; more are never unsigned.
-const DEPTH: u64 = 64;
+/// Number of blocks below the tip to search for a signature. The unsigned tail of the chain is never longer.
+const SEARCH_DEPTH: u64 = 64;
 
 #[derive(Debug)]
 pub struct Notary {
@@ -50,38 +51,38 @@ pub struct Notary {
     links: Links,
     reader: Reader,
     signer: Signer,
-    /// Up to here the guard knows.
+    /// Height of the last header that the signer accepted from the notary.
     noted: Height,
     busy: bool,
-    /// The last failure in the log, so that it does not fill it.
+    /// The last logged failure, used to suppress repeated log lines.
     failed: Option<String>,
 }
 
 impl Notary {
-    /// A notary for the chain that this signer signs.
+    /// Creates a notary for the chain signed by `signer`.
     #[must_use]
     pub const fn new(config: Config, links: Links, reader: Reader, signer: Signer) -> Self {
         Self { config, links, reader, signer, noted: Height(0), busy: false, failed: None }
     }
 
-    fn look(&mut self, ctx: &mut Context<Self>) {
+    fn poll(&mut self, ctx: &mut Context<Self>) {
         if self.busy {
             return;
         }
         match self.newest() {
             Ok(Some(signed)) => self.begin_note(signed, ctx),
             Ok(None) => {}
-            // The node has stopped.
+            // The store is closed because the node is stopping.
             Err(error) if error.is_closed() => {}
             Err(error) => self.warn(error.to_string()),
         }
     }
 
-    /// The newest signed header that the guard does not know.
+    /// Returns the newest signed header above `noted`, if any.
     fn newest(&self) -> Result<Option<SignedHeader>, StoreError> {
         let tip = self.reader.tip().height;
         let tip = self.reader.signs_alone_above().map_or(tip, |above| tip.min(above));
-        let lowest = self.noted.next().max(Height(tip.0.saturating_sub(DEPTH)));
+        let lowest = self.noted.next().max(Height(tip.0.saturating_sub(SEARCH_DEPTH)));
         let mut height = tip;
         while height >= lowest && height >= self.reader.initial_height() {
             if let Some(signed) = self.reader.signed_header(height, &self.signer)? {
@@ -132,6 +133,6 @@ impl Actor for Notary {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        ctx.run_interval(self.config.interval, Self::look);
+        ctx.run_interval(self.config.interval, Self::poll);
     }
 }

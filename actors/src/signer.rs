@@ -1,8 +1,10 @@
-//! The signer puts the one key's name under what the cluster has committed.
+//! The signer actor, which signs committed headers and DA blobs with the sequencer key.
 //!
-//! Its guard is on disk before a signature exists (P2): after any crash the same header gets
-//! the same signature, and no other header of that height gets one. Signing and syncing block,
-//! so it has an arbiter of its own.
+//! The guard is durable before a header is signed (P2). After any crash, the same header gets the same
+//! signature, and no other header at that height can be signed. If the guard is missing, damaged or
+//! inconsistent with the chain, the signer refuses to sign and reports the reason.
+//!
+//! Signing and syncing are blocking operations, so the signer runs on its own thread.
 
 pub mod access;
 pub mod audit;
@@ -40,25 +42,24 @@ use key::Key;
 pub use metrics::Metrics;
 use slot::{ChainId, Record};
 
-/// Which chain is signed for.
+/// The chain to sign for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The chain and its genesis.
+    /// The chain's name and genesis hash.
     pub chain: ChainId,
     /// The height of the first block.
     pub initial_height: Height,
 }
 
-/// What the signer works with.
+/// The signer's injected dependencies.
 pub struct Parts {
     pub key: Box<dyn Key>,
-    /// Where the guard is.
+    /// Storage for the guard.
     pub guard: Box<dyn GuardStore>,
-    /// Where the record goes.
+    /// The audit log.
     pub audit: Box<dyn Audit>,
-    /// The wall clock, for the record.
+    /// Wall clock for audit log timestamps.
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
-    /// Its counters.
     pub metrics: Metrics,
 }
 
@@ -74,27 +75,28 @@ pub struct Signer {
     parts: Parts,
     identity: chain::Signer,
     verifier: Option<PublicKey>,
-    /// What the slots hold, once they could be read.
+    /// The guard, once it has been read successfully.
     guard: Option<Guard>,
-    /// Why nothing is signed.
+    /// The reason why the guard check failed. Nothing is signed while this is set.
     refusal: Option<String>,
-    /// Why the last attempt failed at guard, record or key; the next one may not.
+    /// The last failure of the guard storage, the audit log or the key. It may be transient.
     trouble: Option<String>,
-    /// Signatures and blocks from the log may make it right: the guard was behind, or the store.
-    heals: bool,
-    /// There was no guard when this process began with an empty chain: nothing was ever signed here.
+    /// Whether the refusal may be temporary, because the guard or the store was behind or an I/O error
+    /// occurred.
+    recoverable: bool,
+    /// Whether this process started with an empty chain and no guard, so this node has never signed before.
     is_new: bool,
-    /// What the guard was last compared with.
+    /// The chain progress used in the last guard check.
     progress: Progress,
-    /// The last refusal in the record, so that asking again and again does not fill the disk.
+    /// The last refusal in the audit log. Repeats are not written, so that retries cannot fill the disk.
     last_refused: Option<(Height, SignError)>,
 }
 
 impl Signer {
-    /// Opens the guard and compares it with the chain; makes it when the chain has no block.
+    /// Opens the guard and checks it against the chain. Creates a missing guard if the chain has no blocks.
     ///
-    /// A guard that cannot be relied on does not stop the node: the signer starts, refuses to
-    /// sign and says why (`SignerView::refusal`).
+    /// A failed check does not stop the node. The signer starts, refuses to sign, and reports the reason in
+    /// `SignerView::refusal`.
     #[must_use]
     pub fn open(config: Config, parts: Parts, progress: &Progress) -> Self {
         let public = parts.key.public();
@@ -108,7 +110,7 @@ impl Signer {
             guard: None,
             refusal: None,
             trouble: None,
-            heals: false,
+            recoverable: false,
             is_new: false,
             progress: *progress,
             last_refused: None,
@@ -135,10 +137,10 @@ impl Signer {
             Err(error) => {
                 let reason = format!("{place}: {error}");
                 self.refusal = Some(reason.clone());
-                let heals =
+                let recoverable =
                     |refusal: &Refusal| matches!(refusal, Refusal::Older { .. } | Refusal::Ahead { .. });
-                // What the device refuses now it may not refuse later.
-                self.heals = error.downcast_ref().is_some_and(heals) || error.is::<GuardIo>();
+                // An I/O error may be transient.
+                self.recoverable = error.downcast_ref().is_some_and(recoverable) || error.is::<GuardIo>();
                 let contradicts = |refusal: &Refusal| {
                     matches!(refusal, Refusal::Contradiction { .. } | Refusal::OtherChain { .. })
                 };
@@ -197,8 +199,8 @@ impl Signer {
             return Err(SignError::Invalid(format!("the header of block {hash} has another hash")));
         }
         if self.refusal.is_some() && height > self.progress.last_block {
-            // After a crash the store may have been behind what its log holds. This block is
-            // committed, so it has caught up this far.
+            // After a crash, the store may have lagged its log during the last check. This block is
+            // committed, so the store has now reached its height.
             self.check(&Progress { last_block: height, ..self.progress })?;
         }
         let mut late = None;
@@ -215,7 +217,8 @@ impl Signer {
         }
         let signature = self.sign(&header.encode())?;
         fail::fail_point!("signer.before_audit");
-        // A signature that is not in the record does not leave; asked again it is made again.
+        // A signature is released only after it is in the audit log. If this write fails, a retry signs
+        // again.
         self.record(Event::Signed { height, hash, term: grant.term })?;
         fail::fail_point!("signer.after_audit");
         if let Some(record) = late {
@@ -241,9 +244,9 @@ impl Signer {
     fn note_signed(&mut self, signed: &SignedHeader, last_block: Height) -> Result<(), SignError> {
         let (height, hash) = (signed.header.height, signed.header.hash());
         self.expect_own_signature(signed)?;
-        if self.refusal.is_some() && self.heals {
-            // The chain goes up to this header at least, and whoever signed it was not this member
-            // alone: being behind is no sign of an old copy.
+        if self.refusal.is_some() && self.recoverable {
+            // The chain reaches at least this header. Another member may have signed it, so a lagging guard
+            // does not indicate an old copy.
             let last_block = self.progress.last_block.max(height).max(last_block);
             self.check(&Progress { last_block, last_signed: None })?;
         }
@@ -254,8 +257,10 @@ impl Signer {
         Ok(())
     }
 
-    /// No second header of a height can come of it: the guard has let the one above through, or a committed one
-    /// above that, and each stands on one parent.
+    /// Signs a header below the guard again, given its signed child.
+    ///
+    /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, and it
+    /// names exactly one parent.
     fn sign_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Bytes, SignError> {
         let (height, hash) = (header.height, header.hash());
         self.expect_own(header)?;
@@ -285,8 +290,8 @@ impl Signer {
         if header.data_hash != block.commitment().0.as_slice() {
             return Err(SignError::Invalid(format!("the data does not match header {}", block.hash())));
         }
-        let told = data.metadata.as_ref().map(|said| (said.chain_id.as_str(), said.height, said.time));
-        if told != Some((header.chain_id.as_str(), header.height, header.time)) {
+        let actual = data.metadata.as_ref().map(|metadata_fields| (metadata_fields.chain_id.as_str(), metadata_fields.height, metadata_fields.time));
+        if actual != Some((header.chain_id.as_str(), header.height, header.time)) {
             return Err(SignError::Invalid(format!("the metadata does not match header {}", block.hash())));
         }
         self.expect_guarded(block.height(), block.hash())?;
@@ -318,8 +323,11 @@ impl Signer {
         Ok(())
     }
 
-    /// Of heights below its own the guard keeps no hash. An envelope proves its header by the signature
-    /// of this key; data are asked for only where such a header is committed, and must be what it says.
+    /// Checks that a header is not above the guard and does not conflict with the guarded header.
+    ///
+    /// The guard stores no hashes for lower heights, so the callers rely on other evidence. An envelope
+    /// contains this key's signature of its header. Data is submitted only for committed headers, and must
+    /// match its header.
     fn expect_guarded(&mut self, height: Height, hash: Hash) -> Result<(), SignError> {
         let guard = self.guard()?.record();
         if height > guard.height {
@@ -339,8 +347,8 @@ impl Signer {
         Ok(signature)
     }
 
-    /// As everybody else will check it, and that its nonce is one: a key that fails there gives itself away
-    /// with the signature.
+    /// Verifies a signature as other nodes will, and also rejects a weak nonce point. A signature with a
+    /// faulty nonce would leak the private key.
     fn verifies(&self, payload: &[u8], signature: &[u8]) -> bool {
         signature.first_chunk().is_some_and(is_sound)
             && self.verifier.as_ref().is_some_and(|key| key.verify(payload, signature).is_ok())
@@ -351,7 +359,8 @@ impl Signer {
         self.parts.audit.record(&line).map_err(|error| SignError::Guard(error.to_string()))
     }
 
-    /// Passes an answer on; a refusal is counted, logged and recorded.
+    /// Updates the signer's health from a result and returns the result. A refusal is counted, logged and
+    /// written to the audit log.
     fn answer<T>(
         &mut self,
         what: &'static str,
@@ -369,7 +378,8 @@ impl Signer {
             self.last_refused = None;
             return answer;
         };
-        // A new leader's DA submitter may ask before the executor had the guard compared.
+        // This is expected on a new leader, whose DA submitter may request a signature before the executor
+        // has updated the guard.
         if matches!(reason, SignError::NotFollowed { .. }) {
             return answer;
         }
@@ -396,7 +406,7 @@ impl Signer {
     }
 }
 
-/// Whether this is a point of the curve that does not have one of the few small orders.
+/// Returns whether the bytes encode a curve point that does not have small order.
 fn is_sound(point: &[u8; 32]) -> bool {
     VerifyingKey::from_bytes(point).is_ok_and(|point| !point.is_weak())
 }

@@ -1,8 +1,10 @@
-//! Who may use a file that holds a secret, and what to do when too many can.
+//! Decides whether the owner and permissions of a secret file are acceptable, and suggests a fix if not.
 //!
-//! The usual case is a file of this user with mode 0600. Platforms make others: systemd hands out credentials as
-//! root:root 0440, Kubernetes adds an `fsGroup` to every file of a volume at each mount, and mounts Secrets that
-//! belong to root.
+//! Normally the file belongs to this user and has mode 0600. Some platforms require other permissions:
+//!
+//! - systemd provides credentials as root:root with mode 0440.
+//! - Kubernetes gives the `fsGroup` access to every file of a volume on each mount.
+//! - Kubernetes mounts Secrets as files owned by root.
 
 use std::fs::{File, Metadata, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -12,30 +14,30 @@ use std::path::Path;
 use rustix::fs::{StatFs, StatVfs, StatVfsMountFlags};
 use rustix::process::{getegid, geteuid, getgroups};
 
-/// The type of a tmpfs, as `statfs` has it.
+/// The `statfs` file system type of tmpfs.
 const TMPFS: i64 = 0x0102_1994;
 
-/// What the kernel knows about a file.
+/// The ownership, permissions and mount properties of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Facts {
-    /// Its permission bits.
+    /// The permission bits.
     pub mode: u32,
-    /// The user id of its owner.
+    /// The owner's user id.
     pub owner: u32,
-    /// Its group id.
+    /// The group id.
     pub group: u32,
-    /// It is mounted read-only: nobody can change its mode here.
+    /// Whether the file is on a read-only mount, where its mode cannot be changed.
     pub read_only: bool,
     pub in_memory: bool,
 }
 
 impl Facts {
-    /// Those of an open file.
+    /// Collects the properties of an open file.
     pub(super) fn of(file: &File, metadata: &Metadata) -> Self {
         Self::new(metadata, rustix::fs::fstatvfs(file).ok(), rustix::fs::fstatfs(file).ok())
     }
 
-    /// Those of a file that cannot be opened.
+    /// Collects the properties by path, for a file that cannot be opened.
     pub(super) fn at(path: &Path, metadata: &Metadata) -> Self {
         Self::new(metadata, rustix::fs::statvfs(path).ok(), rustix::fs::statfs(path).ok())
     }
@@ -51,12 +53,12 @@ impl Facts {
     }
 }
 
-/// As whom this process runs.
+/// The user and groups of this process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// Its effective user id.
+    /// The effective user id.
     pub user: u32,
-    /// Its effective group and its supplementary ones.
+    /// The effective and supplementary group ids.
     pub groups: Vec<u32>,
 }
 
@@ -68,26 +70,26 @@ impl Process {
     }
 }
 
-/// What to do with a file that should be private.
+/// The result of checking a secret file's permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Read it.
+    /// The file is safe to read.
     Private,
-    /// It belongs to this user and its group may use it: take that away from the group, then read it.
+    /// This user owns the file, but its group has access. Remove that access, then read the file.
     Narrow,
-    /// Others may read or write it.
+    /// Other users can read or write the file.
     Open,
-    /// It belongs to another user.
+    /// The file belongs to another user.
     Foreign,
 }
 
-/// Judges a file that should be private.
+/// Checks the owner and permissions of a secret file.
 #[must_use]
 pub fn judge(file: &Facts, process: &Process) -> Verdict {
     let Facts { mode, owner, group, .. } = *file;
     let is_own = owner == process.user;
     let is_member = process.groups.contains(&group);
-    // Root is everywhere a member; that says nothing about a file.
+    // Root can read any file, so its group membership does not show that the file was shared with it.
     let is_shared_with_us = is_member && process.user != 0;
     if is_mounted_secret(file) {
         return Verdict::Private;
@@ -96,10 +98,11 @@ pub fn judge(file: &Facts, process: &Process) -> Verdict {
         return Verdict::Open;
     }
     if mode & 0o070 == 0 {
-        // What root gives out root could read anyway.
+        // Root is an acceptable owner, because root can read the secret anyway.
         return if is_own || owner == 0 { Verdict::Private } else { Verdict::Foreign };
     }
-    // An access list for one user shows as the bits of root's own group: a credential of systemd.
+    // systemd grants access to a credential with an ACL entry, which appears as read permission for the root
+    // group.
     let is_credential = owner == 0 && group == 0 && mode & 0o037 == 0;
     match (is_own, owner) {
         (true, _) if is_member => Verdict::Narrow,
@@ -111,18 +114,21 @@ pub fn judge(file: &Facts, process: &Process) -> Verdict {
     }
 }
 
-/// Whether a container platform has mounted it for this container alone: a Secret of Kubernetes (mode 0644 unless its
-/// volume says another one) or of Docker (0444) belongs to root and is in memory behind a read-only mount.
+/// Returns whether the file is a secret that a container platform mounted for this container only.
+///
+/// Such a file belongs to root and is on a read-only tmpfs. Its default mode is 0644 in Kubernetes and 0444
+/// in Docker.
 const fn is_mounted_secret(file: &Facts) -> bool {
     file.owner == 0 && file.read_only && file.in_memory && file.mode & 0o022 == 0
 }
 
-/// Takes a file away from its group. Returns whether that was possible.
+/// Removes the group's access to a file. Returns whether the change succeeded.
 pub(super) fn narrow(file: &File, facts: &Facts) -> bool {
     file.set_permissions(Permissions::from_mode(facts.mode & 0o700)).is_ok()
 }
 
-/// How a file becomes one that this user can read and no other: a command, or a setting where it is mounted from.
+/// Returns advice for making the file private to this user: a shell command, or a volume setting if the mount
+/// is read-only.
 pub(super) fn remedy(path: &Path, file: &Facts, process: &Process) -> String {
     let (path, user) = (path.display(), process.user);
     match file.owner == user {

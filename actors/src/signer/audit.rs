@@ -1,9 +1,11 @@
-//! The record of everything that was signed or refused, one JSON object per line.
+//! The signer's audit log of signed headers, refusals and key operations, with one JSON object per line.
 //!
-//! Over the records of all runs and members there is at most one header hash per height
-//! (hazard I1). A line is written before the signature leaves; it survives the end of the
-//! process, and the guard, not this file, is what survives a power cut. A file that has grown is
-//! put aside; it may also be moved away between runs, or copied and truncated at any time.
+//! Across the logs of all runs and members, at most one header is signed per height (hazard I1). Each line is
+//! written before its signature is released. A line survives a process crash, but only the guard is
+//! guaranteed to survive a power loss.
+//!
+//! The file is rotated when it grows large. An operator may also move it between runs, or copy and truncate
+//! it at any time.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -17,18 +19,18 @@ use crate::record_file::{RecordFile, Rotation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
-    /// When; RFC 3339 in the file.
+    /// The time of the event, written in RFC 3339 format.
     #[serde(with = "rfc3339")]
     pub time: Timestamp,
     #[serde(flatten)]
     pub event: Event,
 }
 
-/// What happened to the key or its guard.
+/// An event that concerns the key or its guard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// The header was signed.
+    /// A header was signed.
     Signed {
         height: Height,
         #[serde(with = "hex_hash")]
@@ -42,46 +44,46 @@ pub enum Event {
         #[serde(with = "hex_hash")]
         hash: Hash,
     },
-    /// Something was not signed. The same refusal in a row is written once.
+    /// A request was refused. Consecutive identical refusals are written once.
     Refused {
-        /// What was asked for: `header`, `again`, `envelope`, `data`, `note`.
+        /// The kind of request: `header`, `again`, `envelope`, `data` or `note`.
         what: String,
         height: Height,
         /// The header's hash.
         #[serde(with = "hex_hash")]
         hash: Hash,
-        /// Why not.
+        /// The reason for the refusal.
         reason: String,
     },
-    /// A signature made elsewhere moved the guard.
+    /// The guard advanced to a header that another member signed.
     Noted {
         height: Height,
         /// The header's hash.
         #[serde(with = "hex_hash")]
         hash: Hash,
     },
-    /// A chain without blocks got its guard.
+    /// The guard was created for a chain without blocks.
     GuardCreated {
         /// The height below the first block.
         height: Height,
     },
     /// An operator set the guard.
     GuardSet {
-        /// The height it holds now.
+        /// The new guarded height.
         height: Height,
-        /// The hash it holds now.
+        /// The new guarded hash.
         #[serde(with = "hex_hash")]
         hash: Hash,
-        /// What was there before.
+        /// Description of the previous guard.
         before: String,
     },
-    /// An operator put a key in place.
+    /// An operator imported a key.
     KeyImported {
         /// The key's address.
         #[serde(with = "hex_hash")]
         address: Hash,
     },
-    /// An operator took the key out.
+    /// An operator exported the key.
     KeyExported {
         /// The key's address.
         #[serde(with = "hex_hash")]
@@ -120,45 +122,43 @@ pub(crate) mod rfc3339 {
     }
 }
 
-/// The record was not written or read.
+/// Failure to read or write the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("audit log {}: {reason}", path.display())]
 pub struct AuditIo {
-    /// The file.
     pub path: PathBuf,
-    /// Why not.
     pub reason: String,
 }
 
-/// Where lines go.
+/// A destination for audit log lines.
 pub trait Audit: Send + 'static {
-    /// Writes a line. It survives the end of the process when this returns.
+    /// Writes a line. Once this returns, the line survives a process crash.
     ///
     /// # Errors
     ///
-    /// `AuditIo`; then no signature leaves.
+    /// Returns an error if the line cannot be written. The signature must not be released in that case.
     fn record(&mut self, line: &Line) -> Result<(), AuditIo>;
 }
 
-/// Lines at the end of a file.
+/// An audit log that appends to a file.
 #[derive(Debug)]
 pub struct FileAudit(RecordFile);
 
 impl FileAudit {
-    /// Opens the file, or makes it (mode 0600). It only grows.
+    /// Opens the file without rotation, creating it with mode 0600 if necessary.
     ///
     /// # Errors
     ///
-    /// `AuditIo` when the system refuses.
+    /// Returns an error if the file cannot be opened or created.
     pub fn open(path: &Path) -> Result<Self, AuditIo> {
         Self::open_rotating(path, Rotation::NEVER)
     }
 
-    /// As `open`; the file is put aside when it has grown.
+    /// Opens the file like `open`, but rotates it when it grows large.
     ///
     /// # Errors
     ///
-    /// `AuditIo` when the system refuses.
+    /// Returns an error if the file cannot be opened or created.
     pub fn open_rotating(path: &Path, rotation: Rotation) -> Result<Self, AuditIo> {
         RecordFile::open(path, rotation).map(Self).map_err(|error| failure(path, &error))
     }
@@ -177,12 +177,12 @@ impl Audit for FileAudit {
     }
 }
 
-/// Reads the lines of a file; none when there is no file. What is not a line, for example one
-/// that was cut off, is counted and left out.
+/// Reads an audit log. Returns the valid lines and the number of invalid ones, such as truncated lines. A
+/// missing file counts as empty.
 ///
 /// # Errors
 ///
-/// `AuditIo` when the file cannot be read.
+/// Returns an error if the file cannot be read.
 pub fn read(path: &Path) -> Result<(Vec<Line>, usize), AuditIo> {
     let file = match File::open(path) {
         Ok(file) => file,
@@ -201,18 +201,18 @@ pub fn read(path: &Path) -> Result<(Vec<Line>, usize), AuditIo> {
     Ok((lines, unreadable))
 }
 
-/// Lines in memory: for tests. Clones share them.
+/// An in-memory audit log for tests. Clones share the same lines.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryAudit(Arc<Mutex<Vec<Line>>>);
 
 impl MemoryAudit {
-    /// What was recorded so far.
+    /// Returns all recorded lines.
     #[must_use]
     pub fn lines(&self) -> Vec<Line> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Every line after the first so many.
+    /// Returns the lines after the first `seen` lines.
     #[must_use]
     pub fn since(&self, seen: usize) -> Vec<Line> {
         let lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);

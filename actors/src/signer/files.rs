@@ -1,4 +1,4 @@
-//! Small private files: read only when nobody else can, written whole or not at all.
+//! Reads and writes small secret files. Reads check the permissions, and writes are atomic.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -9,35 +9,31 @@ use zeroize::Zeroizing;
 
 use super::access::{self, Facts, Process, Verdict};
 
-/// Why a file was not read or written.
+/// Failure to read or write a file.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// There is no such file.
+    /// The file does not exist.
     #[error("{} does not exist", path.display())]
     Missing {
-        /// The file.
         path: PathBuf,
     },
-    /// There is a file already, and it is not to be replaced.
+    /// The file already exists and must not be replaced.
     #[error("{} already exists; to overwrite it, use --force", path.display())]
     Exists {
-        /// The file.
         path: PathBuf,
     },
-    /// It is a directory or a device.
+    /// The path is not a regular file.
     #[error("{} is not a file", path.display())]
     NotAFile {
-        /// What is there.
         path: PathBuf,
     },
-    /// Others may read or write the file.
+    /// Other users can read or write the file.
     #[error("{} contains a secret, and other users can access it (mode {mode:04o}); {remedy}", path.display())]
     Permissions {
-        /// The file.
         path: PathBuf,
-        /// Its permission bits.
+        /// The file's permission bits.
         mode: u32,
-        /// What helps.
+        /// Advice for the operator.
         remedy: String,
     },
     /// The file belongs to another user, or only another user can read it.
@@ -46,33 +42,29 @@ pub enum FileError {
         path.display()
     )]
     Owner {
-        /// The file.
         path: PathBuf,
-        /// Its permission bits.
+        /// The file's permission bits.
         mode: u32,
         /// The owner's user id.
         owner: u32,
-        /// This process' user id.
+        /// The user id of this process.
         user: u32,
-        /// What helps.
+        /// Advice for the operator.
         remedy: String,
     },
-    /// The file is larger than anything it could rightly hold.
+    /// The file exceeds the size limit for its content.
     #[error("{} is larger than {limit} bytes", path.display())]
     TooLarge {
-        /// The file.
         path: PathBuf,
-        /// The most that is read.
+        /// The size limit in bytes.
         limit: u64,
     },
-    /// The system refuses.
+    /// An operating system call failed.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The reason.
         source: std::io::Error,
     },
 }
@@ -87,35 +79,36 @@ impl FileError {
     }
 }
 
-/// What happens to a file that is there already.
+/// The behaviour of a write if the file already exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overwrite {
-    /// It stays and the write is refused.
+    /// Keep the existing file and fail.
     Refuse,
-    /// It is replaced, atomically.
+    /// Replace the existing file atomically.
     Replace,
 }
 
-/// Reads a file that only its owner can read. The buffer is wiped when it is dropped.
+/// Reads a secret file after checking its permissions. The returned buffer is zeroed on drop.
 ///
-/// Links are followed; the checks are made on what is read, not on its name. A file of this user that its group can
-/// use as well is taken away from the group: an `fsGroup` of Kubernetes adds that at each mount.
+/// Symbolic links are followed, and the checks apply to the opened file. If this user owns the file and its
+/// group has access, the group's access is removed. Kubernetes adds such access on every mount of a volume
+/// with an `fsGroup`.
 ///
 /// # Errors
 ///
-/// `FileError` when the file is missing, readable or writable by others, owned by another
-/// user than this process' or root, or longer than `limit` bytes.
+/// Returns an error if the file is missing, is accessible to other users, belongs to a user other than this
+/// one or root, or is longer than `limit` bytes.
 pub fn read_private(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let file = open(path)?;
     check_private(path, &file)?;
     read_limited(path, file, limit)
 }
 
-/// Reads a file that may be read by anybody.
+/// Reads a file without checking its permissions.
 ///
 /// # Errors
 ///
-/// `FileError` when the file is missing or longer than `limit` bytes.
+/// Returns an error if the file is missing or longer than `limit` bytes.
 pub fn read_public(path: &Path, limit: u64) -> Result<Vec<u8>, FileError> {
     read_limited(path, open(path)?, limit).map(|mut bytes| std::mem::take(&mut *bytes))
 }
@@ -131,7 +124,8 @@ fn open(path: &Path) -> Result<File, FileError> {
     File::open(path).map_err(refused)
 }
 
-/// The text of a file as UTF-8 without a byte-order mark. Editors and shells of Windows write both the mark and UTF-16.
+/// Converts text with a byte-order mark to UTF-8 without the mark. Windows editors and shells often write
+/// such files, in UTF-8 or UTF-16.
 #[must_use]
 pub fn utf8(bytes: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
     let text = match &bytes[..] {
@@ -150,7 +144,7 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
 }
 
 fn read_limited(path: &Path, file: File, limit: u64) -> Result<Zeroizing<Vec<u8>>, FileError> {
-    // Room for everything at once: a vector that grows leaves copies of a secret behind.
+    // Allocate the full size up front, because a growing vector leaves copies of the secret in memory.
     let length = file.metadata().map_or(0, |metadata| metadata.len()).min(limit);
     let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(length).unwrap_or(0) + 1));
     let mut bounded = file.take(limit + 1);
@@ -170,7 +164,8 @@ fn check_private(path: &Path, file: &File) -> Result<(), FileError> {
     match access::judge(&facts, &process) {
         Verdict::Private => Ok(()),
         Verdict::Narrow => {
-            // Where it is not possible the platform wants it so, and the group is this process' own.
+            // Continue even if the mode cannot be changed. The platform then enforces this mode, and this
+            // process belongs to the group.
             let done = access::narrow(file, &facts);
             info!(path = %path.display(), mode = format!("{:04o}", facts.mode), done, "removing the group's access to a secret");
             Ok(())
@@ -189,8 +184,8 @@ fn owner_error(path: &Path, facts: &Facts, process: &Process) -> FileError {
     FileError::Owner { path: path.to_path_buf(), mode, owner, user: process.user, remedy }
 }
 
-/// Takes a file that this process has made away from its group, as `read_private` does.
-pub(super) fn close_to_group(path: &Path, file: &File) {
+/// Removes the group's access to a file that this user owns, as `read_private` does.
+pub(super) fn remove_group_access(path: &Path, file: &File) {
     let Ok(metadata) = file.metadata() else { return };
     let facts = Facts::of(file, &metadata);
     if access::judge(&facts, &Process::this()) == Verdict::Narrow {
@@ -199,13 +194,13 @@ pub(super) fn close_to_group(path: &Path, file: &File) {
     }
 }
 
-/// Writes a file with mode 0600, whole or not at all; missing directories are made (0700).
-/// Durable when it returns, its name included.
+/// Atomically writes a file with mode 0600, and creates missing directories with mode 0700. The content and
+/// the file name are durable on return.
 ///
 /// # Errors
 ///
-/// `FileError` when the file exists and must stay, or the system refuses. Then what was
-/// there before is untouched.
+/// Returns an error if the file exists and must not be replaced, or an I/O operation fails. An existing file
+/// is never left partly overwritten.
 pub fn write_private(path: &Path, bytes: &[u8], overwrite: Overwrite) -> Result<(), FileError> {
     let directory = parent(path);
     create_directory(directory)?;
@@ -225,7 +220,7 @@ pub fn write_private(path: &Path, bytes: &[u8], overwrite: Overwrite) -> Result<
     sync_directory(directory)
 }
 
-/// The directory a file is in.
+/// Returns the directory that contains `path`.
 pub(super) fn parent(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -233,11 +228,11 @@ pub(super) fn parent(path: &Path) -> &Path {
     }
 }
 
-/// Makes a directory that only its owner can enter, with everything above it.
+/// Creates a directory and its missing parents with mode 0700.
 ///
 /// # Errors
 ///
-/// `FileError` when the system refuses.
+/// Returns an error if a directory cannot be created.
 pub fn create_directory(directory: &Path) -> Result<(), FileError> {
     use std::os::unix::fs::DirBuilderExt;
     std::fs::DirBuilder::new()
@@ -247,7 +242,7 @@ pub fn create_directory(directory: &Path) -> Result<(), FileError> {
         .map_err(|source| FileError::io("create the directory", directory, source))
 }
 
-/// Makes the names in a directory durable.
+/// Makes a directory's entries durable.
 pub(super) fn sync_directory(directory: &Path) -> Result<(), FileError> {
     File::open(directory)
         .and_then(|directory| directory.sync_all())
@@ -290,7 +285,7 @@ mod tests {
         assert_eq!(*read_private(&path, 10).unwrap(), b"abc");
     }
 
-    /// The kubelet adds the `fsGroup` to all files of a volume at each mount.
+    /// On every mount, the kubelet gives the `fsGroup` access to all files of a volume.
     #[test]
     fn an_own_file_is_read_and_closed_to_its_group() {
         let home = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
-//! The double-sign guard: which header may be signed (P2, hazards I1, A14, A15).
+//! The double-sign guard, which decides whether a header may be signed (P2, hazards I1, A14, A15).
 //!
-//! It holds the last header the key was about to sign, and is on disk before the signature
-//! exists. It decides; the signer writes and signs.
+//! The guard holds the last header that the key was authorised to sign, and is durable before that signature
+//! exists. This module only makes decisions. The signer actor writes the guard and signs.
 
 use std::fmt;
 
@@ -12,69 +12,69 @@ use bytes::Bytes;
 
 use super::slot::{self, ChainId, MAX_CHAIN_ID, Record, Slots, Verdict};
 
-/// The guard's place was not read or written.
+/// Failure to read or write the guard's storage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct GuardIo(pub String);
 
-/// Where the two slots are kept.
+/// Storage for the guard's two slots.
 pub trait GuardStore: Send + 'static {
-    /// What is there.
+    /// Reads both slots.
     ///
     /// # Errors
     ///
-    /// `GuardIo` when it cannot be read.
+    /// Returns an error if the storage cannot be read.
     fn read(&mut self) -> Result<Slots, GuardIo>;
 
-    /// Overwrites one slot (0 or 1). Durable after `sync`; a crash before that leaves any part of it.
+    /// Overwrites slot 0 or 1. The write is durable only after `sync`, and an earlier crash may tear it.
     ///
     /// # Errors
     ///
-    /// `GuardIo` when there is no guard or the device fails; then nothing may be signed.
+    /// Returns an error if the guard does not exist or the device fails. Nothing may be signed in that case.
     fn write(&mut self, slot: usize, bytes: &[u8]) -> Result<(), GuardIo>;
 
-    /// Makes what was written durable.
+    /// Makes earlier writes durable.
     ///
     /// # Errors
     ///
-    /// `GuardIo` when there is no guard or the device fails; then nothing may be signed.
+    /// Returns an error if the guard does not exist or the device fails. Nothing may be signed in that case.
     fn sync(&mut self) -> Result<(), GuardIo>;
 
-    /// Puts a new guard in place of what is there: slot 0 with these bytes, slot 1 empty.
-    /// Whole or not at all, and durable when it returns.
+    /// Atomically creates or replaces the guard, with these bytes in slot 0 and an empty slot 1. The new
+    /// guard is durable on return.
     ///
     /// # Errors
     ///
-    /// `GuardIo` when the device fails; then what was there before is untouched.
+    /// Returns an error if the device fails. An existing guard is never left partly overwritten.
     fn create(&mut self, slot: &[u8]) -> Result<(), GuardIo>;
 
-    /// Where it is, for messages.
+    /// Returns the guard's location, for log lines and errors.
     fn place(&self) -> String;
 }
 
-/// What this node knows of the chain, to compare the guard with.
+/// The chain state that the guard is checked against.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The highest block this node holds, in the log or applied; zero before the first.
+    /// The highest block in this node's log or store, or zero if there is none.
     pub last_block: Height,
-    /// The highest block whose signature this member must have made itself: as the only voter the
-    /// last one in the log, among others none.
+    /// The highest block that this node must have signed itself. For a sole voter, this is the last signed
+    /// block in the log. With other voters, it is `None`.
     pub last_signed: Option<(Height, Hash)>,
 }
 
-/// Why a guard cannot be relied on. Each says what an operator does about it.
+/// The reason why a guard cannot be trusted. The messages include advice for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// No guard, but a chain.
+    /// The guard is missing, although the chain has blocks.
     #[error("there is no guard, but the chain has blocks up to height {0}; {RESOLVE}")]
     Missing(Height),
-    /// The guard cannot be read or is not whole.
+    /// The guard is unreadable or corrupt.
     #[error("the guard is damaged ({0}); {RESOLVE}")]
     Damaged(String),
-    /// A newer program wrote it.
+    /// A newer version of Baton wrote the guard.
     #[error("the guard has format version {0}, this version of baton supports 1; run the newer version")]
     Newer(u32),
-    /// It is for another chain.
+    /// The guard belongs to another chain.
     #[error(
         "the guard is for chain {guarded}, but this node runs chain {chain}; a key signs for one chain only: \
          use the home directory of this chain, or another key"
@@ -85,42 +85,42 @@ pub enum Refusal {
         /// The node's chain.
         chain: Named,
     },
-    /// The log holds newer signatures of this key.
+    /// The log contains signatures of this node above the guarded height.
     #[error(
         "the guard is at height {guarded}, but this node has signed up to height {signed}: \
          the guard is an old copy; {RESOLVE}"
     )]
     Older {
-        /// Where the guard is.
+        /// The guarded height.
         guarded: Height,
-        /// Where the log is.
+        /// Height of the last signature in the log.
         signed: Height,
     },
-    /// The guard holds another header than the log.
+    /// The guard and the log contain different headers at the same height.
     #[error(
         "the guard holds {guarded} at height {height}, but the log has a signature of {signed}: \
          two headers of one height; stop every node that has this key and find out which chain is right"
     )]
     Contradiction {
-        /// The height of both.
+        /// The height of both headers.
         height: Height,
         /// The guard's header.
         guarded: Hash,
         /// The log's header.
         signed: Hash,
     },
-    /// The store lacks what was signed.
+    /// The store lacks blocks that were already signed.
     #[error(
         "the guard is at height {guarded}, but the store ends at height {last_block}: the store is an old \
          copy or was emptied; restore the newer store, or let the node catch up from its cluster; {RESOLVE}"
     )]
     Ahead {
-        /// Where the guard is.
+        /// The guarded height.
         guarded: Height,
-        /// Where the store ends.
+        /// Height of the last block in the store.
         last_block: Height,
     },
-    /// The name does not fit into a slot.
+    /// The chain id does not fit into a slot.
     #[error("the chain id has {0} bytes, at most {MAX_CHAIN_ID} fit into a guard")]
     LongChainId(usize),
 }
@@ -128,7 +128,7 @@ pub enum Refusal {
 const RESOLVE: &str = "once it is certain that no other node uses this key and that the store holds the \
                        newest blocks, stop the node and run `baton keys guard-from-committed`";
 
-/// A chain in a message.
+/// Formats a chain's name and genesis hash for error messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named(ChainId);
 
@@ -138,42 +138,42 @@ impl fmt::Display for Named {
     }
 }
 
-/// What to do with a header.
+/// The guard's decision on a request to sign a header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Write this record, tell the guard with `written`, and only then sign.
+    /// Write this record to disk and call `Guard::written` before signing.
     Guard(Box<Record>),
-    /// The guard holds this header already, but not its signature: sign (again).
+    /// Sign without a write. The guard already holds this header, but not its signature.
     Sign,
-    /// The signature of this header.
+    /// Return this existing signature.
     AlreadySigned(Bytes),
     /// Do not sign.
     Refuse(SignError),
 }
 
-/// The last header the key was about to sign.
+/// The guard's state in memory: the last header that the key was authorised to sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guard {
     record: Record,
-    /// The newest term that was granted; at least the record's.
+    /// The highest term of any grant so far. Never lower than the record's term.
     seen: Term,
 }
 
 impl Guard {
-    /// The guard of a chain on which nothing was signed.
+    /// Creates the guard for a chain on which nothing has been signed.
     ///
     /// # Errors
     ///
-    /// `LongChainId`.
+    /// Returns `LongChainId` if the chain id does not fit into a slot.
     pub fn new(chain: &ChainId, initial_height: Height) -> Result<Self, Refusal> {
         Self::at(chain, initial_height.previous(), Hash::default(), Term(0))
     }
 
-    /// The guard of a chain on which the key signed up to this header.
+    /// Creates the guard for a chain that has been signed up to this header.
     ///
     /// # Errors
     ///
-    /// `LongChainId`.
+    /// Returns `LongChainId` if the chain id does not fit into a slot.
     pub fn at(chain: &ChainId, height: Height, hash: Hash, term: Term) -> Result<Self, Refusal> {
         if chain.name.len() > MAX_CHAIN_ID {
             return Err(Refusal::LongChainId(chain.name.len()));
@@ -182,11 +182,11 @@ impl Guard {
         Ok(Self { record, seen: term })
     }
 
-    /// The guard that the slots hold; `None` when there is none.
+    /// Loads the guard from its slots. Returns `None` if the guard does not exist.
     ///
     /// # Errors
     ///
-    /// `Refusal` when they are damaged, of a newer version, or of another chain.
+    /// Returns an error if the slots are damaged, have a newer format version, or belong to another chain.
     pub fn open(slots: &Slots, chain: &ChainId) -> Result<Option<Self>, Refusal> {
         let record = match slot::judge(slots) {
             Verdict::Missing => return Ok(None),
@@ -211,12 +211,14 @@ impl Guard {
         Ok(Some(Self { record, seen }))
     }
 
-    /// Compares the guard with what the node knows. It may be behind the last block by the
-    /// unsigned tail, but not behind a signature, and it is never ahead of the blocks (P2).
+    /// Checks the guard against the chain (P2).
+    ///
+    /// The guard may lag the last block, because the newest blocks may be unsigned. It must not lag this
+    /// node's own signatures, and must not be ahead of the last block.
     ///
     /// # Errors
     ///
-    /// `Refusal` when the guard or the store is an old copy.
+    /// Returns an error if the guard or the store is an old copy, or if they contain conflicting headers.
     pub fn check(&self, progress: &Progress) -> Result<(), Refusal> {
         let guarded = self.record.height;
         if let Some((signed, hash)) = progress.last_signed {
@@ -234,22 +236,22 @@ impl Guard {
         Ok(())
     }
 
-    /// What is in the slot, or goes into slot 0 of a new guard.
+    /// Returns the current record. For a new guard, this is the record to write to slot 0.
     #[must_use]
     pub const fn record(&self) -> &Record {
         &self.record
     }
 
-    /// The last guarded header; `None` when nothing was signed.
+    /// Returns the height and hash of the guarded header, or `None` if nothing has been signed.
     #[must_use]
     pub fn guarded(&self) -> Option<(Height, Hash)> {
         (self.record.hash != Hash::default()).then_some((self.record.height, self.record.hash))
     }
 
-    /// Decides about a header.
+    /// Decides whether a header may be signed.
     ///
-    /// Once per height, one after the other, each on top of the one before, and never for a
-    /// term that is over.
+    /// Only one header is signed per height. Heights must be consecutive, and each header must extend the
+    /// guarded one. A grant from an outdated term is refused.
     #[must_use]
     pub fn authorize(&mut self, grant: Grant, height: Height, hash: Hash, parent: &[u8]) -> Decision {
         let (guarded, seen) = (self.record.height, self.seen);
@@ -287,11 +289,12 @@ impl Guard {
         Decision::Guard(Box::new(self.next(height, hash, grant.term, None)))
     }
 
-    /// Decides about a header that carries a signature of this key, which was checked.
+    /// Returns the record that advances the guard to an already signed header, or `None` if the guard has
+    /// reached that height. The caller must have verified the signature.
     ///
     /// # Errors
     ///
-    /// `DoubleSign` when the guard holds another header at that height.
+    /// Returns `DoubleSign` if the guard holds a different header at that height.
     pub fn note(&self, height: Height, hash: Hash, signature: &Bytes) -> Result<Option<Record>, SignError> {
         let guarded = self.record.height;
         if height == guarded && hash != self.record.hash {
@@ -307,14 +310,15 @@ impl Guard {
         Record { sequence, chain: self.record.chain.clone(), height, hash, term, signature }
     }
 
-    /// The record is on disk: it rules from here on.
+    /// Makes `record` the current record. It must already be durable.
     pub fn written(&mut self, record: Record) {
         self.record = record;
     }
 
-    /// The guarded header was signed. Kept in memory, so that the same question gets the same
-    /// bytes; not written, because a write that is not synced could tear both slots, and the
-    /// key gives the same signature again.
+    /// Caches the signature of the guarded header, so that a repeated request returns the same bytes.
+    ///
+    /// The signature is not written to disk, because an extra unsynced write could leave both slots torn
+    /// after a crash. Signing is deterministic, so the key can produce it again.
     pub fn signed(&mut self, signature: Bytes) {
         self.record.signature = Some(signature);
     }

@@ -1,4 +1,4 @@
-//! The guard as a small file beside the key.
+//! Stores the guard in a small file next to the key.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
@@ -8,32 +8,32 @@ use super::files::{self, Overwrite};
 use super::guard::{GuardIo, GuardStore};
 use super::slot::{SLOT_BYTES, Slots};
 
-/// Two slots at fixed offsets of one file, locked against other processes.
+/// A guard file with two slots at fixed offsets, locked against other processes.
 ///
-/// The room is taken when the file is made, so a full disk does not stop a write later.
+/// The space is allocated when the file is created, so later writes succeed even on a full disk.
 #[derive(Debug)]
 pub struct FileGuard {
     path: PathBuf,
     file: Option<File>,
-    // Held for as long as the guard is open. It has a file of its own, because the guard's
-    // own file is replaced when it is made anew.
+    // Locked while the guard is open. The lock is on a separate file, because recreating the guard replaces
+    // the guard file.
     lock: File,
 }
 
 impl Drop for FileGuard {
-    /// Closing alone would not do: a child process that is being started holds a copy of the
-    /// descriptor, and with it the lock, until it runs its own program.
+    /// Releases the lock explicitly. Closing the file is not enough, because a forked child process shares
+    /// the descriptor and its lock until it calls `exec`.
     fn drop(&mut self) {
         let _ = self.lock.unlock();
     }
 }
 
 impl FileGuard {
-    /// Opens the guard with this name, whether it is there or not, and locks it.
+    /// Locks the guard at `path`. The guard file need not exist yet.
     ///
     /// # Errors
     ///
-    /// `GuardIo` when another process has it open or the directory cannot be written.
+    /// Returns an error if another process holds the lock or the directory is not writable.
     pub fn open(path: &Path) -> Result<Self, GuardIo> {
         files::create_directory(files::parent(path)).map_err(|error| GuardIo(error.to_string()))?;
         let mut lock_path = path.as_os_str().to_owned();
@@ -49,17 +49,17 @@ impl FileGuard {
         }
     }
 
-    /// What is in a guard, without the lock: to look at one that is in use. A slot that is
-    /// being written may look torn.
+    /// Reads the slots without taking the lock, to inspect a guard that is in use. A slot that is being
+    /// written may appear torn.
     ///
     /// # Errors
     ///
-    /// `GuardIo` when the file cannot be read.
+    /// Returns an error if the file cannot be read.
     pub fn peek(path: &Path) -> Result<Slots, GuardIo> {
         let bytes = match files::read_public(path, 2 * SLOT_BYTES as u64) {
             Ok(bytes) => bytes,
             Err(files::FileError::Missing { .. }) => return Ok(Slots::Missing),
-            // Not a guard as it was made: neither part of it is to be trusted.
+            // An oversized file is not a valid guard, so treat both slots as damaged.
             Err(files::FileError::TooLarge { .. }) => vec![],
             Err(error) => return Err(GuardIo(error.to_string())),
         };
@@ -89,7 +89,7 @@ impl GuardStore for FileGuard {
         };
         match &self.file {
             None => return Ok(Slots::Missing),
-            Some(file) => files::close_to_group(&self.path, file),
+            Some(file) => files::remove_group_access(&self.path, file),
         }
         Self::peek(&self.path)
     }
@@ -112,7 +112,7 @@ impl GuardStore for FileGuard {
             return Err(GuardIo(format!("the guard {} is not open", self.path.display())));
         };
         fail::fail_point!("guard.before_sync");
-        // The size never changes, so the data is all there is to sync.
+        // The file size never changes, so syncing the data is enough.
         file.sync_data().map_err(|error| failure("sync", &self.path, &error))
     }
 

@@ -1,4 +1,4 @@
-//! The guard in memory, with a power switch: for simulations and tests.
+//! An in-memory guard store that simulates power loss, for simulations and tests.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,14 +6,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::guard::{GuardIo, GuardStore};
 use super::slot::{SLOT_BYTES, Slots};
 
-/// Asked at every effect; `false` turns the power off there.
+/// Hook called at each step of a write, with the step's name. Returning `false` cuts the power at that step.
 pub type Effects = Arc<dyn Fn(&'static str) -> bool + Send + Sync>;
 
-/// A guard that outlives the node it belongs to: clones share the disk.
+/// A simulated guard disk that survives node restarts. Clones share the same disk.
 ///
-/// The effects are `guard.write` (nothing has reached the disk), `guard.tear` (a part has) and
-/// `guard.written` (everything has, but nobody was told). What was written and not synced is lost
-/// with the power. After the power went off everything fails until `restart`.
+/// The power can be cut at three steps:
+///
+/// - `guard.write`: nothing has reached the disk.
+/// - `guard.tear`: a part of the slot has reached the disk.
+/// - `guard.written`: the slot is durable, but the caller receives an error.
+///
+/// A power cut discards unsynced writes. All operations then fail until `restart`.
 #[derive(Clone)]
 pub struct MemoryGuard {
     disk: Arc<Mutex<Disk>>,
@@ -22,7 +26,7 @@ pub struct MemoryGuard {
 
 struct Disk {
     slots: Option<[Vec<u8>; 2]>,
-    /// A slot that is written and not synced.
+    /// A slot that has been written but not synced.
     unsynced: Option<(usize, Vec<u8>)>,
     powered: bool,
     tear: usize,
@@ -42,14 +46,14 @@ impl Default for MemoryGuard {
 }
 
 impl MemoryGuard {
-    /// An empty place for a guard.
+    /// Creates a disk without a guard.
     #[must_use]
     pub fn new(effects: Effects) -> Self {
         let disk = Disk { slots: None, unsynced: None, powered: true, tear: SLOT_BYTES / 2, fails: false };
         Self { disk: Arc::new(Mutex::new(disk)), effects }
     }
 
-    /// The same disk under another power switch, powered again.
+    /// Restores the power, and returns a handle to the same disk with a new hook.
     #[must_use]
     pub fn restart(&self, effects: Effects) -> Self {
         let mut disk = self.disk();
@@ -59,23 +63,23 @@ impl MemoryGuard {
         Self { disk: self.disk.clone(), effects }
     }
 
-    /// How many bytes of a torn write reach the disk; half of them if not said.
+    /// Sets how many bytes of a torn write reach the disk. The default is half a slot.
     pub fn tear_at(&self, bytes: usize) {
         self.disk().tear = bytes.min(SLOT_BYTES);
     }
 
-    /// From now on nothing can be written, or it can again; the power stays on.
+    /// Enables or disables write failures, without cutting the power.
     pub fn fail(&self, fails: bool) {
         self.disk().fails = fails;
     }
 
-    /// What is on the disk, and stays there without power.
+    /// Returns the durable content of the disk.
     #[must_use]
     pub fn slots(&self) -> Slots {
         self.disk().slots.clone().map_or(Slots::Missing, Slots::Present)
     }
 
-    /// Puts something else onto the disk: an old copy, damage, nothing.
+    /// Replaces the content of the disk, to simulate an old, damaged or missing guard.
     pub fn replace(&self, slots: Slots) {
         let mut disk = self.disk();
         disk.unsynced = None;
@@ -86,11 +90,11 @@ impl MemoryGuard {
     }
 
     fn disk(&self) -> std::sync::MutexGuard<'_, Disk> {
-        // A disk has no invariant that a panic elsewhere could break.
+        // Ignore poisoning, because the disk has no invariant that a panic could break.
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes something, unless the power goes off before or during it.
+    /// Performs a write, unless the power is cut before or during it.
     fn begin(&self, torn: impl FnOnce(&mut Disk), whole: impl FnOnce(&mut Disk)) -> Result<(), GuardIo> {
         if !self.disk().powered {
             return Err(power_off());
@@ -98,7 +102,7 @@ impl MemoryGuard {
         if self.disk().fails {
             return Err(GuardIo("the disk fails".into()));
         }
-        // The hook is asked without the lock: it may look at the disk.
+        // Call the hook without holding the lock, because it may inspect the disk.
         match ((self.effects)("guard.write"), (self.effects)("guard.tear")) {
             (true, true) => {
                 whole(&mut self.disk());
@@ -111,7 +115,7 @@ impl MemoryGuard {
         Err(power_off())
     }
 
-    /// What was written is on the disk; the power may go off before anybody is told.
+    /// Completes a durable write. The power may still be cut before success is reported.
     fn end(&self) -> Result<(), GuardIo> {
         if !self.disk().powered {
             return Err(power_off());
@@ -171,7 +175,7 @@ impl GuardStore for MemoryGuard {
     }
 
     fn create(&mut self, slot: &[u8]) -> Result<(), GuardIo> {
-        // A new file gets its name once it is whole: there is nothing to tear.
+        // A new file is renamed into place only when it is complete, so creation cannot tear.
         self.begin(|_| (), |disk| disk.slots = Some([slot.to_vec(), vec![0; SLOT_BYTES]]))?;
         self.end()
     }

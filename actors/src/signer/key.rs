@@ -1,4 +1,4 @@
-//! Whoever holds the private key.
+//! The interface to the signing key, and an in-memory implementation.
 
 use std::fmt;
 
@@ -7,57 +7,58 @@ use bytes::Bytes;
 use ed25519_dalek::{Signer as _, SigningKey};
 use zeroize::Zeroizing;
 
-/// The key or its service fails.
+/// A failure of the key or of the service that holds it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct KeyFailure(pub String);
 
-/// An Ed25519 key that signs whatever it is given; the signer in front of it decides what.
+/// An Ed25519 key that signs any message. The signer actor decides which messages may be signed.
 ///
-/// May block: the signer has an arbiter of its own.
+/// Methods may block, because the signer runs on its own thread.
 pub trait Key: Send + 'static {
-    /// The raw public key.
+    /// Returns the raw public key.
     fn public(&self) -> [u8; 32];
 
-    /// Signs a message. The same message gives the same 64 bytes.
+    /// Signs a message. The same message always produces the same 64 bytes.
     ///
     /// # Errors
     ///
-    /// `KeyFailure` when the key cannot be reached.
+    /// Returns an error if the key is unavailable.
     fn sign(&self, message: &[u8]) -> Result<Bytes, KeyFailure>;
 }
 
-/// A key held in memory, from a key file. Wiped when dropped; `Debug` shows the address only.
+/// A key loaded from a key file into memory. It is zeroed on drop, and `Debug` shows only its address.
 #[derive(Clone)]
 pub struct FileKey(SigningKey);
 
 impl FileKey {
-    /// The key with this seed.
+    /// Creates a key from its seed.
     #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
 
-    /// A new key.
+    /// Generates a random key.
     pub fn generate(random: &mut dyn rand::CryptoRng) -> Self {
         let mut seed = Zeroizing::new([0; 32]);
         random.fill_bytes(&mut *seed);
         Self::from_seed(&seed)
     }
 
-    /// The key in Go's 64-byte form: seed, then public key. `None` when the halves differ.
+    /// Parses Go's 64-byte key format: the seed followed by the public key. Returns `None` if the public key
+    /// does not match the seed.
     #[must_use]
     pub fn from_pair(pair: &[u8; 64]) -> Option<Self> {
         SigningKey::from_keypair_bytes(pair).ok().map(Self)
     }
 
-    /// Seed, then public key.
+    /// Returns the seed followed by the public key.
     #[must_use]
     pub fn to_pair(&self) -> Zeroizing<[u8; 64]> {
         Zeroizing::new(self.0.to_keypair_bytes())
     }
 
-    /// SHA-256 of the raw public key (wire section 2.6).
+    /// Returns the key's address, which is the SHA-256 hash of the raw public key.
     #[must_use]
     pub fn address(&self) -> Hash {
         Hash::of(&self.public())

@@ -1,8 +1,10 @@
-//! The key file `signer.json`, as ev-node writes it (wire section 7.3).
+//! Reads and writes the key file `signer.json`, in ev-node's format.
 //!
-//! Argon2id turns the passphrase into a key; AES-256-GCM under it hides the 64 bytes seed,
-//! then public key. A file with the extra field `kdf` has weaker parameters: for tests only,
-//! and ev-node cannot open it.
+//! Argon2id derives an encryption key from the passphrase. AES-256-GCM encrypts the 64-byte key pair, which
+//! is the seed followed by the public key.
+//!
+//! The optional `kdf` field selects weaker Argon2id parameters. It is meant for tests, and ev-node cannot
+//! open such a file.
 
 use std::fmt;
 use std::io::Read;
@@ -19,62 +21,58 @@ use zeroize::Zeroizing;
 use super::files::{self, FileError, Overwrite};
 use super::key::{FileKey, Key};
 
-/// No passphrase and no key file is longer.
+/// Maximum size of a passphrase or key file, in bytes.
 const LIMIT: u64 = 64 * 1024;
 
-/// Why there is no key.
+/// Failure to load or store a key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The file was not read or written.
+    /// The file could not be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The passphrase could not be read from where it comes from.
+    /// The passphrase could not be read from its input.
     #[error("cannot read the passphrase: {0}")]
     Passphrase(std::io::Error),
-    /// Nothing but white space.
+    /// The passphrase is empty or contains only whitespace.
     #[error("the passphrase is empty")]
     EmptyPassphrase,
-    /// More than a passphrase can be.
+    /// The passphrase exceeds the size limit.
     #[error("the passphrase is longer than {LIMIT} bytes")]
     LongPassphrase,
-    /// The file is not a key file.
+    /// The file is not a valid key file.
     #[error("{} is damaged: {reason}; restore it from a backup", path.display())]
     Damaged {
-        /// The file.
         path: PathBuf,
-        /// What is wrong.
         reason: String,
     },
-    /// The file is from before key files had a salt.
+    /// The file has ev-node's early format without a salt.
     #[error(
         "{} has no salt: an early version of ev-node wrote it, with weak encryption; \
          to convert it, export the key with ev-node (`keys export`), then run `baton keys import --force`",
         path.display()
     )]
     NoSalt {
-        /// The file.
         path: PathBuf,
     },
-    /// The key does not open with this passphrase.
+    /// Decryption with this passphrase failed.
     #[error("wrong passphrase for {}, or the file is damaged", path.display())]
     WrongPassphrase {
-        /// The file.
         path: PathBuf,
     },
-    /// The parameters asked for are beyond reason.
+    /// The key derivation parameters are invalid or exceed the limits.
     #[error("the parameters of the key derivation exceed the limits: {0}")]
     Kdf(Kdf),
 }
 
-/// What opens a key file. Wiped when dropped, never shown.
+/// The passphrase of a key file. It is zeroed on drop, and `Debug` does not show it.
 pub struct Passphrase(Zeroizing<Vec<u8>>);
 
 impl Passphrase {
-    /// A passphrase without the white space around it, as ev-node takes it.
+    /// Creates a passphrase, trimming surrounding whitespace as ev-node does.
     ///
     /// # Errors
     ///
-    /// `EmptyPassphrase` when nothing is left.
+    /// Returns `EmptyPassphrase` if the trimmed passphrase is empty.
     pub fn new(bytes: &[u8]) -> Result<Self, KeyFileError> {
         let trimmed = trimmed(bytes);
         if trimmed.is_empty() {
@@ -83,41 +81,44 @@ impl Passphrase {
         Ok(Self(Zeroizing::new(trimmed.to_vec())))
     }
 
-    /// As a person sees it in an editor: a byte-order mark is none of it.
+    /// Returns the passphrase as an editor displays it: in UTF-8, without a byte-order mark.
     fn visible(&self) -> Zeroizing<Vec<u8>> {
         let text = files::utf8(self.0.clone());
         Zeroizing::new(trimmed(&text).to_vec())
     }
 
-    /// What may be meant, the likeliest first: as it is, which is how ev-node takes it; as it looks; without quotes
-    /// around it.
-    fn readings(&self) -> Vec<Zeroizing<Vec<u8>>> {
+    /// Returns the variants of the passphrase to try, most likely first:
+    ///
+    /// 1. the exact bytes, as ev-node uses them
+    /// 2. the text without a byte-order mark
+    /// 3. that text without surrounding quotes
+    fn variants(&self) -> Vec<Zeroizing<Vec<u8>>> {
         let visible = self.visible();
         let unquoted = match &visible[..] {
             [b'"', inside @ .., b'"'] | [b'\'', inside @ .., b'\''] => Zeroizing::new(inside.to_vec()),
             _ => visible.clone(),
         };
-        let mut readings = vec![self.0.clone(), visible, unquoted];
-        readings.dedup();
-        readings
+        let mut variants = vec![self.0.clone(), visible, unquoted];
+        variants.dedup();
+        variants
     }
 
-    /// Reads a passphrase file, which only its owner may read.
+    /// Reads a passphrase from a private file.
     ///
     /// # Errors
     ///
-    /// `KeyFileError` when the file is missing, open to others or empty.
+    /// Returns an error if the file is missing, accessible to other users, or empty.
     pub fn from_file(path: &Path) -> Result<Self, KeyFileError> {
         Self::new(&files::read_private(path, LIMIT)?)
     }
 
-    /// Reads a passphrase to the end of the input, for example of stdin.
+    /// Reads a passphrase up to the end of an input such as stdin.
     ///
     /// # Errors
     ///
-    /// `KeyFileError` when the input fails, is empty or endless.
+    /// Returns an error if reading fails, or the input is empty or too long.
     pub fn from_reader(input: impl Read) -> Result<Self, KeyFileError> {
-        // Room for everything at once: a vector that grows leaves copies behind.
+        // Allocate the full size up front, because a growing vector leaves copies of the secret in memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(LIMIT as usize + 2));
         input.take(LIMIT + 1).read_to_end(&mut bytes).map_err(KeyFileError::Passphrase)?;
         if bytes.len() as u64 > LIMIT {
@@ -127,7 +128,7 @@ impl Passphrase {
     }
 }
 
-/// Without the white space around it, as Go trims.
+/// Trims surrounding whitespace in the same way as Go.
 fn trimmed(bytes: &[u8]) -> &[u8] {
     match std::str::from_utf8(bytes) {
         Ok(text) => text.trim().as_bytes(),
@@ -145,7 +146,7 @@ impl fmt::Debug for Passphrase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Kdf {
-    /// Passes over the memory.
+    /// Number of passes over the memory.
     pub time: u32,
     pub memory_kib: u32,
     pub lanes: u32,
@@ -154,11 +155,11 @@ pub struct Kdf {
 impl Kdf {
     /// ev-node's parameters.
     pub const EVNODE: Self = Self { time: 3, memory_kib: 32 * 1024, lanes: 4 };
-    /// Takes no time and protects nothing: for tests.
+    /// Fast parameters that offer no protection. For tests only.
     pub const INSECURE: Self = Self { time: 1, memory_kib: 32, lanes: 1 };
 
     fn derive(self, passphrase: &[u8], salt: &[u8]) -> Result<Zeroizing<[u8; 32]>, KeyFileError> {
-        // A key file must not be able to ask for all memory there is.
+        // Limit the parameters, so that a key file cannot exhaust the memory.
         if self.time > 64 || self.memory_kib > 1024 * 1024 || self.lanes > 64 {
             return Err(KeyFileError::Kdf(self));
         }
@@ -194,11 +195,11 @@ struct Json {
     kdf: Option<Kdf>,
 }
 
-/// Encrypts a key and writes its file (mode 0600). Durable when it returns.
+/// Encrypts a key and writes it to a file with mode 0600. The file is durable on return.
 ///
 /// # Errors
 ///
-/// `KeyFileError` when there is a file that must stay, or the system refuses.
+/// Returns an error if the file exists and must not be replaced, or an I/O operation fails.
 pub fn write(
     path: &Path,
     key: &FileKey,
@@ -238,15 +239,15 @@ fn seal(
 ///
 /// # Errors
 ///
-/// `KeyFileError` when the file is missing, open to others, damaged or of a version without
-/// salt, or the passphrase is wrong.
+/// Returns an error if the passphrase is wrong, or the file is missing, accessible to other users, damaged or
+/// has no salt.
 pub fn read(path: &Path, passphrase: &Passphrase) -> Result<FileKey, KeyFileError> {
     let json = parse(path)?;
     let salt = json.salt.as_deref().unwrap_or_default();
     let mut opened = None;
-    for reading in passphrase.readings() {
-        let derived = json.kdf.unwrap_or(Kdf::EVNODE).derive(&reading, salt);
-        // What the file asks for is the file's fault.
+    for variant in passphrase.variants() {
+        let derived = json.kdf.unwrap_or(Kdf::EVNODE).derive(&variant, salt);
+        // The parameters come from the file, so invalid ones mean that the file is damaged.
         let derived = derived.map_err(|error| damaged(path, &error.to_string()))?;
         let nonce = Nonce::from_slice(&json.nonce);
         if let Ok(plain) = cipher(&derived).decrypt(nonce, json.priv_key_encrypted.as_slice()) {
@@ -264,11 +265,11 @@ pub fn read(path: &Path, passphrase: &Passphrase) -> Result<FileKey, KeyFileErro
     Ok(key)
 }
 
-/// Reads the public key of a key file, which needs no passphrase.
+/// Reads the public key from a key file. No passphrase is required.
 ///
 /// # Errors
 ///
-/// `KeyFileError` when the file is missing, open to others, damaged or without salt.
+/// Returns an error if the file is missing, accessible to other users, damaged or has no salt.
 pub fn read_public(path: &Path) -> Result<[u8; 32], KeyFileError> {
     let json = parse(path)?;
     json.pub_key.as_slice().try_into().map_err(|_| damaged(path, "pub_key does not have 32 bytes"))
@@ -307,8 +308,8 @@ fn damaged(path: &Path, reason: &str) -> KeyFileError {
 mod tests {
     use super::*;
 
-    /// Made by another program from the specification: key «keys-ed25519-sequencer»,
-    /// passphrase "correct horse", salt a0..af, nonce b0..bb.
+    /// A key file generated from the specification by an independent program. It uses the test key
+    /// `keys-ed25519-sequencer`, the passphrase "correct horse", salt a0..af and nonce b0..bb.
     const EVNODE_FILE: &str = include_str!("testdata/signer.json");
 
     fn passphrase() -> Passphrase {
@@ -412,17 +413,17 @@ mod tests {
     #[test]
     fn a_passphrase_opens_the_key_however_its_file_was_saved() {
         let home = tempfile::tempdir().unwrap();
-        let sealed = |name: &str, said: &[u8]| {
-            let (path, said) = (home.path().join(name), Passphrase::new(said).unwrap());
-            write(&path, &key(), &said, Kdf::INSECURE, Overwrite::Refuse, &mut random()).unwrap();
+        let sealed = |name: &str, typed: &[u8]| {
+            let (path, typed) = (home.path().join(name), Passphrase::new(typed).unwrap());
+            write(&path, &key(), &typed, Kdf::INSECURE, Overwrite::Refuse, &mut random()).unwrap();
             path
         };
         let utf16: Vec<u8> = "\u{feff}correct horse\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let marked = "\u{feff}correct horse\r\n".as_bytes();
         let (clean, saved) = (sealed("clean", b"correct horse"), sealed("saved", marked));
-        for said in [&b"correct horse"[..], b"correct horse\r\n", marked, &utf16, b"\"correct horse\"\n"] {
+        for typed in [&b"correct horse"[..], b"correct horse\r\n", marked, &utf16, b"\"correct horse\"\n"] {
             for path in [&clean, &saved] {
-                assert!(read(path, &Passphrase::new(said).unwrap()).is_ok(), "{said:?}");
+                assert!(read(path, &Passphrase::new(typed).unwrap()).is_ok(), "{typed:?}");
             }
         }
         let quoted = sealed("quoted", b"'correct horse'");
@@ -430,12 +431,12 @@ mod tests {
         assert!(read(&quoted, &passphrase()).is_err(), "quotes may be meant");
     }
 
-    /// ev-node takes the byte-order mark of the file for a part of the passphrase.
+    /// ev-node treats a byte-order mark in the passphrase file as part of the passphrase.
     #[test]
     fn a_key_that_was_sealed_with_a_byte_order_mark_opens() {
-        let said = "\u{feff}correct horse".as_bytes();
+        let typed = "\u{feff}correct horse".as_bytes();
         let (salt, nonce) = (vec![1; 16], vec![2; 12]);
-        let derived = Kdf::INSECURE.derive(said, &salt).unwrap();
+        let derived = Kdf::INSECURE.derive(typed, &salt).unwrap();
         let sealed = cipher(&derived).encrypt(Nonce::from_slice(&nonce), key().to_pair().as_slice()).unwrap();
         let json = Json {
             priv_key_encrypted: sealed,
@@ -445,7 +446,7 @@ mod tests {
             kdf: Some(Kdf::INSECURE),
         };
         let file = Fixture::new(&format!("\u{feff}{}\r\n", serde_json::to_string(&json).unwrap()));
-        assert_eq!(read(&file.path(), &Passphrase::new(said).unwrap()).unwrap().to_pair(), key().to_pair());
+        assert_eq!(read(&file.path(), &Passphrase::new(typed).unwrap()).unwrap().to_pair(), key().to_pair());
     }
 
     #[test]

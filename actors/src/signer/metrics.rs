@@ -1,20 +1,20 @@
-//! What the signer counts.
+//! Prometheus metrics of the signer.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-/// The signer's counters.
+/// The signer's metrics.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// Headers signed.
     pub signed: Counter,
     /// Requests refused.
     pub refused: Counter,
-    /// One while an operator is needed.
+    /// 1 while the signer cannot sign, otherwise 0.
     pub refusing: Gauge,
-    /// Seconds a guard write takes, its sync included.
+    /// Time to write and sync the guard, in seconds.
     pub guard_write: Histogram,
 }
 
@@ -30,7 +30,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Shows the counters to the outside.
+    /// Registers the metrics with the prefix `signer`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("signer");
         registry.register("signed_headers", "Headers signed", self.signed.clone());

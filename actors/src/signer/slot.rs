@@ -1,23 +1,23 @@
-//! The two slots of the guard, and which of them rules.
+//! On-disk format of the guard: two slots, of which the newest valid one is current.
 //!
-//! A write goes to the slot that does not rule. A crash can only tear the slot being written,
-//! and a torn slot was never answered for: nothing was signed on its strength. So one damaged
-//! slot leaves the decision to the other, and two are damage that needs a person.
+//! Each write goes to the slot that is not current, so a crash can tear only that slot. Nothing was signed on
+//! the basis of a torn write. If one slot is damaged, the other is therefore safe to use. If both are
+//! damaged, manual intervention is required.
 
 use baton_messages::types::{Hash, Height, Term};
 use bytes::Bytes;
 
-/// The size of a slot: one page, so that writing one never rewrites the other.
+/// Size of a slot in bytes. It is one page, so that writing one slot never rewrites the other.
 pub const SLOT_BYTES: usize = 4096;
-/// The most bytes a chain id may have to fit.
+/// Maximum length of a chain id, in bytes.
 pub const MAX_CHAIN_ID: usize = SLOT_BYTES - CHAIN_AT;
 
 const MAGIC: [u8; 8] = *b"BTNGUARD";
 const VERSION: u32 = 1;
-/// The longest signature that is kept; Ed25519 has 64 bytes.
+/// Maximum length of a stored signature, in bytes. An Ed25519 signature has 64.
 const MAX_SIGNATURE: usize = 128;
 
-// Offsets: magic, checksum over everything after it, version, then the record.
+// Slot layout: magic, checksum, version, record. The checksum covers all other bytes.
 const SUM_AT: usize = 8;
 const VERSION_AT: usize = 12;
 const SEQUENCE_AT: usize = 16;
@@ -29,43 +29,43 @@ const SIGNATURE_AT: usize = 104;
 const CHAIN_LENGTH_AT: usize = SIGNATURE_AT + 1 + MAX_SIGNATURE;
 const CHAIN_AT: usize = CHAIN_LENGTH_AT + 2;
 
-/// Which chain a guard is for.
+/// Identifies the chain that a guard belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChainId {
     /// The chain's name.
     pub name: String,
-    /// The hash of its genesis.
+    /// The genesis hash.
     pub genesis: Hash,
 }
 
-/// What a slot holds: the last header this key was about to sign.
+/// The content of a slot: the last header that this key was authorised to sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Counts the writes; decides which slot rules.
+    /// Write counter. The slot with the higher value is current.
     pub sequence: u64,
     pub chain: ChainId,
-    /// The guarded height; below the initial height when nothing was signed yet.
+    /// The guarded height. Below the initial height if nothing has been signed yet.
     pub height: Height,
-    /// The guarded header; zeroes when nothing was signed yet.
+    /// Hash of the guarded header. Zero if nothing has been signed yet.
     pub hash: Hash,
-    /// The newest term that was granted.
+    /// The highest term of any grant so far.
     pub term: Term,
-    /// The signature, where it was known when the record was written.
+    /// The header's signature, if it was known when the record was written.
     pub signature: Option<Bytes>,
 }
 
 impl Record {
-    /// Which slot this record goes to.
+    /// Returns the index of the slot that stores this record.
     #[must_use]
     pub const fn slot(&self) -> usize {
         (self.sequence % 2) as usize
     }
 
-    /// The slot's bytes.
+    /// Encodes the record as a slot.
     ///
     /// # Panics
     ///
-    /// When the chain id is longer than `MAX_CHAIN_ID`, which is checked when a guard is opened.
+    /// Panics if the chain id is longer than `MAX_CHAIN_ID`. Opening a guard checks this limit.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut slot = vec![0; SLOT_BYTES];
@@ -101,12 +101,12 @@ fn array<const N: usize>(slot: &[u8], at: usize) -> [u8; N] {
     slot[at..at + N].try_into().expect("the offsets lie inside a slot")
 }
 
-/// Why a slot says nothing.
+/// The reason why a slot cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Unreadable {
-    /// Never written, or torn.
+    /// The slot was never written, or is torn or corrupt.
     Damaged(&'static str),
-    /// Whole, but of a version that is not known here.
+    /// The slot is intact, but has an unknown format version.
     Newer(u32),
 }
 
@@ -149,34 +149,34 @@ fn decode(slot: &[u8]) -> Result<Record, Unreadable> {
     })
 }
 
-/// The bytes of a guard as they are on disk.
+/// The raw bytes of a guard on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Slots {
-    /// There is no guard.
+    /// The guard does not exist.
     Missing,
-    /// Both slots; shorter than `SLOT_BYTES` where the file is.
+    /// Both slots. A slot is shorter than `SLOT_BYTES` if the file is truncated.
     Present([Vec<u8>; 2]),
 }
 
-/// What the slots say together.
+/// The result of evaluating both slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is no guard.
+    /// The guard does not exist.
     Missing,
-    /// This record rules.
+    /// The guard has a usable record.
     Rules {
-        /// The newest whole record.
+        /// The newest intact record.
         record: Box<Record>,
-        /// What is wrong with the other slot; nothing is when it was never written.
+        /// The damage to the other slot. `None` if that slot is intact or was never written.
         torn: Option<&'static str>,
     },
-    /// A newer version of the program wrote the guard.
+    /// A newer version of Baton wrote the guard.
     Newer(u32),
     /// Neither slot can be trusted.
     Damaged(String),
 }
 
-/// Decides which slot rules.
+/// Decodes both slots, checks that they are consistent, and selects the current record.
 #[must_use]
 pub fn judge(slots: &Slots) -> Verdict {
     let Slots::Present(bytes) = slots else { return Verdict::Missing };
@@ -304,12 +304,12 @@ pub(super) mod tests {
         #[test]
         fn a_slot_torn_anywhere_leaves_the_rule_to_the_other(cut in 0..SLOT_BYTES, zeroed: bool) {
             let (older, ruling) = (record(5, 8), record(6, 9));
-            // Slot 1 is being overwritten: a prefix of the new bytes over the old ones, or over zeroes.
+            // Simulate a torn write to slot 1: a prefix of the new bytes replaces the old bytes or zeroes.
             let next = record(7, 10).encode();
             let mut torn = if zeroed { vec![0; SLOT_BYTES] } else { older.encode() };
             torn[..cut].copy_from_slice(&next[..cut]);
             let seen = rules(&present([ruling.encode(), torn.clone()]));
-            // The rest of a slot is zeroes: once everything else is there the write is whole.
+            // A slot ends in zero padding, so a write that is cut within the padding is complete.
             prop_assert_eq!(seen, if torn == next { record(7, 10) } else { ruling });
         }
 

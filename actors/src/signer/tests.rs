@@ -1,4 +1,4 @@
-//! The signer against crashes, old copies and everything it must not sign.
+//! Tests the signer against crashes, outdated guards and stores, and requests that it must refuse.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -26,7 +26,7 @@ fn key() -> FileKey {
     FileKey::from_seed(&[7; 32])
 }
 
-/// A block of this height on top of another one; the root tells siblings apart.
+/// Returns a block at `height` with the given parent. Different `root` values produce sibling blocks.
 fn block(height: u64, parent: Option<Hash>, root: u8) -> Arc<Block> {
     let metadata = Metadata {
         chain_id: "chain-1".into(),
@@ -98,13 +98,13 @@ impl Bench {
         self.open(&Progress { last_block: Height(last_block), last_signed: None })
     }
 
-    /// Signs the chain's first blocks, then forgets everything that is not on disk.
+    /// Signs the first blocks of a chain, then drops the signer and its in-memory state.
     fn sign(&self, blocks: &[Arc<Block>]) -> Vec<Bytes> {
         let mut signer = self.open(&NO_BLOCKS);
         blocks.iter().map(|block| signer.sign_header(grant(1), block).unwrap()).collect()
     }
 
-    /// Everything ever signed, by height.
+    /// Returns the hashes of all signed headers in the audit log, by height.
     fn signed(&self) -> BTreeMap<Height, BTreeSet<Hash>> {
         let mut signed: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for line in self.audit.lines() {
@@ -125,7 +125,8 @@ impl Bench {
             else {
                 panic!("block {} was not refused", block.height());
             };
-            // Of a missing guard the text names the last block, which grows.
+            // Compare with the current refusal, because the message for a missing guard names the growing
+            // last block.
             assert_eq!(Some(refusal), signer.view().refusal);
         }
     }
@@ -137,7 +138,7 @@ fn the_signer_can_move_to_an_arbiter_of_its_own() {
     assert_send::<Signer>();
 }
 
-/// A key that looks at the guard before it signs.
+/// A key that asserts, before it signs, that the guard on disk holds the expected block.
 struct Watching(FileKey, MemoryGuard, Arc<Block>);
 
 impl Key for Watching {
@@ -210,7 +211,7 @@ fn a_term_that_is_over_signs_nothing() {
     let mut signer = bench.open(&NO_BLOCKS);
     signer.sign_header(grant(4), &chain[0]).unwrap();
     assert_eq!(signer.sign_header(grant(3), &chain[1]), Err(SignError::StaleGrant { asked: 3, seen: 4 }));
-    // Also when the newer term only asked for what was there.
+    // A newer term fences older ones even if it only requested an existing signature.
     signer.sign_header(grant(6), &chain[0]).unwrap();
     assert!(matches!(signer.sign_header(grant(5), &chain[1]), Err(SignError::StaleGrant { .. })));
     signer.sign_header(grant(6), &chain[1]).unwrap();
@@ -463,7 +464,7 @@ fn only_a_valid_signature_in_the_log_advances_the_guard() {
 fn a_lagging_guard_catches_up_from_the_log_and_signs_again() {
     let (bench, chain) = (Bench::default(), blocks(9));
     bench.sign(&chain[..2]);
-    // It led up to height 2; others signed up to 7 while it followed, was down, or both.
+    // This node led up to height 2. Other members signed up to height 7 while it was a follower or down.
     let mut signer = bench.at(7);
     assert_eq!(signer.view().refusal, None);
     let last_signed = Some((Height(7), chain[6].hash()));
@@ -481,7 +482,7 @@ fn a_signer_refusing_for_a_lagging_guard_recovers_from_the_log() {
     bench.sign(&chain[..2]);
     let mut signer = bench.at(9);
     let elsewhere = signed_header(&chain[6], key().sign(&chain[6].header().encode()).unwrap());
-    // The guard could not be written for a while: the comparison found it behind.
+    // The guard could not be written for a while, so the check finds that it lags.
     let progress = Progress { last_block: Height(9), last_signed: Some((Height(7), chain[6].hash())) };
     assert!(signer.check(&progress).is_err());
     assert_eq!(signer.note_signed(&elsewhere, Height(0)), Ok(()));
@@ -502,8 +503,9 @@ fn signing_resumes_when_the_log_catches_up_with_the_guard() {
     assert_eq!(signer.view().refusal, None);
 }
 
-/// Seed 51097: who signs the last block and is gone takes the signature along. Wiped and level again it alone could
-/// make the next block, and its guard counted as ahead of the chain for ever.
+/// Regression test for simulation seed 51097. A leader signed the last block and failed before the signature
+/// reached the log. After its store was wiped and it had caught up, only this node could produce the next
+/// block. However, its guard was permanently considered ahead of the chain.
 #[test]
 fn l1_a_guard_at_the_tip_is_not_ahead_without_a_log_signature() {
     let (bench, chain) = (Bench::default(), blocks(5));
@@ -536,7 +538,7 @@ fn a_missing_damaged_or_conflicting_guard_is_never_replaced() {
     assert_eq!(signer.view().guarded, Some((Height(2), chain[1].hash())));
 }
 
-/// A record, a guard and a key that fail while they are told to.
+/// An audit log or key that fails on demand.
 #[derive(Clone, Default)]
 struct Failing(Arc<Mutex<bool>>);
 
@@ -559,7 +561,7 @@ impl Key for Failing {
     }
 
     fn sign(&self, message: &[u8]) -> Result<Bytes, KeyFailure> {
-        // Away, it signs something else: as bad as no answer.
+        // Fail by signing the wrong message, which the signer must treat as a key failure.
         if *self.0.lock().unwrap() { key().sign(b"something else") } else { key().sign(message) }
     }
 }
@@ -641,11 +643,12 @@ async fn the_actor_signs_refuses_and_keeps_the_record() {
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// Ask for a header so far from the guard, this sibling, in a term so far from the last.
+    /// Requests a signature. `ahead` is relative to the guarded height, `term` is relative to the last term,
+    /// and `sibling` selects a block at that height.
     Ask { ahead: i64, sibling: u8, term: i64 },
-    /// The next guard write loses power here, after so many bytes.
+    /// Cuts the power at step `effect` of the next guard write. A torn write stores `tear` bytes.
     CutPower { effect: usize, tear: usize },
-    /// Forget what is not on disk.
+    /// Restarts the signer, discarding all state that is not on disk.
     Restart,
 }
 
@@ -702,7 +705,7 @@ proptest! {
     }
 }
 
-/// A guard whose writes fail, or cannot be synced, without saying what is on disk.
+/// A guard store whose syncs always fail. Its writes also fail unless `writes` is set.
 struct Broken {
     guard: MemoryGuard,
     writes: bool,
