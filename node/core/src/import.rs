@@ -1,13 +1,13 @@
-//! `baton import`: from a single ev-node sequencer to a cluster, in two acts.
+//! `baton import`: migrates a chain from a single ev-node sequencer to a Baton cluster, in two steps.
 //!
-//! The first makes a home from the sequencer's: configuration, genesis and keys. Nothing of the
-//! old home is changed. Its node follows the chain while the old sequencer goes on. The second,
-//! once the old sequencer has stopped for good, ends the following at the chain's last block and
-//! makes a cluster of one voter of it; more members join as always.
+//! 1. `--from` creates a new home with the old sequencer's configuration, genesis and keys. The old home is
+//!    not changed. The new node follows the chain while the old sequencer keeps running.
+//! 2. `--finish` runs after the old sequencer has stopped permanently. It turns the node into a single-voter
+//!    cluster at the chain's last block. Further members join as usual.
 //!
-//! Two sequencers with one key are a fork that nobody can take back. So a home of the first act
-//! never produces, the second looks for everything that speaks against it, and from then on the
-//! node refuses to produce before it holds the old chain's last block (hazards M1 to M6).
+//! Two sequencers with the same key cause an irreversible fork (hazards M1 to M6). The node therefore never
+//! produces before step 2, which checks for any sign of a running sequencer or a later block. Afterwards, a
+//! node produces only if it has the old chain's last block.
 
 pub mod facts;
 pub mod finish;
@@ -73,14 +73,15 @@ pub struct ImportArgs {
     pub node: NodeArgs,
 }
 
-/// The largest key file.
+/// Maximum size of a key file, in bytes.
 const LIMIT: u64 = 64 << 10;
 
-/// Runs one of the two acts.
+/// Runs the step of the import that the arguments select.
 ///
 /// # Errors
 ///
-/// What cannot be taken over, what speaks against it, a file that contradicts another.
+/// Returns an error if the old home cannot be imported, a safety check fails, or existing files contradict
+/// each other.
 pub fn run(args: &ImportArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
     match (&args.from, args.finish, args.at) {
@@ -95,12 +96,12 @@ pub fn run(args: &ImportArgs) -> Result<(), ExitError> {
     }
 }
 
-/// Makes a home that follows the chain of another home.
+/// Creates a home that follows the chain of the old home `from`.
 fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     let from = std::fs::canonicalize(from)
         .map_err(|error| ExitError::config(format!("--from {}: {error}", from.display())))?;
-    apart(root, &from)?;
-    let old = Old::read(&from, &args.node.flags)?;
+    check_disjoint(root, &from)?;
+    let old = OldHome::read(&from, &args.node.flags)?;
     let config = configure(root, &old, args)?;
     let files = &config.files;
     refuse_complete(files, &from)?;
@@ -120,8 +121,8 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
         old_key: old.files.signer(),
         finished: None,
     };
-    // From here on the home is one of an import: nothing forms a cluster in it. One that was cut short is begun again
-    // with what is said now.
+    // Write the record first, because it prevents the home from forming a cluster. The record of an
+    // interrupted import is replaced with the current arguments.
     record.write(files, Overwrite::Replace)?;
     let path = config_file(root);
     let text = template(&config.settings);
@@ -131,9 +132,9 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     put_file(&files.signer(), &signer, &old.files.signer())?;
     let address = keys::open(files, &passphrase)?.address();
     genesis::check_proposer(&files.genesis(), &old.genesis, &files.signer(), address)?;
-    bring_node_key(files, &old.files)?;
+    save_old_node_key(files, &old.files)?;
     let store = Store::create(open_options(files, &old.genesis), Uuid::new_v4())?;
-    // With this in the store no setting makes the node produce.
+    // Mark the store as following, so that no setting can make the node produce.
     let follows = block_on(store.writer(Box::new(|_| {})).begin_follow(old.genesis.da_start_height));
     store.close();
     follows.map_err(ExitError::config)?;
@@ -148,19 +149,19 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     print(&format!("{}\n", root.display()))
 }
 
-/// What is read of the old home. Everything is checked before anything is made.
-struct Old {
+/// The contents of the old home. They are validated before any file is created.
+struct OldHome {
     files: Home,
     settings: Settings,
     genesis: Genesis,
     genesis_bytes: Vec<u8>,
-    /// Where its RPC listens.
+    /// The listen address of the old sequencer's RPC server.
     rpc: String,
-    /// The directories of its databases.
+    /// The directories of the old sequencer's databases.
     databases: Vec<PathBuf>,
 }
 
-impl Old {
+impl OldHome {
     fn read(from: &Path, flags: &Flags) -> Result<Self, ExitError> {
         let file = config_file(from);
         if !file.exists() {
@@ -170,7 +171,8 @@ impl Old {
             )));
         }
         let settings = Settings::gather(Some(&file), &Flags::default(), &Env::default())?;
-        // ev-node writes the directory as `init` was told it, also relative to where that ran.
+        // ev-node stores the signer path as it was passed to `init`, so it may be relative to another
+        // directory. Fall back to `config`.
         let files = settings.files(from);
         let files = if files.signer().exists() { files } else { files.with_signer_path("config") };
         refuse_raft(&settings, flags)?;
@@ -191,10 +193,11 @@ impl Old {
     }
 }
 
-/// A member of an ev-node cluster is not the whole sequencer.
+/// Refuses a member of an ev-node Raft cluster unless the operator overrides this, because the other members
+/// could keep producing.
 fn refuse_raft(settings: &Settings, flags: &Flags) -> Result<(), ExitError> {
-    let said = flags.0.get("raft.enable").is_some_and(|said| said == "false");
-    if settings.bool("raft.enable") && !said {
+    let overridden = flags.0.get("raft.enable").is_some_and(|value| value == "false");
+    if settings.bool("raft.enable") && !overridden {
         return Err(ExitError::config(
             "raft.enable is true: this home is a member of an ev-node Raft cluster, but an import continues from one \
              sequencer. Add --raft.enable=false, and stop every machine of the old cluster for good before --finish",
@@ -203,12 +206,12 @@ fn refuse_raft(settings: &Settings, flags: &Flags) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Whether the chain is executed by an Ethereum client.
+/// Returns whether an Ethereum client executes the chain.
 fn is_evm(flags: &Flags) -> bool {
     flags.0.get("engine.kind").is_some_and(|kind| kind == "engine-api")
 }
 
-/// The old node's databases. What executes the chain follows from them.
+/// Lists the old node's databases. Refuses the database of an EVM chain unless `is_evm` is set.
 fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
     let data = files.data();
     let evm = data.join("evm-single");
@@ -219,7 +222,7 @@ fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
             evm.display()
         )));
     }
-    // One that is not on this machine any more is not looked at later.
+    // If the data directory is not on this machine, there are no database locks to check later.
     let Ok(entries) = std::fs::read_dir(data) else { return Ok(vec![]) };
     let mut found: Vec<PathBuf> =
         entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.is_dir()).collect();
@@ -227,20 +230,21 @@ fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
     Ok(found)
 }
 
-/// The old settings with the flags over them, as a node needs them that follows for now.
-fn configure(root: &Path, old: &Old, args: &ImportArgs) -> Result<Config, ExitError> {
+/// Builds the new node's configuration from the old settings and the flags, with block production disabled.
+fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<Config, ExitError> {
     let mut flags = args.node.flags.clone();
-    let unsaid = |flags: &Flags, key: &str| !flags.0.contains_key(key);
+    let is_unset = |flags: &Flags, key: &str| !flags.0.contains_key(key);
     flags.0.insert("node.aggregator", "false".to_owned());
-    // The key is copied, and the guard comes to stand beside the copy.
-    if unsaid(&flags, "signer.signer_path") {
+    // Use the new home's `config` directory, because the key is copied there and the guard is created next to
+    // it.
+    if is_unset(&flags, "signer.signer_path") {
         flags.0.insert("signer.signer_path", "config".to_owned());
     }
-    if unsaid(&flags, "db_path") && Path::new(&old.settings.text("db_path")).is_absolute() {
+    if is_unset(&flags, "db_path") && Path::new(&old.settings.text("db_path")).is_absolute() {
         flags.0.insert("db_path", "data".to_owned());
     }
-    // ev-node's key-value app computes its own roots.
-    if !is_evm(&flags) && unsaid(&flags, "engine.kv_roots") && !old.settings.is_said("engine.kv_roots") {
+    // ev-node's key-value app has its own format of state roots.
+    if !is_evm(&flags) && is_unset(&flags, "engine.kv_roots") && !old.settings.is_said("engine.kv_roots") {
         flags.0.insert("engine.kv_roots", "testapp".to_owned());
     }
     absolute_paths(&mut flags)?;
@@ -254,8 +258,8 @@ fn configure(root: &Path, old: &Old, args: &ImportArgs) -> Result<Config, ExitEr
     Ok(config)
 }
 
-/// The old home and the new one must not share anything.
-fn apart(root: &Path, from: &Path) -> Result<(), ExitError> {
+/// Checks that neither home is inside the other.
+fn check_disjoint(root: &Path, from: &Path) -> Result<(), ExitError> {
     let new = std::fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
     if new.starts_with(from) || from.starts_with(&new) {
         return Err(ExitError::usage(format!(
@@ -267,7 +271,7 @@ fn apart(root: &Path, from: &Path) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// A complete home is left alone; one that an import left half-way is completed.
+/// Refuses a home that is already complete. An interrupted import from the same old home may continue.
 fn refuse_complete(files: &Home, from: &Path) -> Result<(), ExitError> {
     let store = files.store();
     let exists = Rocks::exists(&store);
@@ -293,9 +297,11 @@ fn refuse_complete(files: &Home, from: &Path) -> Result<(), ExitError> {
     }
 }
 
-/// The old host's key waits until the old host is gone: two hosts with one identity do not talk to
-/// each other, and here one follows the other.
-fn bring_node_key(files: &Home, old: &Home) -> Result<(), ExitError> {
+/// Saves the old node's peer-to-peer key for use after the takeover.
+///
+/// Until then, the new node uses its own key. It follows the old node, and two peers with the same identity
+/// cannot connect to each other.
+fn save_old_node_key(files: &Home, old: &Home) -> Result<(), ExitError> {
     if old.node_key().exists() {
         let bytes = files::read_private(&old.node_key(), LIMIT).map_err(keys::KeysError::from)?;
         keys::node_key(old)?;
@@ -307,12 +313,13 @@ fn bring_node_key(files: &Home, old: &Home) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Where the chain goes on after an import, for a node that produces. A store that holds another
-/// block there, or a home whose import was not finished, is refused.
+/// Returns the last imported block for a node that is about to produce, or `None` if the home has no import
+/// record.
 ///
 /// # Errors
 ///
-/// With code 70 when the store contradicts the record, 78 when the import is not finished.
+/// Returns an error with exit code 70 if the store has a different block at that height, or 78 if the import
+/// is not finished.
 pub fn begins_at(
     files: &Home,
     reader: &baton_storage::Reader,
@@ -336,8 +343,10 @@ pub fn begins_at(
     }
 }
 
-/// ev-node keeps where forced inclusion stands in a database of its own: begun anew, everything that
-/// was ever forced would be in the chain twice (hazard E7).
+/// Returns the error for forced inclusion on an imported chain.
+///
+/// ev-node keeps the progress of forced inclusion in its own database. Without that progress, every forced
+/// transaction would be included a second time (hazard E7).
 fn forced() -> ExitError {
     ExitError::config(
         "da.forced_inclusion_namespace is set, but Baton cannot import the progress of forced inclusion from ev-node: unset \
@@ -345,11 +354,11 @@ fn forced() -> ExitError {
     )
 }
 
-/// Refuses to make another chain's beginning of a home that an import made.
+/// Prevents `baton init` from starting a new chain in a home that an import created.
 ///
 /// # Errors
 ///
-/// When there is a record of an import.
+/// Returns an error if the home has an import record.
 pub fn refuse_init(files: &Home) -> Result<(), ExitError> {
     let Some(record) = Record::read(files)? else { return Ok(()) };
     Err(ExitError::config(format!(
@@ -361,11 +370,12 @@ pub fn refuse_init(files: &Home) -> Result<(), ExitError> {
     )))
 }
 
-/// Takes the record of a takeover along with the key, so that another member waits for the same block.
+/// Copies the record of a finished import along with the key, so that a new member also waits for the last
+/// imported block.
 ///
 /// # Errors
 ///
-/// When the record cannot be read or written.
+/// Returns an error if the record cannot be read or written.
 pub fn bring_record(from: &Path, files: &Home) -> Result<(), ExitError> {
     let Some(record) = Record::read_beside(from)?.filter(|record| record.finished.is_some()) else {
         return Ok(());

@@ -1,9 +1,11 @@
-//! `baton init`: the one explicit act that makes a chain's first home.
+//! `baton init`: creates a node's home directory.
 //!
-//! The store comes last: a home with a store is complete. An init that was cut short is
-//! resumed, what is there is kept and checked, and a complete home is refused. Nothing but
-//! this forms a cluster, so an empty data directory never does; and a home made with `--member`
-//! forms one only with others, and one that takes over the key of a chain with blocks catches up first.
+//! The store is created last, so a home with a store is complete and is refused. An interrupted init is
+//! resumed: existing files are validated and kept.
+//!
+//! Only this command prepares a home to form a cluster, so an empty data directory never forms one. A home
+//! created with `--member` forms a cluster only together with other members. A home that reuses the key of a
+//! chain with blocks must catch up before it produces.
 
 pub mod args;
 pub(crate) mod member;
@@ -38,14 +40,15 @@ use crate::this_thread;
 use crate::{genesis, keys};
 pub use args::InitArgs;
 
-/// The chain's name when nobody says one.
+/// The default chain id.
 const CHAIN_ID: &str = "baton";
 
-/// Makes a home. Everything is durable when it returns.
+/// Creates a home. All files are durable when this returns.
 ///
 /// # Errors
 ///
-/// A home that is complete already, a value that is refused, a file that contradicts another.
+/// Returns an error if the home is already complete, a setting is invalid, or existing files contradict each
+/// other.
 pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
     let config = configure(&root, args)?;
@@ -62,7 +65,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     {
         app.init(files, &config.settings, args)?;
     }
-    member::bring(&config, args)?;
+    member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;
     let address = match config.raft.witness || follows {
         true => None,
@@ -77,7 +80,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         keys::guard_from_committed(files, &genesis, &keys::Committed::default(), true)?;
     }
     member::mark_kind(&config, args)?;
-    // The guard says it from here on.
+    // From now on, the guard shows that the key has signed nothing, so the marker is no longer needed.
     member::unmark(&files.beginning_mark())?;
     let store = Store::create(open_options(files, &genesis), Uuid::new_v4())?;
     store.close();
@@ -89,7 +92,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     print(&format!("{}\n", root.display()))
 }
 
-/// Reads the configuration that is there, or writes one.
+/// Loads the existing configuration file, or writes a new one.
 fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
     let (env, flags) = (Env::of_process(), &args.node.flags);
     let path = config_file(root);
@@ -100,15 +103,15 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         note(&format!("using the configuration {}", path.display()));
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
-        let unwritten = config.settings.iter().filter(|said| {
-            // Where a passphrase comes from may differ from run to run.
-            let lasts = matches!(said.source, Source::Flag(_)) && said.key.name != "signer.passphrase_file";
-            lasts && said.value != file.get(said.key.name).value
+        let unwritten = config.settings.iter().filter(|setting| {
+            // The passphrase file may differ between runs, so it causes no warning.
+            let lasts = matches!(setting.source, Source::Flag(_)) && setting.key.name != "signer.passphrase_file";
+            lasts && setting.value != file.get(setting.key.name).value
         });
-        for said in unwritten {
+        for setting in unwritten {
             note(&format!(
                 "warning: {} is not as given: edit {}, or give the flag at every start",
-                said.key.name,
+                setting.key.name,
                 path.display()
             ));
         }
@@ -118,7 +121,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
     let (config, warnings) = Config::without_file(root, &flags, &env)?;
     refuse_complete(&config.files)?;
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
-    // Refused before anything is made.
+    // Validate before any file is created.
     member::check(&config, args)?;
     let has_key = config.files.signer().exists() || args.signer_from.is_some();
     let has_key = has_key || config.raft.witness || !config.node.aggregator;
@@ -138,27 +141,28 @@ fn refuse_complete(files: &Home) -> Result<(), ExitError> {
     if Rocks::exists(&store) { Err(OpenError::AlreadyInitialised(store).into()) } else { Ok(()) }
 }
 
-/// A new home produces blocks, in a namespace of its own, and finds its passphrase from anywhere.
+/// Adds the defaults of a new home to the flags: block production, a random DA namespace, and absolute paths
+/// to secret files.
 fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitError> {
     let mut flags = flags.clone();
-    let said =
+    let is_set =
         |flags: &Flags, key: &str, variable: &str| flags.0.contains_key(key) || env.0.contains_key(variable);
-    if !said(&flags, "node.aggregator", "BATON_NODE_AGGREGATOR") {
+    if !is_set(&flags, "node.aggregator", "BATON_NODE_AGGREGATOR") {
         let light = flags.0.get("node.light").or_else(|| env.0.get("BATON_NODE_LIGHT"));
-        let produces = light.is_none_or(|said| !says(said, true));
+        let produces = light.is_none_or(|value| !is_bool(value, true));
         flags.0.insert("node.aggregator", produces.to_string());
     }
     let implied = |flags: &Flags, key: &str| {
-        flags.0.get(key).is_some_and(|said| !said.is_empty() && !says(said, false))
+        flags.0.get(key).is_some_and(|value| !value.is_empty() && !is_bool(value, false))
     };
     let implied = implied(&flags, "raft.join") || implied(&flags, "raft.witness");
-    if implied && !said(&flags, "raft.enable", "BATON_RAFT_ENABLE") {
+    if implied && !is_set(&flags, "raft.enable", "BATON_RAFT_ENABLE") {
         flags.0.insert("raft.enable", "true".to_owned());
     }
-    // That of a chain that exists cannot be guessed.
+    // Only a new chain gets a random namespace. Members and full nodes must be given their chain's namespace.
     let follows = flags.0.get("node.aggregator").or_else(|| env.0.get("BATON_NODE_AGGREGATOR"));
-    let follows = follows.is_some_and(|said| says(said, false));
-    if !member && !follows && !said(&flags, "da.namespace", "BATON_DA_NAMESPACE") {
+    let follows = follows.is_some_and(|value| is_bool(value, false));
+    if !member && !follows && !is_set(&flags, "da.namespace", "BATON_DA_NAMESPACE") {
         let namespace = random_namespace();
         note(&format!(
             "da.namespace is not set: using {namespace}; it must be the same on every node and cannot change later"
@@ -169,19 +173,20 @@ fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitEr
     Ok(flags)
 }
 
-/// Whether a setting says this, in any of the ways it may.
-fn says(said: &str, wanted: bool) -> bool {
-    Value::parse(Kind::Bool, said) == Ok(Value::Bool(wanted))
+/// Returns whether `text` is one of the spellings of the boolean `wanted`.
+fn is_bool(text: &str, wanted: bool) -> bool {
+    Value::parse(Kind::Bool, text) == Ok(Value::Bool(wanted))
 }
 
-/// Ten letters and digits, as ev-node does it.
+/// Returns ten random letters and digits, as ev-node does.
 #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
 fn random_namespace() -> String {
     let mut random = rand::rng();
     (0..10).map(|_| char::from(random.sample(rand::distr::Alphanumeric))).collect()
 }
 
-/// A path that is wrong must not get into the configuration. A pipe can be read only once, for the key.
+/// Checks the passphrase file, so that a wrong path is not written to the configuration. Pipes are skipped,
+/// because their single read is needed for the key.
 fn check_passphrase(file: &Path) -> Result<(), keys::KeysError> {
     let is_pipe = file == Path::new("-") || file.metadata().is_ok_and(|file| !file.is_file());
     if is_pipe { Ok(()) } else { keys::read_passphrase(file).map(drop) }
@@ -194,7 +199,7 @@ fn no_key() -> ExitError {
     )
 }
 
-/// The address of the key that is there, or of a new one.
+/// Returns the address of the home's key, and creates the key if there is none.
 fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Hash, ExitError> {
     let files = &config.files;
     let Some(file) = &config.passphrase_file else {
@@ -202,7 +207,7 @@ fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Hash, ExitErr
     };
     let passphrase = keys::read_passphrase(file)?;
     if files.signer().exists() {
-        // A passphrase that does not fit is better found now than at the first start.
+        // Decrypt the key, to detect a wrong passphrase now instead of at the first start.
         return Ok(keys::open(files, &passphrase)?.address());
     }
     let kdf = if insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE };
@@ -212,11 +217,13 @@ fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Hash, ExitErr
     Ok(address)
 }
 
-/// How long the DA layer may take to say how far it is.
+/// Timeout for requesting the DA head.
 const DA_WITHIN: Duration = Duration::from_secs(3);
 
-/// The DA layer's newest block: nothing of the chain is below. Where the genesis does not say so, whoever follows
-/// reads DA from its first block on, which nodes of Celestia do not keep.
+/// Returns the current DA head, as the DA start height of a new chain.
+///
+/// Without a start height in the genesis, full nodes read DA from its first block, which Celestia nodes do
+/// not keep.
 fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
     if config.da.address.is_empty() {
         note(
@@ -227,10 +234,11 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
     }
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
     let runtime = this_thread()?;
-    let asked = runtime.block_on(async { timeout(DA_WITHIN, da.head()).await });
-    let why = match asked {
+    let reply = runtime.block_on(async { timeout(DA_WITHIN, da.head()).await });
+    let why = match reply {
         Ok(Ok(head)) => return Ok(head.height),
-        // To try again helps nobody who goes on without it.
+        // Fail instead of warning: this error points to a wrong setting, and the genesis cannot be corrected
+        // later.
         Ok(Err(error @ DaError::Other(_))) => {
             return Err(ExitError::config(format!(
                 "the DA node refused to report its height, which the genesis needs for ever: {error}. Correct {} or the \
@@ -248,7 +256,7 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
     Ok(DaHeight(0))
 }
 
-/// The genesis that is there, or a new one that begins now.
+/// Loads the existing genesis, or creates a genesis that starts now.
 #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
 fn provide_genesis(config: &Config, args: &InitArgs, proposer: Hash) -> Result<Genesis, ExitError> {
     let (files, chain_id) = (&config.files, args.chain_id.as_deref());
@@ -256,7 +264,7 @@ fn provide_genesis(config: &Config, args: &InitArgs, proposer: Hash) -> Result<G
     if path.exists() {
         let genesis = genesis::load(&path)?;
         genesis::check_proposer(&path, &genesis, &files.signer(), proposer)?;
-        if chain_id.is_some_and(|said| said != genesis.chain_id && text::tidy(said) != genesis.chain_id) {
+        if chain_id.is_some_and(|given| given != genesis.chain_id && text::tidy(given) != genesis.chain_id) {
             let (path, chain) = (path.display(), &genesis.chain_id);
             return Err(ExitError::config(format!(
                 "{path} is the genesis of chain {chain}, not of --chain_id"

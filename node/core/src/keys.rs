@@ -1,7 +1,7 @@
-//! What `baton keys` does: the sequencer's key, its guard, and the key of the host.
+//! `baton keys`: manages the sequencer's key, its guard, and the peer-to-peer key.
 //!
-//! Secrets come from files or stdin, never from the command line, and what is done with them
-//! is in the audit record.
+//! Secrets are read from files or stdin, never from the command line. Key exports, key imports and guard
+//! replacements are written to the audit file.
 
 use std::fmt;
 use std::io::Read;
@@ -25,57 +25,56 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
 
-/// A private key in hex has 128 digits; nothing much longer is read.
+/// Maximum size of key input, in bytes. A private key in hex has only 128 digits.
 const LIMIT: u64 = 4096;
 
-/// Why a key command did nothing.
+/// The reason why a key command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysError {
-    /// The key file or passphrase is at fault.
+    /// The key file or the passphrase is invalid.
     #[error(transparent)]
     KeyFile(#[from] KeyFileError),
-    /// A file was not read or written.
+    /// A file could not be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// Standard input was not read.
+    /// Stdin could not be read.
     #[error("cannot read the private key from stdin: {0}")]
     Stdin(std::io::Error),
-    /// What was given is no private key. It is not repeated here.
+    /// The input is not a private key. The message omits the input, which may be secret.
     #[error("the private key must be 128 hex digits (seed, then public key), as `keys export` prints it")]
     NotAKey,
-    /// The host's key file is at fault.
+    /// The peer-to-peer key file is damaged.
     #[error("{} is damaged: {reason}; restore it, or remove it to get a new peer identity", path.display())]
     NodeKey {
-        /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the damage.
         reason: String,
     },
-    /// The guard was not read or written.
+    /// The guard could not be read or written.
     #[error(transparent)]
     Guard(#[from] GuardIo),
-    /// The guard must not be replaced, or not like this.
+    /// The guard's state does not allow this replacement.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The store is empty, and the key has signed blocks.
+    /// The store is empty although the key has signed blocks.
     #[error(
         "the key has signed blocks up to {0}, but the store is empty: put the newest store back, or restore the chain \
          (`baton unsafe-clean --yes`, then `baton init --node.catchup_timeout 2m`); with a new guard, the key would sign those \
          heights again"
     )]
     Emptied(Height),
-    /// There is nothing to resolve.
+    /// The guard is valid, so it needs no replacement.
     #[error("the guard {place} is valid at height {height}: it was not replaced")]
     GuardInOrder {
-        /// Where it is.
+        /// The guard's location.
         place: String,
-        /// What it guards.
+        /// The guard's height.
         height: Height,
     },
-    /// The operator has not confirmed.
+    /// The operator has not confirmed the plan.
     #[error("{0}\nNothing was changed: run the command again with --yes to continue.")]
     Confirm(Box<Plan>),
-    /// The record was not written, and so nothing was done.
+    /// The audit file could not be written, so the command did nothing.
     #[error(transparent)]
     Audit(#[from] AuditIo),
 }
@@ -90,7 +89,7 @@ impl From<KeysError> for ExitError {
             | KeysError::Emptied(_)
             | KeysError::Refused(_) => ExitCode::Config,
             KeysError::Confirm(_) => ExitCode::Usage,
-            // Another process has the guard, or the disk is full.
+            // Another process has locked the guard, or the disk is full.
             KeysError::Guard(_) | KeysError::Audit(_) => ExitCode::RetryLater,
             KeysError::Stdin(_) | KeysError::GuardInOrder { .. } => ExitCode::Other,
         };
@@ -98,7 +97,7 @@ impl From<KeysError> for ExitError {
     }
 }
 
-/// The public side of a key.
+/// The public information about a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Shown {
     /// The address in hex: SHA-256 of the public key.
@@ -113,11 +112,11 @@ impl Shown {
     }
 }
 
-/// Reads a passphrase from a file, or from stdin when the file is `-`.
+/// Reads a passphrase from a file, or from stdin if `file` is `-`.
 ///
 /// # Errors
 ///
-/// `KeysError` when the file is missing, open to others or empty.
+/// Returns an error if the file is missing, empty or accessible to other users.
 pub fn read_passphrase(file: &Path) -> Result<Passphrase, KeysError> {
     Ok(if file == Path::new("-") {
         Passphrase::from_reader(std::io::stdin().lock())?
@@ -126,11 +125,11 @@ pub fn read_passphrase(file: &Path) -> Result<Passphrase, KeysError> {
     })
 }
 
-/// Reads a private key in hex from a file, or from stdin when the file is `-`.
+/// Reads a private key in hex from a file, or from stdin if `file` is `-`.
 ///
 /// # Errors
 ///
-/// `KeysError` when the file is missing, open to others or too long.
+/// Returns an error if the file is missing, too long or accessible to other users.
 pub fn read_private_hex(file: &Path) -> Result<Zeroizing<Vec<u8>>, KeysError> {
     if file != Path::new("-") {
         return Ok(files::read_private(file, LIMIT)?);
@@ -144,47 +143,49 @@ pub fn read_private_hex(file: &Path) -> Result<Zeroizing<Vec<u8>>, KeysError> {
 ///
 /// # Errors
 ///
-/// `KeysError` when the file is missing, open to others, damaged, or the passphrase is wrong.
+/// Returns an error if the key file is missing, damaged or accessible to other users, or if the passphrase is
+/// wrong.
 pub fn open(home: &Home, passphrase: &Passphrase) -> Result<FileKey, KeysError> {
     Ok(key_file::read(&home.signer(), passphrase)?)
 }
 
-/// Makes a sequencer key, encrypted under the passphrase.
+/// Generates a sequencer key and stores it, encrypted with the passphrase.
 ///
 /// # Errors
 ///
-/// `KeysError` when there is a key already, or it cannot be written.
+/// Returns an error if a key already exists or the file cannot be written.
 pub fn create(home: &Home, passphrase: &Passphrase, kdf: Kdf) -> Result<Shown, KeysError> {
     let key = FileKey::generate(&mut system_random());
     key_file::write(&home.signer(), &key, passphrase, kdf, Overwrite::Refuse, &mut system_random())?;
     Ok(Shown::of(&key.public()))
 }
 
-/// The private key in hex, not encrypted. It is for the one who asked and nobody else.
+/// Returns the unencrypted private key in hex. The caller must keep it secret.
 ///
 /// # Errors
 ///
-/// `KeysError` as `open`, or when it cannot be put on record.
+/// Returns an error if `open` fails or the export cannot be written to the audit file.
 pub fn export(home: &Home, passphrase: &Passphrase) -> Result<Zeroizing<String>, KeysError> {
     let key = open(home, passphrase)?;
     record(home, Event::KeyExported { address: key.address() })?;
     Ok(Zeroizing::new(hex::encode(key.to_pair().as_slice())))
 }
 
-/// How a key is imported.
+/// Options for importing a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Import {
-    /// Replace a key that is there.
+    /// Whether to replace an existing key.
     pub force: bool,
-    /// How the passphrase becomes a key; `Kdf::INSECURE` is for tests.
+    /// The key derivation function for the passphrase; `Kdf::INSECURE` is for tests.
     pub kdf: Kdf,
 }
 
-/// Encrypts a private key given in hex and puts it in place.
+/// Encrypts a private key given in hex, and stores it as the sequencer's key.
 ///
 /// # Errors
 ///
-/// `KeysError` when it is not a key, there is one already, or it cannot be written.
+/// Returns an error if the input is not a key, a key already exists and `force` is not set, or a file cannot
+/// be written.
 pub fn import(
     home: &Home,
     private_hex: &[u8],
@@ -203,41 +204,40 @@ pub fn import(
     Ok(Shown::of(&key.public()))
 }
 
-/// The public side of the sequencer's key; needs no passphrase.
+/// Returns the address and the public key of the sequencer's key. No passphrase is needed.
 ///
 /// # Errors
 ///
-/// `KeysError` when the file is missing, open to others or damaged.
+/// Returns an error if the key file is missing, damaged or accessible to other users.
 pub fn show(home: &Home) -> Result<Shown, KeysError> {
     Ok(Shown::of(&key_file::read_public(&home.signer())?))
 }
 
-/// The address of the sequencer's key; needs no passphrase.
+/// Returns the address of the sequencer's key. No passphrase is needed.
 ///
 /// # Errors
 ///
-/// As `show`.
+/// Returns an error if the key file is missing, damaged or accessible to other users.
 pub fn address(home: &Home) -> Result<Hash, KeysError> {
     Ok(Hash::of(&key_file::read_public(&home.signer())?))
 }
 
-/// What the guard holds.
+/// The state of the guard, for display.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct GuardShown {
-    /// Where it is.
     pub path: PathBuf,
     /// `missing`, `damaged`, `newer`, `fresh` (nothing was signed) or `set`.
     pub state: &'static str,
-    /// What is wrong with it, or with the slot that does not rule.
+    /// A description of any damage to the guard or to its inactive slot.
     pub trouble: Option<String>,
     pub chain_id: Option<String>,
     /// The genesis hash in hex.
     pub genesis: Option<String>,
-    /// The height it guards.
+    /// The height of the guarded header.
     pub height: Option<u64>,
     /// The guarded header's hash in hex.
     pub hash: Option<String>,
-    /// The newest term it has seen.
+    /// The highest term that the guard has recorded.
     pub term: Option<u64>,
 }
 
@@ -254,11 +254,11 @@ impl fmt::Display for GuardShown {
     }
 }
 
-/// Looks at the guard, also while a node uses it.
+/// Reads the guard's state. This also works while a node is using the guard.
 ///
 /// # Errors
 ///
-/// `KeysError` when it cannot be read.
+/// Returns an error if the guard file cannot be read.
 pub fn show_guard(home: &Home) -> Result<GuardShown, KeysError> {
     let path = home.guard();
     let verdict = slot::judge(&FileGuard::peek(&path)?);
@@ -292,7 +292,7 @@ pub fn show_guard(home: &Home) -> Result<GuardShown, KeysError> {
     Ok(shown)
 }
 
-/// What the store says about the chain.
+/// The chain's progress according to the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Committed {
     /// The last committed block.
@@ -301,16 +301,16 @@ pub struct Committed {
     pub last_signed: Option<(Height, Hash)>,
 }
 
-/// What setting the guard means.
+/// A description of a guard replacement, for the operator to confirm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// Where the guard is.
+    /// The path of the guard.
     pub path: PathBuf,
-    /// What is there now.
+    /// A description of the current guard.
     pub before: String,
-    /// The height it will hold.
+    /// The new guard's height.
     pub height: Height,
-    /// The header it will hold; zeroes when nothing was signed.
+    /// The new guard's header hash; all zeroes if nothing was signed.
     pub hash: Hash,
     /// The store's last block.
     pub tip: Height,
@@ -335,16 +335,17 @@ impl fmt::Display for Plan {
     }
 }
 
-/// Puts the guard where the store's signatures end, after it was lost, damaged or left behind.
+/// Sets the guard to the last signature in the store, after the guard was lost, damaged or outdated.
 ///
-/// Above the last signature stand only committed blocks, and only their headers can be signed;
-/// so the unsigned tail is signed as after any crash. The node must be stopped. Audited;
-/// durable when it returns.
+/// All blocks above that signature are committed, and only their headers can be signed. The node therefore
+/// signs them as it does after any crash.
+///
+/// The node must be stopped. The change is audited, and is durable when this returns.
 ///
 /// # Errors
 ///
-/// `Confirm` with the plan unless `yes`; `GuardInOrder` when nothing is wrong; other
-/// `KeysError` when the guard is in use, of another chain or of a newer version.
+/// Returns `Confirm` with the plan unless `yes` is set, and `GuardInOrder` if the guard is valid. Returns
+/// another error if the guard is in use, belongs to another chain or has a newer format.
 pub fn guard_from_committed(
     home: &Home,
     genesis: &Genesis,
@@ -364,7 +365,8 @@ pub fn guard_from_committed(
                 let (place, height) = (store.place(), guard.record().height);
                 return Err(KeysError::GuardInOrder { place, height });
             }
-            // A store that was emptied holds nothing the guard could go by: the whole chain would be signed again.
+            // An emptied store has no signature to set the guard to, so the key would sign the whole chain
+            // again.
             Err(Refusal::Ahead { guarded, last_block: Height(0) }) => {
                 return Err(KeysError::Emptied(guarded));
             }
@@ -401,12 +403,12 @@ impl Drop for NodeKeyJson {
     }
 }
 
-/// The key of the peer-to-peer host, made when there is none (wire section 6.1). It is not the
-/// sequencer's key.
+/// Loads the peer-to-peer key, and creates it if it is missing. This key is distinct from the sequencer's
+/// key, and its file has ev-node's format.
 ///
 /// # Errors
 ///
-/// `KeysError` when the file is open to others, damaged, or cannot be written.
+/// Returns an error if the file is damaged, accessible to other users, or cannot be written.
 pub fn node_key(home: &Home) -> Result<FileKey, KeysError> {
     let path = home.node_key();
     let bytes = match files::read_private(&path, LIMIT) {
@@ -450,16 +452,17 @@ fn system_random() -> impl rand::CryptoRng {
     rand::rng()
 }
 
-/// How far the store's chain and its signatures go.
+/// Reads the tip and the last signed block from the store.
 ///
 /// # Errors
 ///
-/// When the store cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn committed(reader: &Reader) -> Result<Committed, ExitError> {
     let tip = reader.tip();
     let mut height = tip.height;
     let mut last_signed = None;
-    // Only the tail can be unsigned, and it is short; a chain without signatures ends below.
+    // Only the last few blocks can be unsigned, so this search is short. Without any signature, it ends at
+    // the first block.
     while height >= reader.initial_height() && height > Height(0) {
         if reader.signature(height)?.is_some() {
             let hash = reader.hash(height)?;

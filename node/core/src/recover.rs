@@ -1,8 +1,8 @@
-//! `baton recover`: a cluster that has lost its majority for good continues from one member.
+//! `baton recover`: continues a cluster from a single member after the quorum is permanently lost.
 //!
-//! Raft waits for a majority for ever, so an operator must confirm that the others are gone. Before that, the command
-//! checks whether they still reply, and whether DA or anyone outside has a block that this member lacks: continuing
-//! without it would sign its height a second time (P1).
+//! Raft waits indefinitely for a quorum, so an operator must confirm that the other members are gone. The
+//! command first checks that none of them replies. It also checks that DA, the guard and the operator know of
+//! no block that this member lacks, because the key would sign that height a second time (P1).
 
 use std::fmt;
 use std::time::Duration;
@@ -57,71 +57,72 @@ pub struct RecoverArgs {
     pub node: NodeArgs,
 }
 
-/// How long a member may take to answer.
-const WITHIN: Duration = Duration::from_secs(3);
+/// Timeout for connecting to a member.
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
-/// So many DA blocks before the last recorded one are read, too: headers and data are posted side by side.
-const BEFORE: u64 = 16;
+/// Number of DA blocks to read below the last recorded DA height. The overlap is needed because headers and
+/// data are posted concurrently.
+const DA_OVERLAP_BLOCKS: u64 = 16;
 
-/// To read more DA blocks takes minutes.
-const MANY: u64 = 5_000;
+/// Number of DA blocks above which the command warns that reading is slow.
+const SLOW_SCAN_BLOCKS: u64 = 5_000;
 
-/// The name of the guard as a source.
+/// The guard's name as a source of evidence.
 const GUARD: &str = "the double-sign guard beside the key";
 
-/// The newest block that a source shows.
+/// The newest block that one source knows of.
 #[derive(Clone, Copy, Debug)]
 struct Evidence {
-    who: &'static str,
+    origin: &'static str,
     height: Height,
-    /// Its hash, where it is known.
+    /// The block's hash according to the source, if it is known.
     theirs: Option<Hash>,
-    /// This member's block at that height.
+    /// The hash of this member's block at that height.
     here: Option<Hash>,
 }
 
-/// Why the cluster was not recovered from this member. Nothing was changed.
+/// The reason why the cluster cannot be recovered from this member. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Refusal {
-    Answers(Member),
-    Behind { last: Height, who: &'static str, later: Height },
-    Sibling { height: Height, who: &'static str, theirs: Hash, here: Hash, committed: bool },
+    MemberReachable(Member),
+    Behind { last: Height, origin: &'static str, later: Height },
+    Sibling { height: Height, origin: &'static str, theirs: Hash, here: Hash, committed: bool },
     Headless { last: Height, later: Height },
     Unsure(Height),
-    Silent(Gap),
+    DaIncomplete(Gap),
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("nothing was changed: ")?;
         match self {
-            Self::Answers(member) => write!(
+            Self::MemberReachable(member) => write!(
                 f,
                 "member {} still replies at {}. A running majority needs no recovery; stop members that you want to give up, for \
                  good. If a proxy replies at that address, set the member's own address in raft.dial",
                 member.name, member.address
             ),
-            Self::Behind { last, who: GUARD, later } => write!(
+            Self::Behind { last, origin: GUARD, later } => write!(
                 f,
                 "{GUARD} shows that block {later} was signed, but this member ends at {last}. Recover another member that has \
                  it. If none is left, stop every member and restore the sequencer from DA and peers \
                  (`baton init --signer-from DIR --node.catchup_timeout 2m`). If that block is lost everywhere, \
                  `baton keys guard-from-committed --yes` gives it up: the key then signs its height a second time"
             ),
-            Self::Behind { last, who, later } => write!(
+            Self::Behind { last, origin, later } => write!(
                 f,
-                "{who} has block {later}, but this member ends at {last}. Recover another member that has it. If none is left, \
+                "{origin} has block {later}, but this member ends at {last}. Recover another member that has it. If none is left, \
                  stop every member and restore the sequencer from DA and peers \
                  (`baton init --signer-from DIR --node.catchup_timeout 2m`)"
             ),
-            Self::Sibling { height, who, theirs, here, committed: true } => write!(
+            Self::Sibling { height, origin, theirs, here, committed: true } => write!(
                 f,
-                "{who} has block {theirs} at height {height}, but this member committed {here}. The key signed two chains: stop \
+                "{origin} has block {theirs} at height {height}, but this member committed {here}. The key signed two chains: stop \
                  every node with this key and find out which chain is right"
             ),
-            Self::Sibling { height, who, theirs, here, committed: false } => write!(
+            Self::Sibling { height, origin, theirs, here, committed: false } => write!(
                 f,
-                "{who} has block {theirs} at height {height}, but this member has {here}, which was never committed. Recover \
+                "{origin} has block {theirs} at height {height}, but this member has {here}, which was never committed. Recover \
                  another member, or restore the sequencer from DA and peers"
             ),
             Self::Headless { last, later } => write!(
@@ -135,7 +136,7 @@ impl fmt::Display for Refusal {
                 "this member cannot tell whether its block {height} was committed: set --hash to the hash of the block that full \
                  nodes, explorers or users have at that height"
             ),
-            Self::Silent(why) => write!(
+            Self::DaIncomplete(why) => write!(
                 f,
                 "DA may have later blocks: {why}. Try again later. If the DA layer is gone and you are certain that there are no \
                  later blocks, add --unreachable-ok"
@@ -147,14 +148,16 @@ impl fmt::Display for Refusal {
 impl From<Refusal> for ExitError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::Silent(_) => Self::retry_later(refusal),
+            Refusal::DaIncomplete(_) => Self::retry_later(refusal),
             _ => Self::config(refusal),
         }
     }
 }
 
-/// Checks the member against all sources, the gravest problem first. `headless` is a block of which DA has only the data,
-/// `unread` why DA may have more blocks than it shows.
+/// Checks the member against all sources, and returns the most serious problem.
+///
+/// `headless` is a block whose data is on DA without its header. `unread` is a reason why DA may have more
+/// blocks than were found.
 fn judge(
     rest: &Rest,
     shown: &[Evidence],
@@ -162,18 +165,19 @@ fn judge(
     unread: Option<&Gap>,
 ) -> Result<(), Refusal> {
     let last = rest.last.0;
-    for Evidence { who, height, theirs, here } in shown.iter().copied() {
+    for Evidence { origin, height, theirs, here } in shown.iter().copied() {
         if height > last {
-            return Err(Refusal::Behind { last, who, later: height });
+            return Err(Refusal::Behind { last, origin, later: height });
         }
         if let (Some(theirs), Some(here)) = (theirs, here)
             && theirs != here
         {
             let committed = height <= rest.committed;
-            return Err(Refusal::Sibling { height, who, theirs, here, committed });
+            return Err(Refusal::Sibling { height, origin, theirs, here, committed });
         }
     }
-    // Another block may have been committed at the height of one that was not.
+    // If the last block is not known to be committed, a different block may have been committed at its
+    // height. Only a hash can rule that out.
     let at_last =
         |with_hash| shown.iter().any(|shown| shown.height == last && shown.theirs.is_some() == with_hash);
     if last > rest.committed && at_last(false) && !at_last(true) {
@@ -182,14 +186,15 @@ fn judge(
     if let Some(later) = headless {
         return Err(Refusal::Headless { last, later });
     }
-    unread.map_or(Ok(()), |gap| Err(Refusal::Silent(gap.clone())))
+    unread.map_or(Ok(()), |gap| Err(Refusal::DaIncomplete(gap.clone())))
 }
 
 /// Runs `baton recover`.
 ///
 /// # Errors
 ///
-/// What speaks against it, and when the store cannot be opened or written.
+/// Returns an error if a check fails, the operator has not confirmed, or the store cannot be opened or
+/// written.
 pub fn run(args: &RecoverArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
     let hash = said_hash(args.hash.as_deref())?;
@@ -230,12 +235,12 @@ fn recover(
         ));
     };
     let runtime = this_thread()?;
-    if let Some(member) = runtime.block_on(who_answers(config, &rest.others)) {
-        return Err(Refusal::Answers(member).into());
+    if let Some(member) = runtime.block_on(first_reachable(config, &rest.others)) {
+        return Err(Refusal::MemberReachable(member).into());
     }
     let reader = store.reader();
-    let on_da = runtime.block_on(ask_da(config, genesis, &reader))?;
-    // What the key was about to sign was committed (P2).
+    let on_da = runtime.block_on(scan_da(config, genesis, &reader))?;
+    // The guard's header was committed, because only committed blocks are signed (P2).
     let guarded = read_guard(&config.files, genesis)?.and_then(|guard| guard.guarded());
     let guarded = guarded.map(|(height, hash)| (GUARD, (height, Some(hash))));
     let known = guarded
@@ -243,10 +248,10 @@ fn recover(
         .chain(on_da.header.map(|(height, hash)| ("DA", (height, Some(hash)))))
         .chain([("--at", (at, hash))]);
     let mut shown = vec![];
-    for (who, (height, theirs)) in known {
+    for (origin, (height, theirs)) in known {
         let above = rest.above.iter().find(|(above, _)| *above == height);
         let here = above.map_or_else(|| reader.hash(height), |(_, hash)| Ok(Some(*hash)))?;
-        shown.push(Evidence { who, height, theirs, here });
+        shown.push(Evidence { origin, height, theirs, here });
     }
     let headless =
         on_da.headless(rest.last.0).filter(|later| args.give_up.is_none_or(|up_to| up_to < later.0));
@@ -268,9 +273,9 @@ fn refused(error: RecoverError) -> ExitError {
     }
 }
 
-/// Where this node would find a member, as it does when it runs: where the settings say, or where the membership
-/// has it, or where it was at first.
-fn places<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
+/// Returns the addresses at which a running node would dial `member`: the `raft.dial` override, or else the
+/// membership address and the `raft.peers` address.
+fn dial_addresses<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
     let cluster = config.raft.cluster.as_ref();
     if let Some(dialled) = cluster.and_then(|cluster| cluster.dial.get(&member.name)) {
         return vec![dialled];
@@ -282,11 +287,11 @@ fn places<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
     std::iter::once(&*member.address).chain(first.map(|peer| &*peer.address)).collect()
 }
 
-/// The first other member where something takes a connection, and where.
-async fn who_answers(config: &Config, others: &[Member]) -> Option<Member> {
+/// Returns the first of `others` that accepts a connection, with the address that accepted it.
+async fn first_reachable(config: &Config, others: &[Member]) -> Option<Member> {
     for member in others {
-        for address in places(config, member) {
-            if let Ok(Ok(_)) = timeout(WITHIN, TcpStream::connect(address)).await {
+        for address in dial_addresses(config, member) {
+            if let Ok(Ok(_)) = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await {
                 return Some(Member { address: address.to_owned(), ..member.clone() });
             }
         }
@@ -294,8 +299,8 @@ async fn who_answers(config: &Config, others: &[Member]) -> Option<Member> {
     None
 }
 
-/// What was posted after what this member knows of.
-async fn ask_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<Shown, ExitError> {
+/// Searches DA for blocks posted since this member's last recorded DA height.
+async fn scan_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<Shown, ExitError> {
     if config.da.address.is_empty() || config.da.namespace.is_empty() {
         return Ok(Shown::nothing(Gap::NoHead("da.address or da.namespace is not set".to_owned())));
     }
@@ -308,9 +313,9 @@ async fn ask_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<S
     if newest < known {
         return Ok(Shown::nothing(Gap::Behind { head: DaHeight(newest), known: DaHeight(known) }));
     }
-    let from = known.saturating_sub(BEFORE).max(genesis.da_start_height.0).max(1);
+    let from = known.saturating_sub(DA_OVERLAP_BLOCKS).max(genesis.da_start_height.0).max(1);
     let count = newest.saturating_sub(from);
-    if count > MANY {
+    if count > SLOW_SCAN_BLOCKS {
         note(&format!("reading {count} DA blocks, from {from} to {newest}: this takes a while"));
     }
     Ok(shown_in(config, genesis, &da, from..=newest).await)
@@ -326,7 +331,7 @@ mod tests {
         Hash::of(of.as_bytes())
     }
 
-    /// Block 9 is in the log, 8 is known to be committed.
+    /// Returns a member state in which block 9 is in the log and block 8 is known to be committed.
     fn rest() -> Rest {
         Rest {
             last: (Height(9), hash("9")),
@@ -338,9 +343,9 @@ mod tests {
         }
     }
 
-    fn known((who, height, of): &(&'static str, u64, Option<&str>)) -> Evidence {
+    fn known((origin, height, of): &(&'static str, u64, Option<&str>)) -> Evidence {
         let here = Some(hash(&height.to_string()));
-        Evidence { who, height: Height(*height), theirs: of.map(hash), here }
+        Evidence { origin, height: Height(*height), theirs: of.map(hash), here }
     }
 
     fn judged(rest: &Rest, shown: &[(&'static str, u64, Option<&str>)]) -> Result<(), Refusal> {
@@ -351,13 +356,13 @@ mod tests {
     fn recovery_refuses_a_member_that_lacks_or_contradicts_a_block() {
         assert_eq!(judged(&rest(), &[("DA", 7, Some("7")), ("--at", 8, None)]), Ok(()));
         assert_eq!(judged(&rest(), &[("--at", 9, Some("9"))]), Ok(()));
-        for who in ["DA", "--at", "guard"] {
-            let behind = Refusal::Behind { last: Height(9), who, later: Height(10) };
-            assert_eq!(judged(&rest(), &[("DA", 7, Some("7")), (who, 10, Some("10"))]), Err(behind));
+        for origin in ["DA", "--at", "guard"] {
+            let behind = Refusal::Behind { last: Height(9), origin, later: Height(10) };
+            assert_eq!(judged(&rest(), &[("DA", 7, Some("7")), (origin, 10, Some("10"))]), Err(behind));
         }
         for (height, committed) in [(9, false), (8, true), (3, true)] {
             let (theirs, here) = (hash("other"), hash(&height.to_string()));
-            let sibling = Refusal::Sibling { height: Height(height), who: "DA", theirs, here, committed };
+            let sibling = Refusal::Sibling { height: Height(height), origin: "DA", theirs, here, committed };
             assert_eq!(judged(&rest(), &[("DA", height, Some("other"))]), Err(sibling));
         }
     }
@@ -374,8 +379,8 @@ mod tests {
     fn what_was_not_read_on_da_is_for_a_person_to_say() {
         let gap = Gap::Spreading(DaHeight(7));
         let judge = |shown| judge(&rest(), &[known(&shown)], None, Some(&gap));
-        assert_eq!(judge(("--at", 8, None)), Err(Refusal::Silent(gap.clone())));
-        let behind = Refusal::Behind { last: Height(9), who: "DA", later: Height(10) };
+        assert_eq!(judge(("--at", 8, None)), Err(Refusal::DaIncomplete(gap.clone())));
+        let behind = Refusal::Behind { last: Height(9), origin: "DA", later: Height(10) };
         assert_eq!(judge(("DA", 10, None)), Err(behind), "what was read counts");
         let by_half = super::judge(&rest(), &[], Some(Height(10)), Some(&gap));
         assert_eq!(

@@ -1,7 +1,7 @@
-//! `baton tls`: an authority for a cluster, and a certificate for each of its nodes.
+//! `baton tls`: creates a certificate authority (CA) for a cluster, and a certificate for each node.
 //!
-//! For those who have no authority of their own. The authority's key stays where it was made; a
-//! node gets the authority's certificate, its own, and its key.
+//! This is for operators who have no CA of their own. The CA's key stays in the directory where it was
+//! created. A node gets the CA certificate, its own certificate and its own key.
 
 use std::fmt::Write;
 use std::net::IpAddr;
@@ -48,36 +48,34 @@ pub enum TlsCommand {
     },
 }
 
-/// The largest file that is read.
+/// Maximum size of an input file, in bytes.
 const LIMIT: u64 = 1 << 20;
 
-/// Why no certificate was made. No file was changed.
+/// The reason why no certificate was created. No file was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsToolError {
-    /// A file that would be written is there.
+    /// An output file already exists.
     #[error("{} already exists and was not overwritten: choose another --out, or remove it", .0.display())]
     Exists(PathBuf),
     /// A file cannot be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The name cannot be in a certificate.
+    /// The name is not valid in a certificate.
     #[error(
         "{0:?} is not a valid name for a certificate: use letters, digits, '-', '_' and '.', like a host name, with at least \
          one letter"
     )]
     Name(String),
-    /// The directory holds no authority.
+    /// The directory contains no usable CA.
     #[error("{} has no certificate authority: {reason}; create one with `baton tls ca --out DIR`", path.display())]
     Authority {
-        /// The directory.
         path: PathBuf,
-        /// Why not.
         reason: String,
     },
-    /// The authority has run out.
+    /// The CA has expired.
     #[error("the certificate authority in {} has expired: create another one, and certificates for all nodes", .0.display())]
     RunOut(PathBuf),
-    /// The library refuses.
+    /// `rcgen` failed to create the certificate.
     #[error("cannot create a certificate: {0}")]
     Certificate(#[from] rcgen::Error),
 }
@@ -93,11 +91,12 @@ impl From<TlsToolError> for ExitError {
     }
 }
 
-/// Runs the command.
+/// Runs a `baton tls` command.
 ///
 /// # Errors
 ///
-/// Why nothing was made, with the code for the shell.
+/// Returns an error if a name or the CA is invalid, an output file already exists, or a file cannot be
+/// written.
 pub fn run(command: &TlsCommand) -> Result<(), ExitError> {
     let now = u64::try_from(jiff::Timestamp::now().as_second()).unwrap_or(0);
     match command {
@@ -159,8 +158,8 @@ fn node(
     print(&text)
 }
 
-/// Letters, digits, hyphens and dots, and not all of it a number: what a certificate can hold and
-/// what is no address.
+/// Returns whether `name` is a valid DNS name for a certificate. At least one letter is required, which
+/// excludes IPv4 addresses.
 fn is_host_name(name: &str) -> bool {
     let labels_hold = name.split('.').all(|label| {
         !label.is_empty()
@@ -172,7 +171,7 @@ fn is_host_name(name: &str) -> bool {
     labels_hold && name.len() <= 253 && name.chars().any(|letter| letter.is_ascii_alphabetic())
 }
 
-/// The authority in a directory, and when it ends.
+/// Reads the CA in `directory`, and returns it with its expiry time in Unix seconds.
 fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
     let none = |reason: String| TlsToolError::Authority { path: directory.to_owned(), reason };
     let read = |result: Result<Vec<u8>, FileError>| match result {
@@ -184,11 +183,11 @@ fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
     let key = files::read_private(&directory.join("ca.key"), LIMIT).map(|key| key.to_vec());
     let key = Zeroizing::new(read(key)?);
     let block = x509_parser::pem::parse_x509_pem(cert.as_bytes()).map_err(|error| none(error.to_string()))?.1;
-    let said = read_certificate(&block.contents).map_err(none)?;
-    Ok((Pair { cert, key }, u64::try_from(said.ends).unwrap_or(0)))
+    let certificate = read_certificate(&block.contents).map_err(none)?;
+    Ok((Pair { cert, key }, u64::try_from(certificate.ends).unwrap_or(0)))
 }
 
-/// Writes certificate and key, and others beside them; nothing when one of them exists.
+/// Writes the certificate, the key and the `others` files. Writes nothing if any of them already exists.
 fn write(pair: &Pair, cert: &Path, key: &Path, others: &[(&Path, &String)]) -> Result<(), TlsToolError> {
     let public = std::iter::once((cert, &pair.cert)).chain(others.iter().copied());
     for path in public.clone().map(|(path, _)| path).chain([key]) {
@@ -200,14 +199,14 @@ fn write(pair: &Pair, cert: &Path, key: &Path, others: &[(&Path, &String)]) -> R
     let all = write_all(pair, key, public, &mut written);
     if all.is_err() {
         for path in written {
-            // What cannot be removed is named by the error at the next attempt.
+            // If the removal fails, the next attempt reports the leftover file.
             let _ = std::fs::remove_file(path);
         }
     }
     Ok(all?)
 }
 
-/// Writes the files and notes which there are.
+/// Writes the files, and adds each created path to `written`.
 fn write_all<'a>(
     pair: &Pair,
     key: &'a Path,
@@ -219,8 +218,8 @@ fn write_all<'a>(
     for (path, text) in public {
         files::write_private(path, text.as_bytes(), Overwrite::Refuse)?;
         written.push(path);
-        let everybody = std::fs::Permissions::from_mode(0o644);
-        std::fs::set_permissions(path, everybody).map_err(|source| FileError::Io {
+        let world_readable = std::fs::Permissions::from_mode(0o644);
+        std::fs::set_permissions(path, world_readable).map_err(|source| FileError::Io {
             action: "set the permissions of",
             path: path.to_owned(),
             source,
@@ -251,7 +250,7 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let pair = Pair { cert: "certificate".to_owned(), key: Zeroizing::new("key".to_owned()) };
         let (key, cert) = (home.path().join("node.key"), home.path().join("none").join("node.pem"));
-        // Nothing is in the way; the directory cannot be made.
+        // No output file exists, but the certificate's directory cannot be created.
         std::fs::write(home.path().join("none"), "").unwrap();
         write(&pair, &cert, &key, &[]).unwrap_err();
         assert!(!key.exists());
@@ -283,9 +282,9 @@ mod tests {
             assert_eq!(mode(&path), expected, "{}", path.display());
         }
         let pem = std::fs::read(out.join("node.pem")).unwrap();
-        let said = read_certificate(&x509_parser::pem::parse_x509_pem(&pem).unwrap().1.contents).unwrap();
-        assert_eq!(said.names, ["n1", "host.example"]);
-        let days = (said.ends - jiff::Timestamp::now().as_second()) / 86_400;
+        let certificate = read_certificate(&x509_parser::pem::parse_x509_pem(&pem).unwrap().1.contents).unwrap();
+        assert_eq!(certificate.names, ["n1", "host.example"]);
+        let days = (certificate.ends - jiff::Timestamp::now().as_second()) / 86_400;
         assert!((363..=365).contains(&days), "{days}");
     }
 

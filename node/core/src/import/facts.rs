@@ -1,4 +1,5 @@
-//! What is checked before a node takes over a chain: the old sequencer's database, key and RPC, and the DA layer.
+//! Collects the facts that are checked before a takeover, from the old sequencer's database, key and RPC
+//! address, and from the DA layer.
 
 use std::error::Error;
 use std::fs::File;
@@ -22,13 +23,13 @@ use super::judge::Seen;
 use crate::config::Config;
 use crate::exit::ExitError;
 
-/// How long a question may take.
-const WITHIN: Duration = Duration::from_secs(3);
+/// Timeout of a request.
+const REQUEST_WITHIN: Duration = Duration::from_secs(3);
 
-/// DA blocks that are read here in one go at the most; a node that follows reads more, and faster.
-const MOST_DA_BLOCKS: u64 = 2_000;
+/// Maximum number of DA blocks that this command reads. A running node reads a larger backlog faster.
+const MAX_DA_BLOCKS: u64 = 2_000;
 
-/// The first of these files and directories that this user cannot read, with the error.
+/// Returns an error message for the first of `paths` that exists but that this user cannot read.
 #[must_use]
 pub fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
     paths.find_map(|path| match File::open(path) {
@@ -39,8 +40,10 @@ pub fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String
     })
 }
 
-/// The first of these databases that a process has open. Nothing is written: the lock is asked
-/// for on the directory, as ev-node's database takes it, and on Baton's own lock file.
+/// Returns the first of `databases` that a process has open.
+///
+/// This tests the lock on the directory, which ev-node's database holds, and Baton's own `LOCK` file. Nothing
+/// is written.
 #[must_use]
 pub fn in_use(databases: &[PathBuf]) -> Option<PathBuf> {
     databases.iter().find(|path| is_locked(path)).cloned()
@@ -59,22 +62,23 @@ fn is_locked(path: &Path) -> bool {
         })
 }
 
-/// What is known of the old sequencer from its RPC address.
+/// The state of the old sequencer, as seen at its RPC address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Old {
-    /// Something answers there, or takes connections at least.
+    /// A server replies, or at least accepts connections.
     Answers,
-    /// Its machine refuses connections there.
+    /// The machine refuses connections.
     Stopped,
-    /// Nothing is known: a name that is not found or a machine that cannot be reached says nothing
-    /// about a process on it. Why.
+    /// The state is unknown, for the given reason. A failed name lookup or an unreachable machine does not
+    /// prove that the process has stopped.
     Unknown(String),
 }
 
-/// Asks at an address as one does a node's RPC.
+/// Probes the health endpoint at the old sequencer's RPC address.
 pub async fn old_sequencer(address: &str) -> Old {
-    // Different time-outs distinguish an unreachable server from a silent one.
-    let client = reqwest::Client::builder().no_proxy().connect_timeout(WITHIN).timeout(WITHIN * 2).build();
+    // Separate timeouts distinguish an unreachable server from one that accepts a connection but never
+    // replies.
+    let client = reqwest::Client::builder().no_proxy().connect_timeout(REQUEST_WITHIN).timeout(REQUEST_WITHIN * 2).build();
     let client = match client {
         Ok(client) => client,
         Err(error) => return Old::Unknown(error.to_string()),
@@ -82,7 +86,7 @@ pub async fn old_sequencer(address: &str) -> Old {
     match client.get(format!("http://{address}/health/live")).send().await {
         Ok(_) => Old::Answers,
         Err(error) if error.is_builder() => Old::Unknown(format!("{address} is not an address")),
-        // What takes a connection and does not answer is alive, too.
+        // A server that accepts a connection but does not reply is still running.
         Err(error) if !error.is_connect() => Old::Answers,
         Err(error) if is_refused(&error) => Old::Stopped,
         Err(error) => Old::Unknown(format!("{address} cannot be reached: {}", innermost(&error))),
@@ -100,13 +104,13 @@ fn innermost(error: &reqwest::Error) -> String {
     causes(error).last().map_or_else(|| error.to_string(), ToString::to_string)
 }
 
-/// An error, what caused it, and so on.
+/// Iterates over an error and its chain of causes.
 fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
     let error: &(dyn Error + 'static) = error;
     std::iter::successors(Some(error), |error| (*error).source())
 }
 
-/// What DA shows from this height on, for a node whose chain ends with this block.
+/// Reads DA from height `from`, and reports the evidence for a node whose last block is `last`.
 pub async fn seen_on_da(
     config: &Config,
     genesis: &Genesis,
@@ -124,14 +128,14 @@ pub async fn seen_on_da(
 }
 
 fn limit(config: &Config) -> Duration {
-    WITHIN.max(config.da.request_timeout)
+    REQUEST_WITHIN.max(config.da.request_timeout)
 }
 
-/// DA's newest block.
+/// Returns the height of the newest DA block.
 ///
 /// # Errors
 ///
-/// `Gap::NoHead` with the DA node's error.
+/// Returns `Gap::NoHead` if the DA node fails or does not reply.
 pub async fn newest(config: &Config, da: &Celestia) -> Result<DaHeight, Gap> {
     let head = tokio::time::timeout(limit(config), da.head()).await;
     let head = head.map_err(|_| Gap::NoHead(NO_REPLY.to_owned()))?;
@@ -140,24 +144,25 @@ pub async fn newest(config: &Config, da: &Celestia) -> Result<DaHeight, Gap> {
 
 const NO_REPLY: &str = "the DA node does not reply";
 
-/// Concurrent requests for DA blocks.
+/// Maximum number of concurrent requests for DA blocks.
 const IN_FLIGHT: usize = 8;
-/// After so many unreadable DA blocks the rest is not requested.
-const MOST_UNREAD: u32 = 16;
+/// Number of unreadable DA blocks after which the scan stops.
+const MAX_UNREADABLE: u32 = 16;
 
-/// Why DA may have later blocks than it shows.
+/// A reason why DA may have later blocks than were found.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Gap {
-    /// The key signs the data of a block after its header.
+    /// DA has a block's data but not its header. The header was signed too, because the key signs it before
+    /// the data.
     #[error("DA has the data of block {0}, so that block was signed, but not its header")]
     NoHeader(Height),
-    /// DA's newest block was reported by another of its nodes.
+    /// The newest DA block was reported by another DA node, and has not reached this DA node yet.
     #[error("DA block {0} has not reached all DA nodes yet")]
     Spreading(DaHeight),
-    /// A DA block was not read.
+    /// A DA block could not be read.
     #[error("DA block {height} cannot be read: {error}")]
     Unreadable {
-        /// The first of them.
+        /// The first unreadable DA block that was encountered.
         height: DaHeight,
         /// The DA node's error.
         error: DaError,
@@ -167,51 +172,52 @@ pub enum Gap {
         "DA's newest block is {head}, but this node knows block {known}: the DA node lags, or serves another DA layer"
     )]
     Behind {
-        /// Its newest block.
+        /// The DA node's newest block.
         head: DaHeight,
         /// A later block that this node has read or posted to.
         known: DaHeight,
     },
-    /// A running node reads so many blocks faster.
+    /// Too many DA blocks are unread. A running node reads them faster.
     #[error("{0} DA blocks are still to be read: start the node again to read them")]
     Backlog(u64),
-    /// There is no DA node, or it reports no newest block.
+    /// No DA node is configured, or the DA node does not report its head.
     #[error("{0}")]
     NoHead(String),
 }
 
-/// What the proposer's key has signed, as far as DA shows it.
+/// The headers and data signed by the proposer that were found on DA.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shown {
     /// The highest header.
     pub header: Option<(Height, Hash)>,
-    /// The highest data: they are signed after the header, and may be there before it.
+    /// The height of the highest signed data. Data is signed after its header, but may reach DA first.
     data: Option<Height>,
-    /// Why there may be more.
+    /// A reason why DA may have more blocks.
     pub unread: Option<Gap>,
 }
 
 impl Shown {
-    /// Nothing, and why.
+    /// Returns an empty result, with the reason why DA was not read.
     pub fn nothing(why: Gap) -> Self {
         Self { unread: Some(why), ..Self::default() }
     }
 
-    /// A block above this one of which DA has only the data: it was signed, and cannot be restored from DA.
+    /// Returns the height of a block above `last` whose data is on DA without its header. Such a block was
+    /// signed, but cannot be restored from DA.
     pub fn headless(&self, last: Height) -> Option<Height> {
         let seen = last.max(self.header.map_or(Height(0), |(height, _)| height));
         self.data.filter(|height| *height > seen)
     }
 
-    /// Why there may be blocks above this one that DA does not show.
+    /// Returns a reason why blocks above `last` may exist although their headers were not found.
     fn gap(&self, last: Height) -> Option<Gap> {
         self.headless(last).map(Gap::NoHeader).or_else(|| self.unread.clone())
     }
 
     fn add(&mut self, piece: &Piece) {
         match piece {
-            // Anybody may write there, with a key of their own and the proposer's address: only what the
-            // proposer's key has signed counts.
+            // Anyone can post a header with the proposer's address and a different key. Only headers signed
+            // by the proposer's key count.
             Piece::Header(signed) if signed.verify_signer().is_ok() => {
                 let found = (signed.header.height, signed.header.hash());
                 self.header = self.header.filter(|known| known.0 >= found.0).or(Some(found));
@@ -224,7 +230,8 @@ impl Shown {
     }
 }
 
-/// What these DA blocks show. One that cannot be read hides nothing of the others.
+/// Scans the given DA blocks for signed headers and data. An unreadable block does not invalidate the
+/// findings from the other blocks.
 pub async fn shown_in(
     config: &Config,
     genesis: &Genesis,
@@ -243,7 +250,7 @@ pub async fn shown_in(
         let blobs = tokio::time::timeout(within, da.get_all(DaHeight(height), namespaces)).await;
         (DaHeight(height), blobs.unwrap_or_else(|_| Err(DaError::Other(NO_REPLY.to_owned()))))
     };
-    // From the newest on: of the oldest it may have thrown away many.
+    // Read the newest blocks first, because the DA node may have pruned many of the oldest.
     shown(&mut decoder, stream::iter(blocks.rev()).map(ask).buffered(IN_FLIGHT)).await
 }
 
@@ -262,14 +269,14 @@ async fn shown(
                     }
                 }
             }
-            // The newest block was another node's, and this one may be behind by many.
+            // The head came from another DA node, and this DA node may be many blocks behind.
             Err(DaError::FromTheFuture(_)) => {
                 shown.unread.get_or_insert(Gap::Spreading(height));
             }
             Err(error) => {
                 unread += u32::from(!matches!(error, DaError::Pruned(_)));
                 shown.unread.get_or_insert(Gap::Unreadable { height, error });
-                if unread == MOST_UNREAD {
+                if unread == MAX_UNREADABLE {
                     break;
                 }
             }
@@ -278,24 +285,26 @@ async fn shown(
     shown
 }
 
-/// The DA blocks that were not read yet. A DA node that has not even those that were read is behind,
-/// or of another layer, so it proves nothing.
+/// Returns the range of DA blocks that have not been read yet.
+///
+/// Fails if the DA head is below the blocks that were already read. Such a DA node lags or serves another
+/// network, so it proves nothing.
 fn unread(from: DaHeight, head: DaHeight) -> Result<RangeInclusive<u64>, Gap> {
     let from = from.0.max(1);
     if head.0.saturating_add(1) < from {
         return Err(Gap::Behind { head, known: DaHeight(from - 1) });
     }
-    if head.0.saturating_sub(from) > MOST_DA_BLOCKS {
+    if head.0.saturating_sub(from) > MAX_DA_BLOCKS {
         return Err(Gap::Backlog(head.0 - from));
     }
     Ok(from..=head.0)
 }
 
-/// Where reading DA begins: what lies below was read while the node followed.
+/// Returns the first DA height to read. The node read all lower heights while it followed the chain.
 ///
 /// # Errors
 ///
-/// When the store does not follow.
+/// Returns an error if the store is not following a chain.
 pub fn cursor(reader: &baton_storage::Reader) -> Result<DaHeight, ExitError> {
     reader.follow().map(|record| record.cursor).ok_or_else(|| {
         ExitError::config("this store follows no chain: it was not created by `baton import --from`")
@@ -321,7 +330,7 @@ mod tests {
         Blob { namespace: Namespace::of("n"), data: data.into() }
     }
 
-    /// By this key, in the name of the proposer.
+    /// Builds a header that has the proposer's address but is signed by the key `by`.
     fn header(height: u64, by: &FileKey) -> (Hash, Blob) {
         let address = Signer::ed25519(&key().public()).address;
         let (chain_id, proposer_address) = (CHAIN.to_owned(), address.clone());

@@ -1,9 +1,14 @@
-//! The second act: the following ends at the old chain's last block, and the store becomes that of
-//! a cluster of one voter.
+//! `baton import --finish`: stops following at the old chain's last block, and turns the store into that of a
+//! single-voter cluster.
 //!
-//! Every step can be done again. The intent is on disk first; then the guard, so that the key
-//! never signs the heights below; then the store, in one batch; then host key and configuration.
-//! An act that was cut short is completed by running it again with the same height.
+//! The steps are, in order:
+//!
+//! 1. Write the import record.
+//! 2. Set the guard, so that the key never signs lower heights.
+//! 3. Convert the store, in one batch.
+//! 4. Update the peer-to-peer key and the configuration.
+//!
+//! Every step is idempotent. To complete an interrupted takeover, run the command again with the same height.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +40,7 @@ use crate::logging::{note, print};
 use crate::place::open_options;
 use crate::this_thread;
 
-/// Takes the chain over at this height.
+/// Takes over the chain at height `at`.
 pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitError> {
     let hash = said_hash(args.hash.as_deref())?;
     let (config, _) = Config::load(root, &args.node.flags, &Env::of_process())?;
@@ -43,7 +48,8 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     let genesis = genesis::load(&files.genesis())?;
     let mut record = match Record::read(files)? {
         Some(record) => record,
-        // A person ends what a restored sequencer waits for.
+        // An operator can also use this command to end the wait of a restored sequencer, which has no import
+        // record.
         None if config.node.catch_up.is_some() => Record {
             from: root.to_owned(),
             chain_id: genesis.chain_id.clone(),
@@ -77,10 +83,12 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     ))
 }
 
-/// Blocks that may be here and not on DA without a question: an old sequencer posts some seconds later.
-const MOST_BESIDE_DA: u64 = 1_000;
+/// Maximum number of blocks that may be stored here but not found on DA before the operator must confirm.
+/// Some lag is normal, because the old sequencer posts its blocks a few seconds late.
+const MAX_BLOCKS_AHEAD_OF_DA: u64 = 1_000;
 
-/// Checks everything, then takes over, which cannot be undone; or completes an interrupted takeover.
+/// Runs all checks and then takes over the chain, which cannot be undone. Also completes an interrupted
+/// takeover.
 fn take_over(
     config: &Config,
     genesis: &Genesis,
@@ -92,17 +100,17 @@ fn take_over(
 ) -> Result<Finished, ExitError> {
     let (files, reader) = (&config.files, store.reader());
     if reader.follow().is_none() {
-        return go_on(record, &reader, height);
+        return verify_earlier_takeover(record, &reader, height);
     }
     let tip = reader.tip();
     let runtime = this_thread()?;
     let facts = runtime.block_on(async {
-        let mut others: Vec<_> = ask_da(config, genesis, &reader).await?.into_iter().map(|seen| ("DA", seen)).collect();
+        let mut others: Vec<_> = scan_da(config, genesis, &reader).await?.into_iter().map(|seen| ("DA", seen)).collect();
         if let Some(why) = facts::hidden(record.old_data.iter().chain([&record.old_key])) {
             others.push(("the old home", Seen::Silent(why)));
         }
         let progress = reader.da_progress();
-        if !config.da.address.is_empty() && tip.height.0 > progress.included.0.saturating_add(MOST_BESIDE_DA) {
+        if !config.da.address.is_empty() && tip.height.0 > progress.included.0.saturating_add(MAX_BLOCKS_AHEAD_OF_DA) {
             others.push(("DA", Seen::Silent(format!(
                 "this node is at block {}, but found blocks only up to {} in DA's namespace {}: da.namespace may be wrong, or \
                  da.start_height too high",
@@ -110,7 +118,8 @@ fn take_over(
             ))));
         }
         let old = facts::old_sequencer(&record.old_rpc).await;
-        // Of a home that was copied from another machine it is that machine's loopback.
+        // If the old home was copied from another machine, a loopback address refers to that machine, so a
+        // refusal here proves nothing.
         let old = match old {
             Old::Stopped if record.old_data.is_empty() && is_loopback(&record.old_rpc) => Old::Unknown(format!(
                 "nothing listens at {} on this machine, but the old sequencer may run on another one: set --old-rpc to its \
@@ -149,7 +158,7 @@ fn take_over(
     Ok(finished)
 }
 
-async fn ask_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<Vec<Seen>, ExitError> {
+async fn scan_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<Vec<Seen>, ExitError> {
     if config.da.address.is_empty() {
         return Ok(vec![Seen::Nobody("da.address is not set".to_owned())]);
     }
@@ -157,8 +166,9 @@ async fn ask_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<V
     Ok(facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, reader.tip().height).await)
 }
 
-/// The store is a cluster's already: the act was done, or cut short after it.
-fn go_on(record: &Record, reader: &Reader, height: Height) -> Result<Finished, ExitError> {
+/// Verifies an earlier takeover if the store is already converted. That takeover either finished or was
+/// interrupted after converting the store.
+fn verify_earlier_takeover(record: &Record, reader: &Reader, height: Height) -> Result<Finished, ExitError> {
     let Some(finished) = record.finished else {
         return Err(ExitError::config(
             "the import of this home is not finished, but its store follows no chain: it belongs to another home",
@@ -179,7 +189,7 @@ fn go_on(record: &Record, reader: &Reader, height: Height) -> Result<Finished, E
     Ok(finished)
 }
 
-/// Refuses what the guard will refuse, before anything is written.
+/// Checks that the guard can be set to the last block, before anything is written.
 fn check_guard(
     files: &Home,
     genesis: &Genesis,
@@ -197,8 +207,10 @@ fn check_guard(
     Ok(committed)
 }
 
-/// The key signs what follows this block and nothing else. Gives the term in which it signed last, as far as
-/// the guard knows: one that outlived its store keeps it.
+/// Sets the guard to the last imported block, so that the key signs only later blocks.
+///
+/// Returns the guard's term. A guard that survived the loss of its store keeps the term of its last
+/// signature.
 pub(crate) fn guard(
     files: &Home,
     genesis: &Genesis,
@@ -208,22 +220,24 @@ pub(crate) fn guard(
     let committed = check_guard(files, genesis, reader, finished)?;
     match keys::guard_from_committed(files, genesis, &committed, true) {
         Ok(_) => {}
-        // From an act that was cut short, or from before the store was lost.
+        // The guard was already set by an interrupted takeover, or before the store was lost.
         Err(KeysError::GuardInOrder { height, .. }) if height == finished.height => {}
         Err(error) => return Err(error.into()),
     }
     Ok(read_guard(files, genesis)?.map_or(Term(0), |guard| guard.record().term))
 }
 
-/// The double-sign guard beside the key; `None` when there is none.
+/// Reads the double-sign guard next to the key, or returns `None` if there is none.
 pub(crate) fn read_guard(files: &Home, genesis: &Genesis) -> Result<Option<Guard>, ExitError> {
     let slots = FileGuard::peek(&files.guard()).map_err(ExitError::retry_later)?;
     let chain = ChainId { name: genesis.chain_id.clone(), genesis: genesis.hash() };
     Guard::open(&slots, &chain).map_err(ExitError::config)
 }
 
-/// Refuses if the key has signed above this block, or another one: it would sign those heights again (P2).
-/// A damaged guard is refused, too: only an operator can find out what it held.
+/// Refuses the takeover if the guard records a block above `height`, or a block that differs from the
+/// store's. The key would sign those heights again (P2).
+///
+/// A damaged guard is also refused, because only an operator can determine what it recorded.
 fn refuse_other(files: &Home, genesis: &Genesis, reader: &Reader, height: Height) -> Result<(), ExitError> {
     let Some(guard) = read_guard(files, genesis)? else { return Ok(()) };
     let place = files.guard();
@@ -246,7 +260,8 @@ fn refuse_other(files: &Home, genesis: &Genesis, reader: &Reader, height: Height
     }
 }
 
-/// Host key and configuration, once the store is the cluster's.
+/// Installs the old node's peer-to-peer key and enables production in the configuration. Called after the
+/// store is converted.
 fn produce_from_now_on(root: &Path, files: &Home) -> Result<(), ExitError> {
     let old = files.old_node_key();
     if old.exists() {

@@ -1,22 +1,25 @@
-//! Whether this node may take over the chain; if not, the reason and the remedy. Pure: what is known comes in as facts.
+//! Decides whether this node may take over the chain.
+//!
+//! This module does no I/O. It takes `Facts`, and returns either warnings or a `Refusal` with the reason and
+//! the remedy.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use baton_messages::types::{Hash, Height};
 
-/// What a source shows of the chain.
+/// The evidence from one source, such as DA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// There is no such source; why.
+    /// The source is not configured. The text gives the reason.
     Nobody(String),
-    /// It may have later blocks; why.
+    /// The source may have later blocks. The text gives the reason.
     Silent(String),
-    /// The highest header of the proposer that it has, with its hash; `None`: none.
+    /// The height and hash of the source's highest header from the proposer, if it has any.
     Highest(Option<(Height, Hash)>),
 }
 
-/// What is known when an operator takes over the chain.
+/// The facts that are known when an operator takes over the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// The operator's `--at`.
@@ -27,100 +30,97 @@ pub struct Facts {
     pub tip: (Height, Hash),
     /// A database of the old sequencer that a process has open.
     pub in_use: Option<PathBuf>,
-    /// Where something answers as the old sequencer did.
+    /// The old sequencer's RPC address, if a server still replies there.
     pub answers: Option<String>,
-    /// The old sequencer's key, where it still is.
+    /// The path of the old sequencer's key, if that file still exists.
     pub key: Option<PathBuf>,
-    /// Other sources, by name.
+    /// The evidence from other sources, by source name.
     pub others: Vec<(&'static str, Seen)>,
 }
 
-/// What the operator has confirmed.
+/// The checks that the operator has waived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waived {
-    /// The old home keeps its key.
+    /// Whether the old home may keep its key.
     pub key_stays: bool,
-    /// Continue although a source may have later blocks.
+    /// Whether to continue although a source may have later blocks.
     pub silence: bool,
 }
 
-/// Why the chain is not taken over. Nothing was changed.
+/// The reason why the chain cannot be taken over. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The old sequencer's database is open.
     InUse(PathBuf),
-    /// Something answers where the old sequencer did.
+    /// A server replies at the old sequencer's address.
     Answers(String),
-    /// The old sequencer could be started again by mistake.
+    /// The old home still has its key, so the old sequencer could be restarted by mistake.
     KeyStays(PathBuf),
-    /// The store does not reach the height.
+    /// The store ends below the given height.
     Behind {
-        /// Where it ends.
+        /// The store's last block.
         tip: Height,
         /// The operator's `--at`.
         height: Height,
     },
-    /// The store goes beyond the height.
+    /// The store ends above the given height.
     Ahead {
-        /// Where it ends.
+        /// The store's last block.
         tip: Height,
         /// The operator's `--at`.
         height: Height,
     },
-    /// The store's block is another.
+    /// The store's block has a different hash than the operator gave.
     OtherHash {
         height: Height,
-        /// The store's.
+        /// The hash in the store.
         here: Hash,
-        /// The operator's.
+        /// The operator's `--hash`.
         said: Hash,
     },
     /// A source has a later block.
     Later {
-        /// The source.
+        /// The source's name.
         origin: &'static str,
         later: Height,
         /// The operator's `--at`.
         height: Height,
     },
-    /// A source has another block at that height.
+    /// A source has a different block at the height of the store's last block.
     Sibling {
-        /// The source.
+        /// The source's name.
         origin: &'static str,
         height: Height,
         theirs: Hash,
-        /// The store's.
+        /// The hash in the store.
         here: Hash,
     },
     /// A source may have later blocks.
     Silent {
-        /// The source.
+        /// The source's name.
         origin: &'static str,
-        /// The reason.
         why: String,
     },
 }
 
-/// What the operator should know of a chain that is taken over.
+/// A warning for the operator about a takeover that is allowed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Note {
-    /// A source did not show whether there are later blocks.
+    /// A source could not rule out later blocks.
     #[error("{origin} may have later blocks: {why}")]
     Silent {
-        /// The source.
+        /// The source's name.
         origin: &'static str,
-        /// The reason.
         why: String,
     },
-    /// There was no such source.
+    /// A source is not configured, so it was not checked.
     #[error("{origin} was not checked: {why}")]
     Unchecked {
-        /// The source.
+        /// The source's name.
         origin: &'static str,
-        /// The reason.
         why: String,
     },
-    /// The old sequencer could be started again.
+    /// The old home keeps its key, so the old sequencer could be restarted.
     #[error("the old sequencer's key stays at {}: starting that sequencer again forks the chain", .0.display())]
     KeyStays(PathBuf),
 }
@@ -178,11 +178,11 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Judges. Returns what is no reason to refuse, but worth a warning.
+/// Decides whether the takeover is safe, and returns warnings if it is.
 ///
 /// # Errors
 ///
-/// The first thing that speaks against it, the gravest first.
+/// Returns the most serious reason for refusing the takeover.
 pub fn judge(facts: &Facts, waived: Waived) -> Result<Vec<Note>, Refusal> {
     if let Some(path) = &facts.in_use {
         return Err(Refusal::InUse(path.clone()));
@@ -233,7 +233,7 @@ impl Facts {
         self.others.iter().map(|(origin, seen)| (*origin, seen))
     }
 
-    /// The highest block above the operator's height that a source shows.
+    /// Returns the highest block above the operator's `--at` that any source has, with that source's name.
     fn later(&self) -> Option<(&'static str, Height)> {
         let known = self.others().filter_map(|(origin, seen)| match seen {
             Seen::Highest(Some((theirs, _))) => Some((origin, *theirs)),

@@ -1,7 +1,8 @@
-//! The record of an import, `config/import.json`: where from, and where the chain goes on.
+//! The import record, `config/import.json`: the origin of an import and the block at which the chain was
+//! taken over.
 //!
-//! It stands beside the key and not in the store: whoever removes or restores the store leaves it
-//! in place.
+//! The record is kept next to the key instead of in the store, so that it survives removing or restoring the
+//! store.
 
 use std::path::{Path, PathBuf};
 
@@ -13,10 +14,10 @@ use crate::exit::ExitError;
 use crate::home::Home;
 use crate::keys::KeysError;
 
-/// A record is a page of text; nothing longer is read.
+/// Maximum size of the record file, in bytes.
 const LIMIT: u64 = 64 << 10;
 
-/// Where the chain goes on.
+/// The last block of the old sequencer, after which Baton continues the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Finished {
     /// The height of the old chain's last block.
@@ -32,13 +33,13 @@ pub struct Record {
     pub chain_id: String,
     /// The genesis hash in hex.
     pub genesis: String,
-    /// Where the old sequencer's RPC was reached.
+    /// The address of the old sequencer's RPC server.
     pub old_rpc: String,
-    /// The old sequencer's databases; a running one holds a lock on one of them.
+    /// The old sequencer's databases. A running sequencer holds a lock on one of them.
     pub old_data: Vec<PathBuf>,
     /// The old sequencer's key file.
     pub old_key: PathBuf,
-    /// Where the chain goes on; `None` while the node follows.
+    /// The block at which the chain was taken over; `None` while the node is still following.
     pub finished: Option<Finished>,
 }
 
@@ -60,20 +61,20 @@ struct RecordJson {
 }
 
 impl Record {
-    /// Reads the record of a home; `None` when it has none.
+    /// Reads the record of a home, or returns `None` if it has none.
     ///
     /// # Errors
     ///
-    /// When it cannot be read or is damaged.
+    /// Returns an error if the record is unreadable or damaged.
     pub fn read(files: &Home) -> Result<Option<Self>, ExitError> {
         Self::read_file(&files.import_record())
     }
 
-    /// Reads the record that stands beside a key file in a directory, or in the `config` in it.
+    /// Reads the record in `directory` or in its `config` subdirectory.
     ///
     /// # Errors
     ///
-    /// As `read`.
+    /// Returns an error if the record is unreadable or damaged.
     pub fn read_beside(directory: &Path) -> Result<Option<Self>, ExitError> {
         for place in [directory.join("import.json"), directory.join("config/import.json")] {
             if let Some(record) = Self::read_file(&place)? {
@@ -106,11 +107,11 @@ impl Record {
         Ok(Some(Self { from, chain_id, genesis, old_rpc, old_data, old_key, finished }))
     }
 
-    /// Writes it. Durable when it returns.
+    /// Writes the record. It is durable when this returns.
     ///
     /// # Errors
     ///
-    /// When it cannot be written.
+    /// Returns an error if the file cannot be written.
     pub fn write(&self, files: &Home, overwrite: Overwrite) -> Result<(), ExitError> {
         let json = RecordJson {
             from: self.from.clone(),
@@ -135,7 +136,7 @@ impl Record {
     }
 }
 
-/// 64 hex digits.
+/// Parses a hash from 64 hex digits.
 #[must_use]
 pub fn parse_hash(text: &str) -> Option<Hash> {
     let mut bytes = [0; 32];
@@ -143,11 +144,11 @@ pub fn parse_hash(text: &str) -> Option<Hash> {
     Some(Hash(bytes))
 }
 
-/// What `--hash` says.
+/// Parses the optional value of `--hash`.
 ///
 /// # Errors
 ///
-/// When it is no header hash.
+/// Returns an error if the value is not 64 hex digits.
 pub fn said_hash(text: Option<&str>) -> Result<Option<Hash>, ExitError> {
     let parse = |text| {
         parse_hash(text).ok_or_else(|| ExitError::usage(format!("--hash {text} must be 64 hex digits")))

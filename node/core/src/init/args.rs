@@ -1,4 +1,4 @@
-//! The command line of `baton init`.
+//! The command-line arguments of `baton init`.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,7 @@
-//! What a new home takes over from a chain that there is, and what it never does: a member of its cluster
-//! (`baton init --member`), and a sequencer that was restored.
+//! The parts of `baton init` that set up a home for an existing chain: a cluster member (`--member`), a
+//! restored sequencer or a full node.
+//!
+//! They copy the chain's files, and prevent the new home from starting a second chain.
 
 use std::path::{Path, PathBuf};
 
@@ -20,10 +22,10 @@ use crate::logging::note;
 use crate::place::put_file;
 use crate::{genesis, keys};
 
-/// The largest key file.
+/// Maximum size of a key or guard file, in bytes.
 const LIMIT: u64 = 64 << 10;
 
-/// Refuses what cannot become a member, before anything is made.
+/// Checks that the arguments and settings fit the kind of node, before any file is created.
 pub(super) fn check(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
     if config.raft.witness && !args.member {
@@ -39,7 +41,7 @@ pub(super) fn check(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
         return check_follows(config, args);
     }
     if !args.member {
-        return refuse_begun(config, args);
+        return refuse_used_key(config, args);
     }
     if args.genesis.is_none() && !files.genesis().exists() {
         return Err(ExitError::usage(format!(
@@ -62,9 +64,12 @@ pub(super) fn check(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Refuses to begin a chain anew that has blocks, or may have: the key would sign those heights again (P2, hazard
-/// A12). Of a key that was there before, only a guard that has seen no block says that it has signed none.
-fn refuse_begun(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+/// Refuses to start a new chain with a key that has signed blocks, or may have. The key would sign those
+/// heights again (P2, hazard A12).
+///
+/// An existing key is known to be unused if its guard records no block, or if an interrupted init created it
+/// in this home. Otherwise the operator must pass `--new-chain`.
+fn refuse_used_key(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
     let signer = match &args.signer_from {
         Some(directory) => signer_in(directory)?,
@@ -76,7 +81,7 @@ fn refuse_begun(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let address = Hash::of(&key_file::read_public(&signer).map_err(keys::KeysError::from)?);
     let genesis = args.genesis.clone().or_else(|| files.genesis().exists().then(|| files.genesis()));
     let genesis = genesis.map(|path| genesis::load(&path)).transpose()?;
-    // Another key's chain is refused with that reason.
+    // A genesis with another proposer is refused later, with a more specific error.
     if genesis.as_ref().is_some_and(|genesis| genesis.proposer_address != address.to_bytes()) {
         return Ok(());
     }
@@ -111,12 +116,13 @@ fn refuse_begun(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     )))
 }
 
-/// The double-sign guard beside a key file; `None` when there is none, or it is that of another chain.
+/// Reads the double-sign guard next to a key file. Returns `None` if the guard is missing or belongs to
+/// another chain.
 fn guard_of(signer: &Path, genesis: &Genesis) -> Result<Option<Guard>, ExitError> {
     guard_at(&signer.with_file_name("guard"), genesis)
 }
 
-/// The double-sign guard in a file; `None` when there is none, or it is that of another chain.
+/// Reads the double-sign guard at `path`. Returns `None` if the guard is missing or belongs to another chain.
 fn guard_at(path: &Path, genesis: &Genesis) -> Result<Option<Guard>, ExitError> {
     let chain = ChainId { name: genesis.chain_id.clone(), genesis: genesis.hash() };
     match Guard::open(&FileGuard::peek(path).map_err(ExitError::retry_later)?, &chain) {
@@ -126,7 +132,7 @@ fn guard_at(path: &Path, genesis: &Genesis) -> Result<Option<Guard>, ExitError> 
     }
 }
 
-/// Refuses what cannot follow a chain.
+/// Checks the arguments and settings of a full or light node.
 fn check_follows(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     if args.member || args.signer_from.is_some() {
         return Err(ExitError::usage(
@@ -151,13 +157,15 @@ fn check_follows(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Copies genesis and key from where they are. The guard of another member says what that one
-/// signed: a copy would let this one sign what it must not (hazards A11, A15), so it stays there. Where this
-/// machine takes the place of one that is gone, the guard is the best witness of what the key has signed.
-pub(super) fn bring(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+/// Copies the genesis and the key into the home.
+///
+/// A member gets no copy of the guard, because another member's guard could let it sign conflicting headers
+/// (hazards A11, A15). A restored sequencer replaces a lost machine, so it does get the guard, which is the
+/// best record of the key's signatures.
+pub(super) fn copy_chain_files(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
     if let Some(from) = &args.genesis {
-        // Read as a genesis first: what is no genesis is not put in place.
+        // Validate the genesis before copying it.
         genesis::load(from)?;
         let bytes = files::read_public(from, 1 << 20).map_err(keys::KeysError::from)?;
         put_file(&files.genesis(), &bytes, from)?;
@@ -168,7 +176,7 @@ pub(super) fn bring(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
         let bytes = files::read_private(&from, LIMIT).map_err(keys::KeysError::from)?;
         put_file(&files.signer(), &bytes, &from)?;
         if !args.member {
-            return bring_guard(&from, files);
+            return copy_guard(&from, files);
         }
         note(&format!(
             "copied the key {}, but not its double-sign guard {}: this member gets its own",
@@ -179,8 +187,8 @@ pub(super) fn bring(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Takes the guard along with the key, when it is that of this chain.
-fn bring_guard(signer: &Path, files: &Home) -> Result<(), ExitError> {
+/// Copies the guard along with the key, if the guard belongs to this chain.
+fn copy_guard(signer: &Path, files: &Home) -> Result<(), ExitError> {
     let from = signer.display();
     let genesis = files.genesis().exists().then(|| genesis::load(&files.genesis())).transpose()?;
     let guard = genesis.as_ref().map(|genesis| guard_of(signer, genesis)).transpose()?.flatten();
@@ -198,7 +206,8 @@ fn bring_guard(signer: &Path, files: &Home) -> Result<(), ExitError> {
         note(&format!("copied the key {from} and its double-sign guard"));
         return Ok(());
     }
-    // Of two guards of one key the later one knows what the other does not (P2).
+    // Both homes have a guard. The higher guard must be used, because it covers signatures that the other
+    // lacks (P2).
     let (shown, other) = (here.display(), path.display());
     let Some(own) = guard_at(&here, &genesis)? else {
         return Err(ExitError::config(format!(
@@ -229,7 +238,8 @@ fn bring_guard(signer: &Path, files: &Home) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Says what this home must not do by itself: form a cluster, or begin a chain.
+/// Writes or removes the marker files that prevent this home from forming a cluster alone or starting a new
+/// chain.
 pub(super) fn mark_kind(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
     if args.member {
@@ -261,7 +271,7 @@ pub(super) fn unmark(path: &Path) -> Result<(), ExitError> {
     }
 }
 
-/// The key file of a home, or of the `config` directory in it.
+/// Finds `signer.json` in `directory` or in its `config` subdirectory.
 fn signer_in(directory: &Path) -> Result<PathBuf, ExitError> {
     let places = [directory.join("signer.json"), directory.join("config/signer.json")];
     let found = places.iter().find(|place| place.exists()).cloned();

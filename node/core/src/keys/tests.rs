@@ -1,4 +1,4 @@
-//! Key commands on real homes.
+//! Tests the key commands on temporary home directories.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -148,8 +148,8 @@ fn passphrases_and_keys_are_read_from_private_files_only() {
 fn a_missing_guard_is_set_to_the_last_signature_if_confirmed() {
     let fixture = Fixture::new();
     assert_eq!(show_guard(&fixture.home).unwrap().state, "missing");
-    let asked = guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), false).unwrap_err();
-    assert!(matches!(asked, KeysError::Confirm(_)) && asked.to_string().contains("--yes"), "{asked}");
+    let unconfirmed = guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), false).unwrap_err();
+    assert!(matches!(unconfirmed, KeysError::Confirm(_)) && unconfirmed.to_string().contains("--yes"), "{unconfirmed}");
     assert_eq!((show_guard(&fixture.home).unwrap().state, fixture.events()), ("missing", vec![]));
 
     let plan = guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), true).unwrap();
@@ -180,7 +180,7 @@ fn damaged_older_and_ahead_guards_are_replaced() {
         let plan = guard_from_committed(&fixture.home, &genesis(), &committed(tip, signed), true);
         assert_eq!(plan.unwrap().height, Height(signed));
         assert_eq!(fixture.record().height, Height(signed));
-        // Torn away from under it: the next round finds nothing it can rely on.
+        // Delete the guard, so that the next round starts without one.
         if signed == 10 {
             std::fs::remove_file(fixture.home.guard()).unwrap();
         }
@@ -219,7 +219,7 @@ fn the_hosts_key_is_made_once_and_is_private() {
 
 #[test]
 fn the_hosts_key_file_is_ev_nodes() {
-    // Vector «keys-ed25519-p2p».
+    // The expected bytes are ev-node's `node_key.json` for this seed.
     let key = FileKey::from_seed(&std::array::from_fn(|i| u8::try_from(0x20 + i).unwrap()));
     let json = concat!(
         r#"{"priv_key":"ICEiIyQlJicoKSorLC0uLzAxMjM0NTY3ODk6Ozw9Pj8prLrhQbzK8LIuGpTTTQvHNh5SbQv+EsiXlLyTIpZt1w==","#,
