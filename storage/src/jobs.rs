@@ -1,4 +1,9 @@
-//! Storage jobs and how they complete: a thread with group commit, or inline.
+//! The write queue of a store, with group commit.
+//!
+//! Callers submit jobs, each a batch with a completion callback. All queued jobs form a group, which is
+//! written as one batch and synced at most once. Groups run on the storage thread, or inline in simulations.
+//!
+//! After the first error, every job fails with that error until the store is reopened.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -14,60 +19,63 @@ use tracing::{debug, error};
 use crate::backend::{Backend, Batch, Operation, StoreError};
 use crate::stats::Counters;
 
-/// The most jobs that wait. A job more waits for room before it enters the queue.
+/// Maximum number of pending jobs. Further jobs wait for a free slot.
 const MAX_JOBS: usize = 1024;
 
-/// How storage jobs complete.
+/// The execution mode of storage jobs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Completion {
-    /// On one dedicated thread per store, with group commit.
+    /// Jobs run on one dedicated thread per store, with group commit.
     #[default]
     Thread,
-    /// At once, on the caller. For simulations: no thread, no clock. Where the backend lets a
-    /// sync wait, what is queued meanwhile goes with the next group.
+    /// Jobs run immediately on the calling thread. Used in simulations, which must not depend on threads or
+    /// real time.
+    ///
+    /// If the backend delays a sync, the jobs queued during the delay form the next group.
     Inline,
 }
 
-/// What a job is for; decides its order and its fail points.
+/// The purpose of a job, which determines its backpressure and its fail points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A vote: it waits for no room, but not ahead of what was queued before it.
+    /// A vote. It does not wait for a free slot, but it stays behind the jobs already queued.
     Vote,
-    /// Log entries.
+    /// An append of log entries.
     Append,
-    /// Accepted transactions.
+    /// An append of accepted transactions.
     Queue,
-    /// Log entries removed from the front.
+    /// A purge of the oldest log entries.
     Purge,
-    /// Anything else.
+    /// Any other write.
     Other,
 }
 
-/// Told when a job is done, or has failed.
+/// The callback that receives a job's result.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
 
-/// One change to write, and whether it must be durable before it counts as done.
+/// A batch to write. If `sync` is set, `done` is called only after the batch is durable.
 pub(crate) struct Job {
     pub(crate) kind: Kind,
     pub(crate) batch: Batch,
     pub(crate) sync: bool,
     pub(crate) done: Done,
-    /// Room in the queue, given back when the job is done.
-    pub(crate) room: Option<OwnedSemaphorePermit>,
+    /// The job's queue slot, released when the job completes.
+    pub(crate) slot: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
-    /// Changes nobody waits for; they follow the jobs that were queued before them.
+    /// Changes without a completion callback. They are written after the jobs queued before them.
     background: Batch,
-    /// A change that may be lost and is not worth a write of its own; the newest counts.
+    /// An optional change that is written with the next group instead of causing a write. A newer hint
+    /// replaces it.
     hint: Option<Operation>,
-    /// Number of the last queued job that is not a vote.
+    /// The sequence number of the last queued job. Votes are not numbered.
     pushed: u64,
     closing: bool,
-    /// A group that ran inline waits for its sync.
-    waiting: bool,
+    /// Whether an inline group is waiting for its sync.
+    sync_pending: bool,
 }
 
 impl Queue {
@@ -82,23 +90,23 @@ impl Queue {
     }
 }
 
-struct Shared {
+struct JobRunner {
     backend: Arc<dyn Backend>,
     completion: Completion,
     queue: Mutex<Queue>,
     wake: Condvar,
-    room: Arc<Semaphore>,
+    slot: Arc<Semaphore>,
     counters: Counters,
     trouble: Mutex<Option<StoreError>>,
-    /// Number of the last job that is written, though perhaps not synced.
+    /// The sequence number of the last written job, which may not be synced yet.
     written: watch::Sender<u64>,
-    /// One group at a time, also when jobs run inline.
-    one_at_a_time: Mutex<()>,
+    /// Ensures that only one group runs at a time, even when jobs run inline.
+    group_lock: Mutex<()>,
 }
 
-/// The queue of a store.
+/// The job queue of a store, and its storage thread.
 pub(crate) struct Jobs {
-    shared: Arc<Shared>,
+    runner: Arc<JobRunner>,
     thread: Mutex<Option<JoinHandle<()>>>,
     closed: Mutex<bool>,
 }
@@ -109,100 +117,100 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Jobs {
     pub(crate) fn start(backend: Arc<dyn Backend>, completion: Completion) -> std::io::Result<Self> {
-        let shared = Arc::new(Shared {
+        let runner = Arc::new(JobRunner {
             backend,
             completion,
             queue: Mutex::default(),
             wake: Condvar::new(),
-            room: Arc::new(Semaphore::new(MAX_JOBS)),
+            slot: Arc::new(Semaphore::new(MAX_JOBS)),
             counters: Counters::default(),
             trouble: Mutex::default(),
             written: watch::channel(0).0,
-            one_at_a_time: Mutex::default(),
+            group_lock: Mutex::default(),
         });
         let thread = match completion {
             Completion::Inline => None,
             Completion::Thread => {
-                let shared = shared.clone();
-                Some(std::thread::Builder::new().name("storage".into()).spawn(move || shared.work())?)
+                let runner = runner.clone();
+                Some(std::thread::Builder::new().name("storage".into()).spawn(move || runner.work())?)
             }
         };
-        Ok(Self { shared, thread: Mutex::new(thread), closed: Mutex::new(false) })
+        Ok(Self { runner, thread: Mutex::new(thread), closed: Mutex::new(false) })
     }
 
-    /// Waits for room in the queue.
-    pub(crate) async fn room(&self) -> Option<OwnedSemaphorePermit> {
-        self.shared.room.clone().acquire_owned().await.ok()
+    /// Waits for a free slot in the queue.
+    pub(crate) async fn slot(&self) -> Option<OwnedSemaphorePermit> {
+        self.runner.slot.clone().acquire_owned().await.ok()
     }
 
-    /// Queues a job and returns its number, or runs it when jobs run inline.
+    /// Queues a job and returns its sequence number. In inline mode, also runs the queue.
     pub(crate) fn push(&self, job: Job) -> u64 {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = lock(&self.runner.queue);
         if queue.closing {
             drop(queue);
             (job.done)(Err(StoreError::closed()));
             return 0;
         }
-        self.shared.counters.jobs.fetch_add(1, Ordering::Relaxed);
+        self.runner.counters.jobs.fetch_add(1, Ordering::Relaxed);
         if job.kind != Kind::Vote {
             queue.pushed += 1;
         }
         let number = queue.pushed;
-        match self.shared.completion {
+        match self.runner.completion {
             Completion::Inline => {
                 queue.jobs.push_back(job);
                 drop(queue);
-                self.shared.run_inline();
+                self.runner.run_inline();
             }
             Completion::Thread => {
                 queue.jobs.push_back(job);
-                self.shared.counters.queue_length.fetch_add(1, Ordering::Relaxed);
+                self.runner.counters.queue_length.fetch_add(1, Ordering::Relaxed);
                 drop(queue);
-                self.shared.wake.notify_one();
+                self.runner.wake.notify_one();
             }
         }
         number
     }
 
-    /// Queues a job and waits for it.
+    /// Queues a job and waits for its result.
     pub(crate) async fn run(&self, kind: Kind, batch: Batch, sync: bool) -> Result<(), StoreError> {
-        // A vote does not wait for room: an election must not wait for appends.
-        let room = if kind == Kind::Vote { None } else { self.room().await };
+        // Votes bypass backpressure, so that pending appends cannot keep an election waiting for a slot.
+        let slot = if kind == Kind::Vote { None } else { self.slot().await };
         let (sender, receiver) = oneshot::channel();
         let done: Done = Box::new(move |result| {
-            // Whoever asked may have gone away.
+            // The caller may have dropped the receiver.
             let _ = sender.send(result);
         });
-        self.push(Job { kind, batch, sync, done, room });
+        self.push(Job { kind, batch, sync, done, slot });
         receiver.await.unwrap_or_else(|_| Err(StoreError::Io("the storage thread has ended".into())))
     }
 
-    /// Writes changes that nobody waits for, after all jobs queued so far.
+    /// Queues changes to be written after all jobs queued so far, without reporting the result.
     ///
-    /// What is in the batch must be bounded by its nature: no room is waited for.
+    /// There is no backpressure, so the caller must bound the amount of data.
     pub(crate) fn background(&self, batch: Batch) {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = lock(&self.runner.queue);
         queue.background.operations.extend(batch.operations);
         drop(queue);
-        match self.shared.completion {
-            Completion::Inline => self.shared.run_inline(),
-            Completion::Thread => self.shared.wake.notify_one(),
+        match self.runner.completion {
+            Completion::Inline => self.runner.run_inline(),
+            Completion::Thread => self.runner.wake.notify_one(),
         }
     }
 
-    /// Writes a change with the next job, or when the store closes. Only the newest counts.
+    /// Sets a change to be written with the next job, or when the store closes. Replaces any earlier hint.
     pub(crate) fn hint(&self, change: Operation) {
-        lock(&self.shared.queue).hint = Some(change);
+        lock(&self.runner.queue).hint = Some(change);
     }
 
-    /// The number of the last job that is written.
+    /// Returns the sequence number of the last written job.
     pub(crate) fn written(&self) -> u64 {
-        *self.shared.written.borrow()
+        *self.runner.written.borrow()
     }
 
-    /// Waits until a job is written (visible, in the WAL, perhaps not durable).
+    /// Waits until a job is visible and in the write-ahead log. The job may not be synced yet.
     pub(crate) async fn until_written(&self, number: u64) -> Result<(), StoreError> {
-        let mut written = self.shared.written.subscribe();
+        let mut written = self.runner.written.subscribe();
         let reached = written.wait_for(|written| *written >= number).await.is_ok();
         match self.trouble() {
             Some(trouble) => Err(trouble),
@@ -212,58 +220,58 @@ impl Jobs {
     }
 
     pub(crate) fn counters(&self) -> &Counters {
-        &self.shared.counters
+        &self.runner.counters
     }
 
     pub(crate) fn trouble(&self) -> Option<StoreError> {
-        lock(&self.shared.trouble).clone()
+        lock(&self.runner.trouble).clone()
     }
 
-    /// Remembers an error: every later job fails with the first one.
+    /// Marks the store as failed. All later jobs fail with the first reported error.
     pub(crate) fn report(&self, trouble: &StoreError) {
-        self.shared.report(trouble);
+        self.runner.report(trouble);
     }
 
     pub(crate) fn completion(&self) -> Completion {
-        self.shared.completion
+        self.runner.completion
     }
 
-    /// The backend was opened again: what fails from here on is a new failure.
-    pub(crate) fn forgive(&self) {
-        let mut queue = lock(&self.shared.queue);
-        // It followed entries that may be lost.
+    /// Clears the failed state after the backend has been reopened.
+    pub(crate) fn clear_failure(&self) {
+        let mut queue = lock(&self.runner.queue);
+        // The hint may refer to log entries that the reopen lost.
         queue.hint = None;
-        *lock(&self.shared.trouble) = None;
-        self.shared.written.send_replace(queue.pushed);
+        *lock(&self.runner.trouble) = None;
+        self.runner.written.send_replace(queue.pushed);
     }
 
-    /// Finishes what is queued, syncs, ends the thread and closes the backend.
+    /// Finishes the queued jobs, stops the thread, syncs and closes the backend.
     pub(crate) fn close(&self) {
         let mut over = lock(&self.closed);
         if std::mem::replace(&mut *over, true) {
             return;
         }
-        lock(&self.shared.queue).closing = true;
-        self.shared.wake.notify_one();
+        lock(&self.runner.queue).closing = true;
+        self.runner.wake.notify_one();
         if let Some(thread) = lock(&self.thread).take() {
-            // A panic of the thread is reported as trouble by the thread itself.
+            // If the thread panicked, it has already reported the failure.
             let _ = thread.join();
         }
         let (left, background) = {
-            let mut queue = lock(&self.shared.queue);
+            let mut queue = lock(&self.runner.queue);
             (std::mem::take(&mut queue.jobs), queue.take_background())
         };
-        // Only where a sync waits inline: nobody comes back to them.
+        // Jobs remain only behind a delayed inline sync. They will never run, so fail them.
         for job in left {
             (job.done)(Err(StoreError::closed()));
         }
-        self.shared.run(vec![], background, self.written());
+        self.runner.run(vec![], background, self.written());
         if self.trouble().is_none()
-            && let Err(trouble) = self.shared.backend.sync()
+            && let Err(trouble) = self.runner.backend.sync()
         {
             self.report(&trouble);
         }
-        self.shared.backend.close();
+        self.runner.backend.close();
     }
 }
 
@@ -273,10 +281,10 @@ impl Drop for Jobs {
     }
 }
 
-/// Says that the thread is gone, also when it panics: nobody may wait for ever.
-struct Farewell<'a>(&'a Shared);
+/// Fails all pending jobs and wakes all waiters when the storage thread exits, even after a panic.
+struct ExitGuard<'a>(&'a JobRunner);
 
-impl Drop for Farewell<'_> {
+impl Drop for ExitGuard<'_> {
     fn drop(&mut self) {
         let mut queue = lock(&self.0.queue);
         queue.closing = true;
@@ -292,7 +300,7 @@ impl Drop for Farewell<'_> {
     }
 }
 
-impl Shared {
+impl JobRunner {
     fn report(&self, trouble: &StoreError) {
         let mut first = lock(&self.trouble);
         if first.is_none() {
@@ -305,7 +313,7 @@ impl Shared {
     }
 
     fn work(&self) {
-        let _farewell = Farewell(self);
+        let _exit_guard = ExitGuard(self);
         loop {
             let mut queue = lock(&self.queue);
             while queue.is_empty() && !queue.closing {
@@ -314,9 +322,9 @@ impl Shared {
             if queue.is_empty() {
                 return;
             }
-            // Everything that waits goes in one group, in order. openraft wants votes and appends
-            // serialised: a vote on disk without the membership entry queued just before it would
-            // leave a member of nothing.
+            // Write all queued jobs as one group, in order. openraft requires votes and appends to be
+            // serialized. If a vote reached the disk before the membership entry queued ahead of it, a crash
+            // would leave a node with a vote but no membership.
             let group = Vec::from(std::mem::take(&mut queue.jobs));
             let background = queue.take_background();
             let number = queue.pushed;
@@ -326,25 +334,25 @@ impl Shared {
         }
     }
 
-    /// Runs what is queued on the caller, unless a sync is waited for.
+    /// Runs the queued jobs on the calling thread, unless a delayed sync is pending.
     fn run_inline(self: &Arc<Self>) {
         loop {
             let mut queue = lock(&self.queue);
-            if queue.waiting || queue.is_empty() {
+            if queue.sync_pending || queue.is_empty() {
                 return;
             }
             let group = Vec::from(std::mem::take(&mut queue.jobs));
             let background = queue.take_background();
             let number = queue.pushed;
-            queue.waiting = group.iter().any(|job| job.sync);
-            let sync = queue.waiting;
+            queue.sync_pending = group.iter().any(|job| job.sync);
+            let sync = queue.sync_pending;
             drop(queue);
             if !sync {
                 self.run(group, background, number);
                 continue;
             }
             let generation = self.backend.generation();
-            let (shared, began) = (self.clone(), Instant::now());
+            let (runner, began) = (self.clone(), Instant::now());
             let (group, written) = {
                 let mut group = group;
                 let written = self.write_group(&mut group, background, number);
@@ -353,16 +361,16 @@ impl Shared {
             *lock(&self.counters.busy_since) = Some(began);
             let go = Box::new(move || {
                 let result = written.and_then(|()| {
-                    // Somebody opened the store again meanwhile: what was written may be gone.
-                    match shared.backend.generation() == generation {
-                        true => shared.sync_group(&group),
+                    // If the store was reopened during the delay, the group's writes may be lost.
+                    match runner.backend.generation() == generation {
+                        true => runner.sync_group(&group),
                         false => Err(StoreError::reopened()),
                     }
                 });
-                *lock(&shared.counters.busy_since) = None;
-                lock(&shared.queue).waiting = false;
-                shared.finish(group, &result);
-                shared.run_inline();
+                *lock(&runner.counters.busy_since) = None;
+                lock(&runner.queue).sync_pending = false;
+                runner.finish(group, &result);
+                runner.run_inline();
             });
             match self.backend.wait_to_sync(go) {
                 Some(go) => go(),
@@ -371,13 +379,13 @@ impl Shared {
         }
     }
 
-    /// Writes a group, syncs once, and says so in order.
+    /// Writes a group, syncs at most once, and completes its jobs in order.
     fn run(&self, mut group: Vec<Job>, background: Batch, number: u64) {
         if group.is_empty() && background.is_empty() {
             return;
         }
         let result = {
-            let _turn = lock(&self.one_at_a_time);
+            let _lock = lock(&self.group_lock);
             *lock(&self.counters.busy_since) = self.now();
             let result = self.write(&mut group, background, number);
             *lock(&self.counters.busy_since) = None;
@@ -386,19 +394,20 @@ impl Shared {
         self.finish(group, &result);
     }
 
-    /// Tells everybody how their group went.
+    /// Passes the group's result to each job's callback.
     fn finish(&self, group: Vec<Job>, result: &Result<(), StoreError>) {
         if let Err(trouble) = result {
-            // Under the lock that `forgive` takes: no trouble and everything written would be a lie.
+            // Hold the lock that `clear_failure` takes. Otherwise a concurrent reopen could leave the store
+            // healthy with every job marked as written.
             let _queue = lock(&self.queue);
             self.report(trouble);
-            // Those who wait for a write look for trouble when they wake.
+            // Wake all `until_written` callers, which then see the failure.
             self.written.send_replace(u64::MAX);
         }
         debug!(jobs = group.len(), ok = result.is_ok(), "storage group done");
         for job in group {
             (job.done)(result.clone());
-            drop(job.room);
+            drop(job.slot);
         }
     }
 
@@ -479,7 +488,7 @@ impl Shared {
         Ok(())
     }
 
-    /// The time, on the storage thread only: a simulation has none of its own.
+    /// Returns the current time, or `None` in inline mode, where simulations do not time jobs.
     fn now(&self) -> Option<Instant> {
         match self.completion {
             Completion::Inline => None,

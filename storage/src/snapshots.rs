@@ -1,8 +1,11 @@
-//! The snapshots of the engine's state that a node keeps: its own, and one that it fetches.
+//! Creates and stores snapshots of the engine's state, including snapshots fetched from peers.
 //!
-//! A snapshot is a folder: `manifest`, numbered chunks, and `next`, the signed header that commits to the state. It
-//! is written from a view of the store, on a thread of its own, so blocks go on. `next` comes last, once the
-//! snapshot's block is final: a folder without it is no snapshot yet.
+//! A snapshot is a folder with a `manifest`, numbered chunks, and `next`, the signed header that commits to
+//! the state. A dedicated thread writes the chunks from a point-in-time view of the store, so block execution
+//! continues.
+//!
+//! A new snapshot moves from `Writing` to `Written` and then waits until its block is final. Writing `next`
+//! completes it. A folder without `next` is incomplete.
 
 mod directory;
 mod memory;
@@ -28,44 +31,44 @@ use crate::jobs::Completion;
 use crate::reader::Reader;
 use crate::state::{ChunkWriter, StateExport};
 
-/// A chunk is written once it has so many bytes. One record may make it larger.
+/// Default chunk size in bytes. The last record of a chunk may take it over this size.
 const CHUNK: usize = 1 << 20;
 
 const MANIFEST: &str = "manifest";
 const NEXT: &str = "next";
 
-/// Where snapshots are kept: a folder of named files for each height.
+/// File storage for snapshots, with one folder per height.
 pub trait SnapshotFiles: Send + Sync + 'static {
-    /// The heights that have a folder, ascending.
+    /// Returns the heights that have a folder, in ascending order.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the folders cannot be listed.
     fn heights(&self) -> io::Result<Vec<Height>>;
 
-    /// A file; `None` when there is none.
+    /// Reads a file. Returns `None` if it does not exist.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be read.
     fn read(&self, height: Height, name: &str) -> io::Result<Option<Bytes>>;
 
-    /// Writes a file whole or not at all. Durable when it returns, with every file of the folder before it.
+    /// Writes a file atomically. On return, this file and all earlier files in the folder are durable.
     ///
     /// # Errors
     ///
-    /// The system's; `StorageFull` also while little room is left.
+    /// Returns an error if the file cannot be written, or `StorageFull` if free space is low.
     fn write(&self, height: Height, name: &str, bytes: &[u8]) -> io::Result<()>;
 
-    /// Removes a folder, if it is there.
+    /// Removes a folder, if it exists.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the folder cannot be removed.
     fn remove(&self, height: Height) -> io::Result<()>;
 }
 
-/// Why there is no snapshot.
+/// An error from creating or reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The files cannot be read or written.
@@ -74,103 +77,106 @@ pub enum SnapshotError {
     /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// One is being written, or waits until its block is final.
+    /// Another snapshot is being written or is waiting for its block to become final.
     #[error("the snapshot at height {0} is not complete yet")]
     Pending(Height),
-    /// What is in a folder contradicts itself or the chain.
+    /// The snapshot is inconsistent or conflicts with the chain.
     #[error("invalid snapshot at height {height}: {reason}")]
     Wrong {
         height: Height,
-        /// What is wrong.
+        /// A description of the problem.
         reason: String,
     },
 }
 
-/// How far the newest snapshot is.
+/// The state of the snapshot being created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Making {
-    /// Nothing is on its way.
+enum CreationState {
+    /// No snapshot is in progress.
     #[default]
     Idle,
-    /// The state at this height is being written.
+    /// The snapshot at this height is being written.
     Writing(Height),
-    /// It is written and waits until its block is final.
+    /// The snapshot is written and is waiting for its block to become final.
     Written(Height),
 }
 
-/// Called with the outcome of a snapshot, on the thread that wrote it.
+/// A callback that receives the result of writing a snapshot. It runs on the writing thread.
 pub type Written = Box<dyn FnOnce(Result<Manifest, SnapshotError>) + Send>;
 
-/// A snapshot on this node's disk.
+/// A snapshot stored on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
-    /// What it holds.
+    /// The description of the snapshot's contents.
     pub manifest: Manifest,
-    /// Its block is final, and the header that commits to its state is with it.
+    /// Whether the snapshot's block is final and the header that commits to its state is stored.
     pub is_complete: bool,
 }
 
-/// The snapshots of a node. Clones are the same.
+/// A handle to a node's state snapshots. Clones share the same state.
 #[derive(Clone)]
 pub struct Snapshots {
     files: Arc<dyn SnapshotFiles>,
     genesis: Hash,
     keep: usize,
     chunk: usize,
-    making: Arc<Mutex<Making>>,
-    /// The height of the newest complete one.
+    creation: Arc<Mutex<CreationState>>,
+    /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
 }
 
 impl std::fmt::Debug for Snapshots {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Snapshots").field("making", &*self.making()).finish_non_exhaustive()
+        f.debug_struct("Snapshots").field("making", &*self.creation()).finish_non_exhaustive()
     }
 }
 
 impl Snapshots {
-    /// Snapshots of the chain with this genesis, of which so many complete ones are kept.
+    /// Opens the snapshots of the chain with this genesis hash. `keep` is the number of complete snapshots to
+    /// retain, at least one.
     ///
     /// # Errors
     ///
-    /// The system's, when they cannot be listed.
+    /// Returns an error if the existing snapshots cannot be listed or read.
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
         let newest = Arc::default();
-        let (keep, making) = (keep.max(1), Arc::default());
-        let snapshots = Self { files, genesis, keep, chunk: CHUNK, making, newest };
+        let (keep, creation) = (keep.max(1), Arc::default());
+        let snapshots = Self { files, genesis, keep, chunk: CHUNK, creation, newest };
         for height in snapshots.files.heights()? {
             let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
             match snapshots.files.read(height, NEXT)? {
                 Some(_) => snapshots.newest.store(height.0, Ordering::Relaxed),
-                None if is_written => *snapshots.making() = Making::Written(height),
+                None if is_written => *snapshots.creation() = CreationState::Written(height),
                 None => {}
             }
         }
         Ok(snapshots)
     }
 
-    /// Writes chunks of about so many bytes. Nodes with other sizes have other manifests.
+    /// Sets the approximate chunk size in bytes. Nodes with different chunk sizes produce different
+    /// manifests.
     #[must_use]
     pub fn in_chunks_of(mut self, bytes: usize) -> Self {
         self.chunk = bytes;
         self
     }
 
-    fn making(&self) -> MutexGuard<'_, Making> {
-        self.making.lock().unwrap_or_else(PoisonError::into_inner)
+    fn creation(&self) -> MutexGuard<'_, CreationState> {
+        self.creation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The height of the newest complete snapshot; `None` before the first.
+    /// Returns the height of the newest complete snapshot, if any.
     #[must_use]
     pub fn newest(&self) -> Option<Height> {
         Some(Height(self.newest.load(Ordering::Relaxed))).filter(|height| *height > Height(0))
     }
 
-    /// Removes the oldest complete snapshot: the store needs the room. Returns its height; `None`: there is none.
+    /// Frees disk space by removing the oldest snapshot other than the pending one. Returns its height, or
+    /// `None` if there is no such snapshot.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the snapshots cannot be listed or removed.
     pub fn make_room(&self) -> io::Result<Option<Height>> {
         let pending = self.pending();
         let complete = self.files.heights()?.into_iter().find(|height| Some(*height) != pending);
@@ -180,21 +186,23 @@ impl Snapshots {
         Ok(Some(height))
     }
 
-    /// The height of a snapshot that is not complete yet.
+    /// Returns the height of the snapshot that is being written or is waiting for its block to become final.
     #[must_use]
     pub fn pending(&self) -> Option<Height> {
-        match *self.making() {
-            Making::Idle => None,
-            Making::Writing(height) | Making::Written(height) => Some(height),
+        match *self.creation() {
+            CreationState::Idle => None,
+            CreationState::Writing(height) | CreationState::Written(height) => Some(height),
         }
     }
 
-    /// Begins to write the state that the engine has in the store now. Returns when that state is held: blocks may
-    /// be executed from then on. `written` is called at the end.
+    /// Starts writing a snapshot of the engine's current state in `store`.
+    ///
+    /// Returns once a point-in-time view of the state exists. Block execution may resume at that point.
+    /// `written` is called when the write ends.
     ///
     /// # Errors
     ///
-    /// `Pending` while another one is not complete; when no thread can be started.
+    /// Returns `Pending` if another snapshot is incomplete, or `Files` if the thread cannot be spawned.
     pub fn begin(
         &self,
         store: Arc<dyn Backend>,
@@ -206,35 +214,35 @@ impl Snapshots {
         let height = if planted(Mutation::SnapshotMisnamed) { at.height.next() } else { at.height };
         let at = EnginePosition { height, ..at };
         {
-            let mut making = self.making();
-            if let Making::Writing(pending) | Making::Written(pending) = *making {
+            let mut creation = self.creation();
+            if let CreationState::Writing(pending) | CreationState::Written(pending) = *creation {
                 return Err(SnapshotError::Pending(pending));
             }
-            *making = Making::Writing(height);
+            *creation = CreationState::Writing(height);
         }
         let snapshots = self.clone();
-        let write = move |held: &mut dyn FnMut()| {
-            let made = snapshots.write(store.as_ref(), &export, &at, held);
-            *snapshots.making() = if made.is_ok() { Making::Written(height) } else { Making::Idle };
+        let write = move |view_ready: &mut dyn FnMut()| {
+            let made = snapshots.write(store.as_ref(), &export, &at, view_ready);
+            *snapshots.creation() = if made.is_ok() { CreationState::Written(height) } else { CreationState::Idle };
             written(made);
         };
         match completion {
             Completion::Inline => write(&mut || {}),
             Completion::Thread => {
-                let (held, is_held) = std::sync::mpsc::channel();
+                let (view_ready, is_view_ready) = std::sync::mpsc::channel();
                 let thread = std::thread::Builder::new().name("snapshot".into());
                 let spawned = thread.spawn(move || {
                     write(&mut || {
-                        // Whoever waits for it is still there.
-                        let _ = held.send(());
+                        // The send cannot fail, because the caller is still waiting on the receiver.
+                        let _ = view_ready.send(());
                     });
                 });
                 if let Err(error) = spawned {
-                    *self.making() = Making::Idle;
+                    *self.creation() = CreationState::Idle;
                     return Err(error.into());
                 }
-                // A thread that ended without it has reported why.
-                let _ = is_held.recv();
+                // If the thread ends without signalling, it has passed its error to `written`.
+                let _ = is_view_ready.recv();
             }
         }
         Ok(height)
@@ -245,7 +253,7 @@ impl Snapshots {
         store: &dyn Backend,
         export: &StateExport,
         at: &EnginePosition,
-        held: &mut dyn FnMut(),
+        view_ready: &mut dyn FnMut(),
     ) -> Result<Manifest, SnapshotError> {
         let height = at.height;
         self.files.remove(height)?;
@@ -260,7 +268,7 @@ impl Snapshots {
         };
         let mut failed = None;
         store.freeze(&mut |view| {
-            held();
+            view_ready();
             for range in &export.ranges {
                 view.each(range.family, range.bounds(), &mut |key, value| match chunks.push(
                     range.family,
@@ -286,7 +294,7 @@ impl Snapshots {
             chunks.end()
         });
         if let Err(error) = finished {
-            // The disk may be full: what is there already is of no use.
+            // Remove the partial snapshot, which is useless and may be filling the disk.
             self.files.remove(height)?;
             return Err(error.into());
         }
@@ -304,20 +312,23 @@ impl Snapshots {
         Ok(manifest)
     }
 
-    /// Completes the snapshot that is written once its block is final and the chain has the header that commits to
-    /// it. Removes those that are too many. Returns the new one.
+    /// Completes the written snapshot, if its block is final and the next block's signed header is available.
+    ///
+    /// Returns the manifest of the completed snapshot. Also removes the old snapshots beyond the retention
+    /// limit.
     ///
     /// # Errors
     ///
-    /// `Wrong` when the chain commits to another state: the snapshot is removed.
+    /// Returns `Wrong` and removes the snapshot if the chain commits to a different state. Also returns an
+    /// error if the files or the store cannot be accessed.
     pub fn complete(&self, reader: &Reader, signer: &Signer) -> Result<Option<Manifest>, SnapshotError> {
-        let Making::Written(height) = *self.making() else { return Ok(None) };
+        let CreationState::Written(height) = *self.creation() else { return Ok(None) };
         if reader.da_progress().included < height {
             return Ok(None);
         }
         let Some(next) = reader.signed_header(height.next(), signer)? else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else {
-            *self.making() = Making::Idle;
+            *self.creation() = CreationState::Idle;
             return Ok(None);
         };
         if !manifest.precedes(&next.header) {
@@ -326,7 +337,7 @@ impl Snapshots {
             return Err(SnapshotError::Wrong { height, reason });
         }
         self.files.write(height, NEXT, &codec::encode(&next))?;
-        *self.making() = Making::Idle;
+        *self.creation() = CreationState::Idle;
         self.newest.fetch_max(height.0, Ordering::Relaxed);
         self.remove_old()?;
         Ok(Some(manifest))
@@ -337,32 +348,32 @@ impl Snapshots {
         read(height, MANIFEST, &bytes).map(Some)
     }
 
-    /// The snapshot at a height, once it is written.
+    /// Returns the snapshot at a height, if its manifest has been written.
     ///
     /// # Errors
     ///
-    /// When its files cannot be read.
+    /// Returns an error if the snapshot's files cannot be read.
     pub fn kept(&self, height: Height) -> Result<Option<Kept>, SnapshotError> {
         let Some(manifest) = self.manifest(height)? else { return Ok(None) };
         let is_complete = self.files.read(height, NEXT)?.is_some();
         Ok(Some(Kept { manifest, is_complete }))
     }
 
-    /// All snapshots that are written, by height.
+    /// Returns all snapshots that have a manifest, in ascending order of height.
     ///
     /// # Errors
     ///
-    /// When the files cannot be read.
+    /// Returns an error if the files cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, SnapshotError> {
         let heights = self.files.heights()?.into_iter();
         heights.filter_map(|height| self.kept(height).transpose()).collect()
     }
 
-    /// The heights of snapshots of which some chunks were fetched.
+    /// Returns the heights of partially fetched snapshots.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the files cannot be read.
     pub fn begun(&self) -> io::Result<Vec<Height>> {
         let pending = self.pending();
         let mut begun = vec![];
@@ -374,11 +385,11 @@ impl Snapshots {
         Ok(begun)
     }
 
-    /// The complete snapshots from a height on, the newest first.
+    /// Returns the complete snapshots at or above `from`, newest first.
     ///
     /// # Errors
     ///
-    /// When the files cannot be read.
+    /// Returns an error if the files cannot be read.
     pub fn offers(&self, from: Height) -> Result<Vec<Offer>, SnapshotError> {
         let heights = self.files.heights()?.into_iter().rev().filter(|height| *height >= from);
         let mut offers = vec![];
@@ -390,11 +401,11 @@ impl Snapshots {
         Ok(offers)
     }
 
-    /// The complete snapshot at a height.
+    /// Returns the snapshot at a height, if it is complete.
     ///
     /// # Errors
     ///
-    /// When its files cannot be read.
+    /// Returns an error if the snapshot's files cannot be read or belong to another chain or height.
     pub fn offer(&self, height: Height) -> Result<Option<Offer>, SnapshotError> {
         let Some(next) = self.files.read(height, NEXT)? else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else { return Ok(None) };
@@ -406,30 +417,30 @@ impl Snapshots {
         Ok(Some(Offer { manifest, next }))
     }
 
-    /// A chunk; `None` when it is not here or not what its hash says.
+    /// Reads a chunk. Returns `None` if the chunk is missing or does not match `hash`.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be read.
     pub fn chunk(&self, height: Height, index: u32, hash: Hash) -> io::Result<Option<Bytes>> {
         let found = self.files.read(height, &chunk_name(index))?;
         Ok(found.filter(|chunk| Hash::of(chunk) == hash))
     }
 
-    /// Keeps a chunk of a snapshot that is being fetched.
+    /// Stores a chunk of a snapshot that is being fetched.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the file cannot be written.
     pub fn keep_chunk(&self, height: Height, index: u32, chunk: &[u8]) -> io::Result<()> {
         self.files.write(height, &chunk_name(index), chunk)
     }
 
-    /// A fetched snapshot is whole and was checked: from now on this node offers it, too.
+    /// Marks a fully fetched and verified snapshot as complete, so that this node also offers it to peers.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the files cannot be written or old snapshots cannot be removed.
     pub fn adopt(&self, offer: &Offer) -> Result<(), SnapshotError> {
         let height = offer.manifest.height;
         self.files.write(height, MANIFEST, &codec::encode(&offer.manifest))?;
@@ -442,22 +453,22 @@ impl Snapshots {
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns an error if the folder cannot be removed.
     pub fn remove(&self, height: Height) -> io::Result<()> {
-        let mut making = self.making();
-        if *making == Making::Written(height) {
-            *making = Making::Idle;
+        let mut creation = self.creation();
+        if *creation == CreationState::Written(height) {
+            *creation = CreationState::Idle;
         }
         self.files.remove(height)
     }
 
-    /// Keeps the newest complete ones and what is being made; the rest is older, or was never finished.
+    /// Removes all snapshots except the pending one and the newest `keep` complete ones.
     fn remove_old(&self) -> Result<(), SnapshotError> {
         let mut complete = 0;
         for height in self.files.heights()?.into_iter().rev() {
             let is_complete = self.files.read(height, NEXT)?.is_some();
             complete += usize::from(is_complete);
-            // The next snapshot may have begun meanwhile.
+            // Check `pending` for each folder, because a new snapshot may start during the loop.
             if Some(height) != self.pending() && (!is_complete || complete > self.keep) {
                 self.files.remove(height)?;
             }
@@ -479,7 +490,7 @@ fn read<T: serde::de::DeserializeOwned>(
         .map_err(|error| SnapshotError::Wrong { height, reason: format!("{name} is damaged: {error}") })
 }
 
-/// Writes records as chunks.
+/// Packs records into chunks and writes each chunk to a file.
 struct Chunks<'a> {
     files: &'a dyn SnapshotFiles,
     limit: usize,

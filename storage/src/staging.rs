@@ -1,9 +1,11 @@
-//! Where the state of a snapshot is put together, beside that of the engine, until it is checked.
+//! The staging area, where a state snapshot is assembled and verified before it replaces the engine's state.
 //!
-//! The staging area holds the engine's four families a second time, under keys of `Family::Bodies` that no block
-//! has: a column family of its own would keep older versions of baton from opening the store. Only a state whose
-//! root was checked takes the place of the engine's. That is done in parts; a crash in the middle leaves an empty
-//! engine, which executes from genesis or takes the snapshot again.
+//! The area mirrors the engine's four column families under a reserved key prefix in `Family::Bodies`. A
+//! separate column family would prevent older versions of baton from opening the store.
+//!
+//! The staged state replaces the engine's state only after its root has been verified. The replacement takes
+//! several batches. A crash between them leaves an empty engine, which then executes from genesis or installs
+//! the snapshot again.
 
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -17,17 +19,18 @@ use crate::records::meta;
 use crate::state::tag;
 use crate::store::Inner;
 
-/// Heights of blocks never begin with these bytes.
+/// The key prefix of staged records. It cannot collide with a body's key, because no block reaches this
+/// height.
 const PREFIX: [u8; 8] = [0xff; 8];
 
-/// Bytes and records that take the place of the engine's state at a time.
+/// Limits for one batch of a replacement, in bytes and in records.
 const PART_BYTES: usize = 1 << 20;
 const PART_RECORDS: usize = 8192;
 
-/// Where the store names the app whose state it holds. It stays when the state is replaced.
+/// The key in `Family::KvMeta` that names the app that owns the state. A replacement preserves this key.
 pub const OWNER: &[u8] = b"app";
 
-/// The staging area of a store. Clones are the same.
+/// A handle to a store's staging area. Clones share the same area.
 #[derive(Clone)]
 pub struct Staging {
     inner: Arc<Inner>,
@@ -39,7 +42,7 @@ impl std::fmt::Debug for Staging {
     }
 }
 
-/// How far the staged state has taken the place of the engine's.
+/// A cursor that tracks the progress of a state replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
     generation: u64,
@@ -55,43 +58,45 @@ impl Staging {
         &*self.inner.backend
     }
 
-    /// Empties the staging area and returns it, as an engine sees its own families.
+    /// Clears the staging area and returns a backend that maps the engine's column families into it.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn begin(&self) -> Result<Arc<dyn Backend>, StoreError> {
-        // An engine whose state was being replaced has none.
+        // An unfinished replacement leaves a partial state, which must be discarded.
         if self.backend().get(Family::Meta, meta::REPLACING_STATE)?.is_some() {
             self.clear_engine()?;
         }
         let mut batch = Batch::default();
         clear_staged(&mut batch);
-        self.inner.seen(self.backend().write(batch))?;
+        self.inner.report_err(self.backend().write(batch))?;
         Ok(Arc::new(Staged { inner: self.inner.clone(), generation: self.backend().generation() }))
     }
 
-    /// Removes the engine's state: what is staged takes its place. From here on the engine has none until `replace`
-    /// returns `None`.
+    /// Deletes the engine's state and starts replacing it with the staged state. The engine has no valid
+    /// state until `replace` returns `None`.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn begin_replacing(&self) -> Result<Replacement, StoreError> {
         let generation = self.backend().generation();
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         batch.put(Family::Meta, meta::REPLACING_STATE, vec![]);
         clear_engine(self.backend(), &mut batch)?;
-        self.inner.seen(self.backend().write(batch))?;
-        self.inner.states.fetch_add(1, Ordering::Relaxed);
+        self.inner.report_err(self.backend().write(batch))?;
+        self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         Ok(Replacement { generation, after: Bytes::copy_from_slice(&PREFIX) })
     }
 
-    /// Moves the next part; `None` when all of it is in place.
+    /// Copies the next batch of staged records into the engine's column families. Returns `None` when the
+    /// replacement is complete.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails or the store was opened again meanwhile. Then begin anew.
+    /// Returns an error if the device fails or the store was reopened during the replacement. The caller must
+    /// then start over.
     pub fn replace(&self, at: Replacement) -> Result<Option<Replacement>, StoreError> {
         let Replacement { generation, after } = at;
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
@@ -103,7 +108,7 @@ impl Staging {
                 let family = Family::ENGINE[usize::from(key[PREFIX.len()])];
                 bytes += key.len() + value.len();
                 let own = &key[PREFIX.len() + 1..];
-                // Whose state it is, the node knows itself.
+                // Keep this node's own app name instead of the snapshot's.
                 if (family, own) != (Family::KvMeta, OWNER) {
                     batch.put(family, Bytes::copy_from_slice(own), Bytes::copy_from_slice(value));
                 }
@@ -118,24 +123,24 @@ impl Staging {
             clear_staged(&mut batch);
             batch.delete(Family::Meta, meta::REPLACING_STATE);
         }
-        self.inner.seen(self.backend().write(batch))?;
+        self.inner.report_err(self.backend().write(batch))?;
         if last.is_none() {
-            // The engine reads its position again.
-            self.inner.states.fetch_add(1, Ordering::Relaxed);
+            // A new generation makes the engine reload its position.
+            self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         }
         Ok(last.map(|after| Replacement { generation, after }))
     }
 
-    /// Removes the engine's state, which turned out to be wrong, and what is staged.
+    /// Deletes the engine's state and the staged state. Used when the engine's state turns out to be invalid.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the device fails.
+    /// Returns an error if the device fails.
     pub fn clear_engine(&self) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         abandon(self.backend(), &mut batch)?;
-        self.inner.seen(self.backend().write(batch))?;
-        self.inner.states.fetch_add(1, Ordering::Relaxed);
+        self.inner.report_err(self.backend().write(batch))?;
+        self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 }
@@ -188,21 +193,23 @@ fn staged_end() -> Bytes {
     [&PREFIX[..], &[0xff]].concat().into()
 }
 
-/// The key of a staged record.
+/// Returns the key under which an engine record is staged.
 fn staged_key(family: Family, key: &[u8]) -> Bytes {
     [&PREFIX[..], &[tag(family)], key].concat().into()
 }
 
-/// The engine's families in the staging area. There is nothing else behind it.
+/// A backend that maps the engine's column families into the staging area. It supports no other column
+/// families.
 struct Staged {
     inner: Arc<Inner>,
-    /// What was written in an earlier one may be lost.
+    /// The backend's generation when staging began. Writes fail after a reopen, which may have lost staged
+    /// records.
     generation: u64,
 }
 
 impl Backend for Staged {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.inner.seen(self.inner.backend.get(Family::Bodies, &staged_key(family, key)))
+        self.inner.report_err(self.inner.backend.get(Family::Bodies, &staged_key(family, key)))
     }
 
     fn scan(
@@ -222,7 +229,7 @@ impl Backend for Staged {
             to => to,
         };
         let range = (from.as_ref().map(|key: &Bytes| &key[..]), to.as_ref().map(|key: &Bytes| &key[..]));
-        let found = self.inner.seen(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
+        let found = self.inner.report_err(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
         Ok(found.into_iter().map(|(key, value)| (key.slice(PREFIX.len() + 1..), value)).collect())
     }
 
@@ -237,11 +244,11 @@ impl Backend for Staged {
             }
         };
         let operations = batch.operations.into_iter().map(staged).collect();
-        self.inner.seen(self.inner.backend.write(Batch { operations, only_in: Some(self.generation) }))
+        self.inner.report_err(self.inner.backend.write(Batch { operations, only_in: Some(self.generation) }))
     }
 
     fn sync(&self) -> Result<(), StoreError> {
-        self.inner.seen(self.inner.backend.sync())
+        self.inner.report_err(self.inner.backend.sync())
     }
 
     fn freeze(&self, _: &mut ReadView<'_>) -> Result<(), StoreError> {
@@ -333,7 +340,7 @@ mod tests {
     fn a_crash_leaves_the_old_state_the_new_one_or_none() {
         let (old, none) = (owned(&OLD), owned(&OLD[2..3]));
         let new = owned(&[&NEW[..], &OLD[2..3]].concat());
-        let mut seen = std::collections::BTreeSet::new();
+        let mut outcomes = std::collections::BTreeSet::new();
         for kept in 0..8 {
             let (disk, store) = store();
             set(&*store.backend(), &OLD);
@@ -344,8 +351,8 @@ mod tests {
             let store = Store::in_memory(&disk, options("staged")).expect("it opens again");
             let found = all(&*store.backend());
             let which = [&old, &none, &new].iter().position(|state| **state == found);
-            seen.insert(which.unwrap_or_else(|| panic!("{kept} batches kept leave half a state: {found:?}")));
+            outcomes.insert(which.unwrap_or_else(|| panic!("{kept} batches kept leave half a state: {found:?}")));
         }
-        assert_eq!(seen.len(), 3, "each of them was seen");
+        assert_eq!(outcomes.len(), 3, "each of them was seen");
     }
 }

@@ -1,4 +1,4 @@
-//! What the chain remembers: blocks, signatures, DA positions, snapshots and backfill.
+//! Tests of the stored chain: blocks, signatures, DA positions, snapshots and backfill.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;
@@ -19,8 +19,8 @@ fn entries(chain: &[Arc<Block>]) -> Vec<Entry> {
     (1..).zip(chain).map(|(index, block)| entry(1, index, block)).collect()
 }
 
-/// A store with a chain of so many blocks.
-fn grown(count: u64) -> (Disk, Store, Vec<Arc<Block>>) {
+/// Creates a store with a chain of `count` blocks.
+fn store_with_blocks(count: u64) -> (Disk, Store, Vec<Arc<Block>>) {
     let disk = Disk::new();
     let store = create(&disk);
     let chain = blocks(count);
@@ -34,7 +34,7 @@ fn filling(block: &Arc<Block>) -> Backfill {
 
 #[test]
 fn a_block_entry_brings_the_signature_of_the_block_before() {
-    let (_, store, chain) = grown(1);
+    let (_, store, chain) = store_with_blocks(1);
     let reader = store.reader();
     let signer = Signer { address: Bytes::from_static(b"address"), pub_key: Bytes::from_static(b"key") };
     assert_eq!(reader.signature(Height(1)).unwrap(), None);
@@ -54,7 +54,7 @@ fn a_block_entry_brings_the_signature_of_the_block_before() {
 
 #[test]
 fn a_standalone_signature_is_recorded_for_a_committed_block() {
-    let (_, store, chain) = grown(2);
+    let (_, store, chain) = store_with_blocks(2);
     let writer = store.writer(nobody());
     let record = |index, signature| normal(1, index, Command::Signature(signature));
     let mut wrong = signature(&chain[1]);
@@ -68,7 +68,7 @@ fn a_standalone_signature_is_recorded_for_a_committed_block() {
 
 #[test]
 fn a_late_signature_below_the_window_must_match_its_header() {
-    let (_, store, chain) = grown(WINDOW + 2);
+    let (_, store, chain) = store_with_blocks(WINDOW + 2);
     let writer = store.writer(nobody());
     let mut wrong = signature(&chain[0]);
     wrong.hash = Hash([8; 32]);
@@ -81,7 +81,7 @@ fn a_late_signature_below_the_window_must_match_its_header() {
 
 #[test]
 fn a_range_answers_for_every_height_in_it() {
-    let (_, store, _) = grown(6);
+    let (_, store, _) = store_with_blocks(6);
     let (writer, reader) = (store.writer(nobody()), store.reader());
     let range = |index, lane, from, to, at| {
         let range = Submitted { lane, from: Height(from), to: Height(to), da_height: DaHeight(at) };
@@ -118,7 +118,7 @@ fn da_progress_begins_below_the_first_height() {
 #[test]
 fn everybody_is_told_what_a_batch_came_to() {
     let store = create(&Disk::new());
-    let (notify, heard) = listener();
+    let (notify, events) = listener();
     let writer = store.writer(notify);
     let chain = blocks(2);
     let log = [
@@ -128,17 +128,17 @@ fn everybody_is_told_what_a_batch_came_to() {
         normal(1, 4, Command::Included(Height(2))),
     ];
     writer.import(&log).unwrap();
-    let event = heard.lock().unwrap().pop().unwrap();
+    let event = events.lock().unwrap().pop().unwrap();
     assert_eq!(event.tip, tip_of(&chain[1], 1));
     assert_eq!((event.index, event.term), (LogIndex(4), Term(1)));
     assert_eq!(event.refused, [(LogIndex(4), Refusal::OutOfOrder)]);
     assert_eq!(store.reader().applied(), Some((LogIndex(4), Term(1))));
-    assert!(heard.lock().unwrap().is_empty());
+    assert!(events.lock().unwrap().is_empty());
 }
 
 #[test]
 fn the_state_is_the_same_after_a_restart() {
-    let (disk, store, chain) = grown(5);
+    let (disk, store, chain) = store_with_blocks(5);
     let member = Member { name: "one".into(), ..Member::default() };
     let membership = Membership::from(std::collections::BTreeMap::from([(MemberId(1), member)]));
     let change = Entry { log_id: log_id(2, 6), payload: Payload::Membership(membership.clone()) };
@@ -157,7 +157,7 @@ fn the_state_is_the_same_after_a_restart() {
 
 #[tokio::test]
 async fn a_member_continues_from_a_snapshot_and_backfills_downwards() {
-    let (_, leader, chain) = grown(10);
+    let (_, leader, chain) = store_with_blocks(10);
     let head = leader.writer(nobody()).build_head().unwrap();
     let sent: Head = Head::decode(&head.encode()).unwrap();
 
@@ -177,7 +177,7 @@ async fn a_member_continues_from_a_snapshot_and_backfills_downwards() {
     assert_eq!(reader.block(Height(10)).unwrap(), None);
     assert_eq!(reader.block(Height(3)).unwrap().as_ref(), Some(&chain[2]));
 
-    // The chain grows meanwhile.
+    // The chain can grow before the backfill is complete.
     let eleventh = next_block(&reader.tip(), &[]);
     let verdict = writer.import(&[entry(1, 11, &eleventh)]).unwrap();
     assert_eq!(verdict, [Verdict::Committed(tip_of(&eleventh, 1))]);
@@ -220,7 +220,7 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
     let other = MemberId(own.0 ^ 1);
     store.writer(nobody()).commit(&[named(1, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(false));
-    // Both at once: it is named by none that is seen afterwards.
+    // One batch adds and removes the node, so no membership that readers can see includes it.
     store.writer(nobody()).commit(&[named(2, &[other, own]), named(3, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(true));
     disk.crash(Keep::All);
@@ -229,7 +229,7 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
 
 #[test]
 fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
-    let (_, _, chain) = grown(3);
+    let (_, _, chain) = store_with_blocks(3);
     let disk = Disk::new();
     let store = create(&disk);
     let own = MemberId::of(store.identity().storage);
@@ -243,7 +243,7 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reader.signs_alone_above(), Some(Height(0)));
     writer.import(&[voters(3, &[own, MemberId(own.0 ^ 1)]), entry(1, 4, &chain[1])]).unwrap();
     assert_eq!(reader.signs_alone_above(), None);
-    // The other one leads until somebody is elected, and may sign what comes meanwhile.
+    // The removed voter remains the leader until the next election and may sign more blocks.
     writer.import(&[voters(5, &[own]), entry(1, 6, &chain[2])]).unwrap();
     assert_eq!(reader.signs_alone_above(), None);
     writer.import(&[blank(2, 7)]).unwrap();
@@ -252,10 +252,11 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reopen(&disk).reader().signs_alone_above(), Some(Height(3)));
 }
 
-/// Its guard is judged by all that it signs alone, or an old copy of it would sign that again (A15).
+/// The guard must be checked against every block that the member signs alone. Otherwise an outdated copy of
+/// the guard could sign those heights again (A15).
 #[tokio::test]
 async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
-    let (_, _, chain) = grown(3);
+    let (_, _, chain) = store_with_blocks(3);
     let store = create(&Disk::new());
     let own = MemberId::of(store.identity().storage);
     store.log().save_vote(&Vote::new_committed(1, own)).await.unwrap();
@@ -272,7 +273,7 @@ async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
 
 #[tokio::test]
 async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
-    let (_, _, chain) = grown(3);
+    let (_, _, chain) = store_with_blocks(3);
     let disk = Disk::new();
     let store = create(&disk);
     store.writer(nobody()).import(&entries(&chain)).unwrap();
@@ -286,7 +287,7 @@ async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
 
 #[tokio::test]
 async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
-    let (_, leader, chain) = grown(5);
+    let (_, leader, chain) = store_with_blocks(5);
     let head = leader.writer(nobody()).build_head().unwrap();
     let store = create(&Disk::new());
     let (writer, reader) = (store.writer(nobody()), store.reader());
@@ -315,11 +316,11 @@ async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
 
 #[tokio::test]
 async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
-    let (_, leader, chain) = grown(4);
+    let (_, leader, chain) = store_with_blocks(4);
     let head = leader.writer(nobody()).build_head().unwrap();
     let store = create(&Disk::new());
     let writer = store.writer(nobody());
-    // Another first block, also at genesis time: a fork that must not be papered over.
+    // A different first block with the genesis time creates a fork, which the backfill must detect.
     writer.import(&[entry(1, 1, &next_block(&Tip::default(), &[b"fork"]))]).unwrap();
     writer.install_head(head).await.unwrap();
     let fill: Vec<Backfill> = chain[1..].iter().rev().map(filling).collect();
@@ -329,13 +330,13 @@ async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
 
 #[tokio::test]
 async fn verdicts_agree_between_full_and_snapshot_based_members() {
-    let (_, leader, chain) = grown(WINDOW + 10);
+    let (_, leader, chain) = store_with_blocks(WINDOW + 10);
     let old = leader.writer(nobody());
     let head = old.build_head().unwrap();
     let store = create(&Disk::new());
     let new = store.writer(nobody());
     new.install_head(head).await.unwrap();
-    // A third one, from the second one's snapshot: the window is handed on.
+    // A third member installs the second member's snapshot, which must carry the same verdict window.
     let third = create(&Disk::new());
     let third = third.writer(nobody());
     third.install_head(new.build_head().unwrap()).await.unwrap();
@@ -354,9 +355,9 @@ async fn verdicts_agree_between_full_and_snapshot_based_members() {
 
 #[tokio::test]
 async fn an_unacceptable_snapshot_changes_nothing() {
-    let (_, store, chain) = grown(3);
+    let (_, store, chain) = store_with_blocks(3);
     let writer = store.writer(nobody());
-    let (_, behind, _) = grown(2);
+    let (_, behind, _) = store_with_blocks(2);
     let error = writer.install_head(behind.writer(nobody()).build_head().unwrap()).await.unwrap_err();
     assert!(matches!(error, HeadError::Contradiction(_)), "{error}");
 
@@ -371,7 +372,7 @@ async fn an_unacceptable_snapshot_changes_nothing() {
 
 #[tokio::test]
 async fn openrafts_snapshot_carries_the_head() {
-    let (_, leader, chain) = grown(4);
+    let (_, leader, chain) = store_with_blocks(4);
     let mut machine = leader.state_machine(nobody());
     let snapshot = machine.build_snapshot().await.unwrap();
     assert_eq!(snapshot.meta.last_log_id, Some(log_id(1, 4)));
@@ -379,19 +380,19 @@ async fn openrafts_snapshot_carries_the_head() {
 
     let follower = create(&Disk::new());
     let mut machine = follower.state_machine(nobody());
-    let mut lies = snapshot.meta.clone();
-    lies.last_log_id = Some(log_id(1, 5));
-    assert!(machine.install_snapshot(&lies, snapshot.snapshot.clone()).await.is_err());
+    let mut wrong_meta = snapshot.meta.clone();
+    wrong_meta.last_log_id = Some(log_id(1, 5));
+    assert!(machine.install_snapshot(&wrong_meta, snapshot.snapshot.clone()).await.is_err());
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
     machine.install_snapshot(&snapshot.meta, snapshot.snapshot.clone()).await.unwrap();
     assert_eq!(follower.reader().tip(), tip_of(&chain[3], 1));
     assert_eq!(machine.get_current_snapshot().await.unwrap().unwrap().snapshot, snapshot.snapshot);
 }
 
-/// A member that continued from a head with blocks 1 to 3, and keeps what is above 6.
+/// A member with blocks 1 to 3 installs a snapshot at height 10 and then prunes up to height 6.
 #[tokio::test]
 async fn pruned_bodies_are_gone_and_nobody_fetches_them() {
-    let (_, leader, chain) = grown(10);
+    let (_, leader, chain) = store_with_blocks(10);
     let head = leader.writer(nobody()).build_head().unwrap();
     let disk = Disk::new();
     let store = create(&disk);

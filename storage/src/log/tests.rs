@@ -1,3 +1,5 @@
+//! Tests that the log distinguishes corruption from a concurrent truncation.
+
 use std::sync::Arc;
 
 use baton_messages::chain::{Data, Header};
@@ -10,13 +12,13 @@ use crate::backend::Batch;
 use crate::memory::{Disk, Memory};
 use crate::records::body_key;
 
-/// A device on which something happens just before the first body is read.
-struct Meanwhile {
+/// A backend that runs a callback just before the first block body is read.
+struct InterceptingBackend {
     device: Arc<Memory>,
     act: Mutex<Option<Box<dyn FnOnce() + Send>>>,
 }
 
-impl Backend for Meanwhile {
+impl Backend for InterceptingBackend {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<bytes::Bytes>, StoreError> {
         if let Some(act) = self.act.lock().expect("one thread").take() {
             act();
@@ -50,7 +52,7 @@ fn block_entry(index: u64) -> Entry {
     entry(log_id(1, index), EntryPayload::Normal(Command::Block(command)))
 }
 
-/// A device with entries `0..=last`, of which the first is blank.
+/// Returns a backend with the entries `0..=last`. The first is blank, and the others are blocks.
 fn written(last: u64) -> Arc<Memory> {
     let device = Arc::new(Disk::new().attach());
     let mut batch = Batch::default();
@@ -66,7 +68,7 @@ fn written(last: u64) -> Arc<Memory> {
     device
 }
 
-/// Takes the bodies away from an entry on, and its record too or not.
+/// Deletes the bodies of all entries starting at `from`. Also deletes their log records if `records` is set.
 fn lose(device: &Memory, from: u64, records: bool) {
     let mut batch = Batch::default();
     if records {
@@ -89,8 +91,8 @@ fn what_is_cut_off_while_it_is_read_is_no_damage() {
         lose(&disk, 2, true);
     };
     let first = block_entry(1);
-    let meanwhile = Meanwhile { device, act: Mutex::new(Some(Box::new(truncate))) };
-    let read = log.read(&meanwhile, 0, 4, usize::MAX).expect("a truncation is no damage");
+    let backend_with_hook = InterceptingBackend { device, act: Mutex::new(Some(Box::new(truncate))) };
+    let read = log.read(&backend_with_hook, 0, 4, usize::MAX).expect("a truncation is no damage");
     assert_eq!(read, [entry(log_id(1, 0), EntryPayload::Blank), first]);
 }
 
@@ -99,8 +101,8 @@ fn a_body_that_is_gone_without_a_truncation_is_damage() {
     let device = written(3);
     let log = Log::load(&*device).expect("it loads");
     let disk = device.clone();
-    let meanwhile = Meanwhile { device, act: Mutex::new(Some(Box::new(move || lose(&disk, 2, false)))) };
-    let read = log.read(&meanwhile, 0, 4, usize::MAX);
+    let backend_with_hook = InterceptingBackend { device, act: Mutex::new(Some(Box::new(move || lose(&disk, 2, false)))) };
+    let read = log.read(&backend_with_hook, 0, 4, usize::MAX);
     assert!(matches!(read, Err(StoreError::Corrupt(_))), "{read:?}");
 }
 
