@@ -129,6 +129,17 @@ impl Log {
         move |last| *lock_durable(&durable) = last
     }
 
+    /// Lowers the last synced entry to `last`, after a truncation.
+    ///
+    /// No earlier append can raise it again: a truncation follows a new leader's vote, and saving a vote waits for all
+    /// queued appends.
+    pub(crate) fn limit_durable(&self, last: Option<LogId>) {
+        let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
+        if durable.map(|id| id.index) > last.map(|id| id.index) {
+            *durable = last;
+        }
+    }
+
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -321,6 +321,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             self.release(state, bodies, batch)?;
             batch.delete_range(Family::Log, number_key(from), number_key(u64::MAX));
             state.cut_after(last);
+            self.inner.log.limit_durable(last);
             Ok(())
         };
         self.queue(Kind::Other, change).await.map_err(io_error)
@@ -354,8 +355,8 @@ mod tests {
     use crate::memory::{Disk, options};
     use crate::raft_types::log_id;
 
-    #[test]
-    fn an_entry_is_held_only_if_durable_and_of_the_same_term() {
+    /// Returns a store whose log has the durable entries 0 to 2 of term 4.
+    fn three_entries() -> Store {
         let disk = Disk::new();
         let store = Store::create_in_memory(&disk, options("log"), Uuid::nil()).expect("an empty disk");
         let mut batch = Batch::default();
@@ -366,7 +367,26 @@ mod tests {
         store.backend().write(batch).expect("no hook");
         store.backend().sync().expect("no hook");
         drop(store);
-        let log = Store::in_memory(&disk, options("log")).expect("its store").log();
+        Store::in_memory(&disk, options("log")).expect("its store")
+    }
+
+    #[tokio::test]
+    async fn truncated_entries_no_longer_count_as_durable() {
+        let store = three_entries();
+        store.log().truncate_after(Some(log_id(4, 0))).await.unwrap();
+        assert_eq!(store.reader().durable_log().map(|(_, index)| index.0), Some(0));
+
+        // A new leader's entry is written in their place, and not synced yet.
+        let mut batch = Batch::default();
+        let entry = Entry { log_id: log_id(5, 1), payload: EntryPayload::Blank };
+        batch.put(Family::Log, number_key(1), encode(&record_of(&entry)));
+        store.backend().write(batch).unwrap();
+        assert_eq!(store.log().holds(log_id(5, 1)), Ok(false));
+    }
+
+    #[test]
+    fn an_entry_is_held_only_if_durable_and_of_the_same_term() {
+        let log = three_entries().log();
         assert_eq!(log.holds(log_id(4, 2)), Ok(true));
         assert_eq!(log.holds(log_id(3, 2)), Ok(false), "another leader's");
         assert_eq!(log.holds(log_id(4, 3)), Ok(false), "beyond its end");

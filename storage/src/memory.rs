@@ -16,7 +16,7 @@ use crate::backend::{
     Backend, Batch, Direction, Family, Go, Operation, ReadMeta, ReadView, StoreError, View, Visit,
 };
 use crate::jobs::Completion;
-use crate::records::{Applied, LogRecord, decode, meta, number_key};
+use crate::records::{Applied, LogRecord, VoteRecord, decode, meta, number_key};
 use crate::store::OpenOptions;
 
 /// The unsynced batches that survive a crash.
@@ -220,6 +220,23 @@ impl Disk {
         let (durable, damaged) = (state.durable.clone(), state.damaged.clone());
         let copy = DiskState { visible: durable.clone(), durable, damaged, ..DiskState::default() };
         Self { state: Arc::new(Mutex::new(copy)) }
+    }
+
+    /// Returns the disk that a crash at this moment would leave. This disk is not changed.
+    #[must_use]
+    pub fn after_crash(&self, keep: Keep) -> Self {
+        let platter = self.lock();
+        let (durable, unsynced) = (platter.durable.clone(), platter.unsynced.clone());
+        let mut copy = Platter { durable, unsynced, damaged: platter.damaged.clone(), ..Platter::default() };
+        copy.lose(keep);
+        Self { platter: Arc::new(Mutex::new(copy)) }
+    }
+
+    /// Returns the vote that survives a power loss.
+    #[must_use]
+    pub fn durable_vote(&self) -> Option<VoteRecord> {
+        let bytes = self.lock().durable.get(&Family::Meta)?.get(meta::VOTE).cloned()?;
+        decode("vote", &bytes).ok()
     }
 
     /// Returns the term and the encoded record of a log entry, or `None` if the disk does not hold it. If

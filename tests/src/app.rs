@@ -49,13 +49,21 @@ pub trait SimApp: Send + Sync + 'static {
 
 /// The app of a chain. Clones are the same.
 #[derive(Clone)]
-pub struct ChainApp(Arc<dyn SimApp>);
+pub struct ChainApp {
+    app: Arc<dyn SimApp>,
+    is_key_value: bool,
+}
 
 impl ChainApp {
     /// This one.
     #[must_use]
     pub fn new(app: impl SimApp) -> Self {
-        Self(Arc::new(app))
+        Self { app: Arc::new(app), is_key_value: false }
+    }
+
+    /// Returns whether this is the built-in app, which accepts any bytes as a transaction.
+    pub(crate) const fn is_key_value(&self) -> bool {
+        self.is_key_value
     }
 }
 
@@ -63,13 +71,13 @@ impl std::ops::Deref for ChainApp {
     type Target = dyn SimApp;
 
     fn deref(&self) -> &Self::Target {
-        self.0.as_ref()
+        self.app.as_ref()
     }
 }
 
 impl Default for ChainApp {
     fn default() -> Self {
-        Self::new(KeyValue)
+        Self { is_key_value: true, ..Self::new(KeyValue) }
     }
 }
 

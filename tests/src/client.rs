@@ -112,6 +112,12 @@ impl Oracle {
         memory.sittings.retain(|_, (at, _)| *at != node);
     }
 
+    /// Returns the transactions that a node has accepted, and whose commit no client has seen yet.
+    pub(crate) fn accepted_by(&self, node: usize) -> Vec<Hash> {
+        let is_open = |attempt: &Attempt| attempt.ack == Ack::Accepted && attempt.accepted_by.contains(&node);
+        self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()
+    }
+
     /// The places that clients were told, after the first so many.
     #[must_use]
     pub fn places_since(&self, seen: usize) -> Vec<Place> {

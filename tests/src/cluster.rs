@@ -54,6 +54,7 @@ use baton_storage::runtime::{keep_to_task_sets, seed_chance};
 use bytes::Bytes;
 
 use crate::app::ChainApp;
+use crate::history::Tuning;
 use crate::net::{Net, Weather};
 use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_machines};
 use crate::p2p_net::P2pNet;
@@ -144,6 +145,10 @@ pub struct ClusterPlan {
     pub snapshots_every: Option<u64>,
     /// So many of the last blocks are kept by every member; all when not said.
     pub keep_blocks: Option<u64>,
+    /// Unusual settings of all members.
+    pub tuning: Tuning,
+    /// Whether replies of Raft and the signer can be delayed.
+    pub delays_replies: bool,
 }
 
 impl Default for ClusterPlan {
@@ -168,6 +173,8 @@ impl Default for ClusterPlan {
             partitions_cut_peers: false,
             snapshots_every: None,
             keep_blocks: None,
+            tuning: Tuning::default(),
+            delays_replies: false,
         }
     }
 }

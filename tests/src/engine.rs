@@ -24,6 +24,7 @@ use crate::node::{Machine, MakeEngine};
 struct State {
     slow: Duration,
     hanging: bool,
+    picky: bool,
     unavailable: BTreeSet<&'static str>,
     poison: Option<Tx>,
     other_root_from: Option<Height>,
@@ -42,6 +43,11 @@ pub struct Script {
     released: Arc<Notify>,
 }
 
+/// Prefix of transactions that every `FakeEngine` rejects in its filter.
+pub(crate) const REJECTED: &str = "rejected:";
+/// Number of transactions per block that a picky engine takes.
+const PICKY_TXS: usize = 2;
+
 /// Every call an engine may be asked for in a running node.
 pub const CALLS: [&str; 7] =
     ["init_chain", "pending_txs", "filter_txs", "execute_block", "set_final", "position", "rollback"];
@@ -54,6 +60,11 @@ impl Script {
     /// Every call takes so long.
     pub fn slow(&self, each: Duration) {
         self.state().slow = each;
+    }
+
+    /// Sets whether the engine takes only a few transactions per block, and postpones the others.
+    pub(crate) fn picky(&self, picky: bool) {
+        self.state().picky = picky;
     }
 
     /// Calls do not return until `release`.
@@ -216,7 +227,18 @@ impl Execution for FakeEngine {
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         self.pass("filter_txs").await?;
-        self.inner.filter_txs(request).await
+        let rejected: Vec<bool> =
+            request.txs.iter().map(|tx| tx.0.starts_with(REJECTED.as_bytes())).collect();
+        let mut statuses = self.inner.filter_txs(request).await?;
+        let limit = if self.script.state().picky { PICKY_TXS } else { usize::MAX };
+        for (index, (status, is_rejected)) in statuses.iter_mut().zip(rejected).enumerate() {
+            if is_rejected {
+                *status = FilterStatus::Remove;
+            } else if index >= limit && *status == FilterStatus::Ok {
+                *status = FilterStatus::Postpone;
+            }
+        }
+        Ok(statuses)
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {

@@ -23,11 +23,13 @@ mod form;
 mod full;
 mod known;
 mod lies;
+mod mistakes;
 mod operator;
 pub(crate) mod panics;
 mod rest;
 mod sinks;
 mod trials;
+mod triggers;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +50,7 @@ pub use event::{Event, EventKind};
 pub use form::{Form, NoForm};
 pub use full::{FullDeed, FullNode};
 pub use lies::Lie;
+pub use triggers::{Strike, Trigger};
 
 /// What a cluster is like, and what is done to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +111,18 @@ pub struct Shape {
     /// The limits of its nodes.
     #[serde(default)]
     pub limits: Limits,
+    /// Unusual settings of its members.
+    #[serde(default)]
+    pub tuning: Tuning,
+}
+
+/// Settings that select rarely used paths in all members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tuning {
+    /// Whether leaders sign one block ahead, as with very short block times.
+    pub signs_ahead: bool,
+    /// Size limit of one append. A leader splits what exceeds it.
+    pub append_bytes: Option<u64>,
 }
 
 /// Limits that a history may reach. The usual ones are beyond what happens in twenty seconds.
@@ -220,6 +235,34 @@ pub enum What {
     /// At a node that leads, somebody wants what only a producer of an older term could want, and
     /// what nobody agreed on: every sink must refuse it.
     Stale,
+    /// A fault strikes the next member that has this event, `after_ms` later.
+    On { trigger: Trigger, after_ms: u64, strike: Strike, for_ms: u64 },
+    /// The replies of one port of a node arrive `by_ms` late.
+    Delay { node: Who, port: Port, by_ms: u64, for_ms: u64 },
+    /// A client posts `txs` transactions in one request. Each is padded by `bytes`, if the app uses the text.
+    Burst { node: Who, txs: u64, bytes: u64 },
+    /// Users force `txs` transactions through DA at once.
+    ForcedBurst { txs: u64, bytes: u64 },
+    /// A client posts one transaction to every member, `apart_ms` after each other.
+    Broadcast { apart_ms: u64 },
+    /// A client posts a transaction that the engine rejects. Applies only to the key-value app.
+    Rejected { node: Who },
+}
+
+/// A port whose replies can be delayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Port {
+    /// `ProposeBlock` of Raft.
+    Propose,
+    /// `Record` of Raft.
+    Record,
+    /// `SignHeader` of the signer.
+    Sign,
+}
+
+impl Port {
+    const ALL: [Self; 3] = [Self::Propose, Self::Record, Self::Sign];
 }
 
 /// A node.
@@ -293,6 +336,8 @@ pub enum EngineFault {
     Away,
     /// Its process ends and loses what it had not synced: it is behind.
     Lost,
+    /// It takes two transactions per block, and postpones the others.
+    Picky,
 }
 
 /// How the DA layer misbehaves.
@@ -386,6 +431,7 @@ impl History {
             rates_ppm: vec![],
             snapshots_every: 0,
             limits: Limits::default(),
+            tuning: Tuning::default(),
         };
         Self { seed, form: Form::USUAL, shape, span_ms: 10_000, deeds: vec![] }
     }

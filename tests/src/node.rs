@@ -179,7 +179,7 @@ impl Machine {
         self.key.sign(payload).expect("a key in memory signs")
     }
 
-    fn options(&self) -> OpenOptions {
+    pub(crate) fn options(&self) -> OpenOptions {
         OpenOptions {
             path: PathBuf::from("memory"),
             chain_id: self.genesis.chain_id.clone(),

@@ -1,6 +1,8 @@
-//! Taps: actors that forward the messages of one port and inspect the replies.
+//! Taps: actors that forward the messages of one port, and inspect or delay the replies.
 
+use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use actix::dev::{MessageResponse, OneshotSender};
 use actix::{Actor, Context, Handler, Message, Recipient};
@@ -9,9 +11,13 @@ use futures::future::LocalBoxFuture;
 /// Inspects a request and its reply. Returns whether the reply is delivered.
 type Inspect<M> = Rc<dyn Fn(&M, &<M as Message>::Result) -> bool>;
 
+/// The time by which a port delays the replies to new requests. Clones share the value.
+pub(crate) type Delay = Rc<Cell<Duration>>;
+
 struct Tap<M: Message<Result: Send> + Send> {
     port: Recipient<M>,
     inspect: Inspect<M>,
+    delay: Delay,
 }
 
 impl<M: Message<Result: Send> + Send + 'static> Actor for Tap<M> {
@@ -42,7 +48,14 @@ impl<M: Message<Result: Send> + Clone + Send + 'static> Handler<M> for Tap<M> {
 
     fn handle(&mut self, request: M, _: &mut Context<Self>) -> Self::Result {
         let (reply, inspect) = (self.port.send(request.clone()), self.inspect.clone());
-        PendingReply(Box::pin(async move { reply.await.ok().filter(|reply| inspect(&request, reply)) }))
+        let delay = self.delay.get();
+        PendingReply(Box::pin(async move {
+            let reply = reply.await.ok().filter(|reply| inspect(&request, reply));
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
+            reply
+        }))
     }
 }
 
@@ -52,5 +65,13 @@ pub(crate) fn tap<M>(port: Recipient<M>, inspect: impl Fn(&M, &M::Result) -> boo
 where
     M: Message<Result: Send> + Clone + Send + 'static,
 {
-    Tap { port, inspect: Rc::new(inspect) }.start().recipient()
+    Tap { port, inspect: Rc::new(inspect), delay: Delay::default() }.start().recipient()
+}
+
+/// Returns a port that forwards to `port` at once, and returns each reply after `delay`.
+pub(crate) fn delayed<M>(port: Recipient<M>, delay: &Delay) -> Recipient<M>
+where
+    M: Message<Result: Send> + Clone + Send + 'static,
+{
+    Tap { port, inspect: Rc::new(|_, _| true), delay: delay.clone() }.start().recipient()
 }

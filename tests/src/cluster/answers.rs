@@ -27,7 +27,32 @@ struct Line {
     engine: Executions,
 }
 
+/// Time for which a client waits for an outcome. It is longer than a history, so that a missing reply is noticed.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
+
 impl Line {
+    /// Posts transactions and records their receipts. Returns whether the node accepted them.
+    async fn post(&self, node: &Node, post: PostTxs, sitting: Option<u64>) -> bool {
+        let Self { index, oracle, power, .. } = self;
+        let txs = post.txs.clone();
+        let reply = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2)).await;
+        let (Ok(Ok(Posted { receipts, .. })), false) = (reply, power.is_off()) else { return false };
+        assert_eq!(receipts.len(), txs.len(), "P3: n{index} did not send one receipt per transaction");
+        for (tx, receipt) in txs.iter().zip(receipts) {
+            match receipt {
+                Receipt::Queued(hash) if hash == tx.hash() => oracle.told_by(*index, tx, Ack::Accepted),
+                Receipt::InChain(hash, place) if hash == tx.hash() => {
+                    oracle.told_by(*index, tx, Ack::Committed(place))
+                }
+                other => panic!("P3: n{index} answered {tx:?} with {other:?}"),
+            }
+            if let Some(sitting) = sitting {
+                oracle.sat(sitting, *index, tx);
+            }
+        }
+        true
+    }
+
     /// Waits until a transaction has come so far, and checks the answer. `None`: there was none.
     async fn outcome(&self, node: &Node, tx: &Tx, level: Level, within: Duration) -> Option<Place> {
         let waiting = AwaitTx { hash: tx.hash(), level };
@@ -90,34 +115,36 @@ impl Cluster {
         sitting: Option<u64>,
         since: Option<Height>,
     ) -> Accepting {
-        let line = self.line(index);
-        line.oracle.attempt(&tx);
+        self.hand_in_all(index, vec![tx], sitting, since, Duration::ZERO)
+    }
+
+    /// Like [`Self::hand_in`], for several transactions in one request that is sent after `delay`.
+    pub(crate) fn hand_in_all(
+        &mut self,
+        index: usize,
+        txs: Vec<Tx>,
+        sitting: Option<u64>,
+        since: Option<Height>,
+        delay: Duration,
+    ) -> Accepting {
+        let (line, open_waits) = (self.line(index), self.hosts[index].open_waits());
+        txs.iter().for_each(|tx| line.oracle.attempt(tx));
         let accepting: Accepting = Rc::default();
         let answer = accepting.clone();
         drop(self.begin(index, move |node| async move {
-            let Line { oracle, power, .. } = &line;
-            let post = PostTxs { txs: vec![tx.clone()], since };
-            let posted = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2));
-            let accepted = match posted.await {
-                _ if power.is_off() => false,
-                Ok(Ok(Posted { receipts, .. })) => {
-                    match receipts[..] {
-                        [Receipt::Queued(_)] => oracle.told_by(index, &tx, Ack::Accepted),
-                        [Receipt::InChain(_, place)] => oracle.told_by(index, &tx, Ack::Committed(place)),
-                        _ => panic!("one transaction, {} receipts", receipts.len()),
-                    }
-                    if let Some(sitting) = sitting {
-                        oracle.sat(sitting, index, &tx);
-                    }
-                    true
-                }
-                Ok(Err(_)) | Err(_) => false,
-            };
-            *answer.borrow_mut() = Some(accepted);
-            if accepted {
-                let within = Duration::from_secs(30);
-                let committed = line.outcome(&node, &tx, Level::Committed, within);
-                futures::join!(committed, line.outcome(&node, &tx, Level::Executed, within));
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
+            let is_accepted = line.post(&node, PostTxs { txs: txs.clone(), since }, sitting).await;
+            *answer.borrow_mut() = Some(is_accepted);
+            if is_accepted {
+                open_waits.set(open_waits.get() + 1);
+                let outcomes = txs.iter().flat_map(|tx| {
+                    [Level::Committed, Level::Executed]
+                        .map(|level| line.outcome(&node, tx, level, OUTCOME_TIMEOUT))
+                });
+                futures::future::join_all(outcomes).await;
+                open_waits.set(open_waits.get() - 1);
             }
         }));
         accepting

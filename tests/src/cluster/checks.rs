@@ -7,6 +7,7 @@ mod followed;
 mod log;
 mod notes;
 mod replicated;
+mod restart;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -49,6 +50,7 @@ pub(super) struct Checks {
     seen: BTreeMap<usize, Seen>,
     logs: Logs,
     states: States,
+    txs: restart::TxIndex,
     /// What the leader of each term had when it was elected.
     elected: BTreeMap<u64, Elected>,
     /// How much of what came onto DA was looked at.
@@ -91,6 +93,7 @@ struct Seen {
     granted: Option<u64>,
     log: SeenLog,
     state: SeenState,
+    restart: restart::Progress,
     /// Transactions in its queue.
     queued: Option<i64>,
     included: Height,
@@ -125,6 +128,10 @@ impl Checks {
             self.signatures(host, usize::MAX);
             self.alarms(host);
             snapshots(host);
+            if self.notes.is_on() && !self.logs.lost.contains(&host.id()) {
+                let progress = &mut self.seen.entry(host.index()).or_default().restart;
+                restart::check(host, now_ms, progress, &self.committed, &mut self.txs);
+            }
         }
         if let Some(host) = hosts.first() {
             self.outside(host, hosts);
@@ -380,7 +387,7 @@ impl Checks {
 
     /// I1, P2, I5, I11: one header per height is signed, only a committed one, under no older term
     /// than before, and after the guard says so on its disk. Looks at the lines of the audit up to a number.
-    fn signatures(&mut self, host: &Host, up_to: usize) {
+    pub(super) fn signatures(&mut self, host: &Host, up_to: usize) {
         let index = host.index();
         let seen = self.seen.entry(index).or_default();
         let mut lines = host.with_machine(|machine| machine.audit.since(seen.audited));
@@ -412,6 +419,10 @@ impl Checks {
                             || !host.uses_machine_guard(),
                         "I11: n{index} signed {height} while its guard is at {guarded:?}"
                     );
+                    // The store of a later boot may have lost what the signer relied on.
+                    if up_to == usize::MAX {
+                        check_recoverable(host, height);
+                    }
                     self.notes.note(Some(index), || EventKind::Signed { height: height.0, term: term.0 });
                 }
                 Audit::SignedAgain { height, hash } => {
@@ -573,6 +584,9 @@ impl Checks {
         if members != seen.members {
             if seen.members.is_some() {
                 self.notes.reached(Situation::MembersChanged);
+                self.notes.note(Some(index), || EventKind::MembershipApplied {
+                    index: members.unwrap_or_default(),
+                });
             }
             seen.members = members;
         }
@@ -589,6 +603,22 @@ impl Checks {
             self.notes.note(Some(index), || EventKind::Trouble { text: trouble });
         }
     }
+}
+
+/// P2, L1: at most two signatures exist outside the log. After a crash, the guard can repeat only the signatures of its
+/// header and of that header's parent.
+fn check_recoverable(host: &Host, signed: Height) {
+    let Some(node) = host.node().filter(|node| node.trouble().is_none()) else { return };
+    let tip = node.tip().height;
+    if signed.0 <= 2 || tip < signed {
+        return;
+    }
+    let is_recorded = |height| !matches!(node.reader().signature(Height(height)), Ok(None));
+    assert!(
+        (signed.0 - 2..=tip.0).any(is_recorded),
+        "P2: n{} signed {signed} while the two signatures before it are not in the log",
+        host.index()
+    );
 }
 
 /// C8: members take snapshots of what they have executed, and no member lies.

@@ -240,6 +240,11 @@ impl Cluster {
         self.hosts[index].expect_damage(expected);
     }
 
+    /// Checks the signatures that a node made before it ended. Otherwise that happens at its next start.
+    pub(crate) fn check_signatures(&mut self, index: usize) {
+        self.checks.signatures(&self.hosts[index], usize::MAX);
+    }
+
     /// What the leader of a term had when it was elected.
     pub(crate) fn elected_in(&self, term: Term) -> Option<Elected> {
         self.checks.elected_in(term)

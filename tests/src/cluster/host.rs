@@ -22,10 +22,11 @@ use tokio::time::Instant;
 
 use super::faults::FIRST_GUEST;
 use super::gate::Gate;
-use super::observe::{Executions, Observers, adjust_history};
+use super::observe::{Delays, Executions, Observers, adjust_history};
 use super::relay::{Late, Relay};
 use super::{ClusterPlan, Way, member, name, tcp};
 use crate::engine::{FakeEngine, Script};
+use crate::history::Port;
 use crate::net::Net;
 use crate::node::{Machine, Node, Plan, START};
 use crate::p2p_net::Peering;
@@ -69,6 +70,11 @@ pub(crate) struct Host {
     metrics: RefCell<Option<Rc<Metrics>>>,
     /// The progress of its engine, whichever engine is wired in.
     executions: Executions,
+    delays: Delays,
+    /// Whether its sequencer is the built-in one, whose queue is in the store.
+    uses_stored_queue: Cell<bool>,
+    /// Number of clients that wait for an outcome in this boot.
+    open_waits: RefCell<Rc<Cell<usize>>>,
     /// Between Raft and its supervisor.
     relay: Rc<RefCell<Option<Addr<Relay>>>>,
     lives: Cell<u64>,
@@ -124,6 +130,9 @@ impl Host {
             disciplined: Cell::new(false),
             metrics: RefCell::default(),
             executions: Executions::default(),
+            delays: Delays::default(),
+            uses_stored_queue: Cell::new(true),
+            open_waits: RefCell::default(),
             relay: Rc::default(),
             lives: Cell::new(0),
             audited_before: Cell::new(0),
@@ -218,6 +227,7 @@ impl Host {
         *self.node.borrow_mut() = None;
         *self.jobs.borrow_mut() = None;
         *self.metrics.borrow_mut() = None;
+        self.open_waits.take();
     }
 
     pub(super) fn storage(&self) -> uuid::Uuid {
@@ -252,6 +262,20 @@ impl Host {
     /// Returns whether the node's signer uses the machine's guard. A replaced signer may have its own.
     pub(super) fn uses_machine_guard(&self) -> bool {
         self.plan.adjust.is_none() || self.machine.borrow().guard.slots() != Slots::Missing
+    }
+
+    pub(super) fn uses_stored_queue(&self) -> bool {
+        self.uses_stored_queue.get()
+    }
+
+    /// Returns the counter of clients that wait for an outcome in this boot.
+    pub(crate) fn open_waits(&self) -> Rc<Cell<usize>> {
+        self.open_waits.borrow().clone()
+    }
+
+    /// Delays the replies of a port from now on. It has an effect only if the plan has `delays_replies`.
+    pub(crate) fn delay(&self, port: Port, by: Duration) {
+        self.delays.of(port).set(by);
     }
 
     pub(super) fn boot(&self) -> u64 {
@@ -350,22 +374,31 @@ impl Host {
 
     /// Lets the test adjust the wiring, then attaches the checks to the result.
     fn wire(&self, wiring: &mut Wiring) {
+        if self.plan.tuning.signs_ahead {
+            crate::sign_ahead(wiring);
+        }
         match &self.plan.adjust {
             Some(adjust) if self.plan.observed => adjust_history(wiring, |wiring| adjust(self.index, wiring)),
             Some(adjust) => adjust(self.index, wiring),
             None => {}
         }
         *self.metrics.borrow_mut() = Some(Rc::new(wiring.metrics.clone()));
+        self.uses_stored_queue.set(wiring.sequencer.is_none());
         let observers = Observers {
             index: self.index,
             power: self.power(),
+            disk: self.machine.borrow().disk.clone(),
             executions: self.executions.clone(),
             audit: self.machine.borrow().audit.clone(),
             relay: self.relay.clone(),
         };
         observers.attach(wiring);
+        if self.plan.delays_replies {
+            self.delays.attach(wiring);
+        }
         if self.plan.observed {
-            observers.intercept(wiring);
+            let append_bytes = self.plan.tuning.append_bytes.and_then(|bytes| usize::try_from(bytes).ok());
+            observers.intercept(wiring, append_bytes);
         }
     }
 

@@ -3,6 +3,7 @@
 //! Observers are attached after a test has adjusted the wiring, at the ports of the actors. The checks therefore hold for
 //! any replacement: they never query a stand-in that the test may have removed.
 
+mod durability;
 mod engine;
 mod signer;
 
@@ -11,20 +12,27 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
-use baton::wiring::{Between, DaPorts, RaftPorts, SupervisorPorts, Wiring};
+use baton::wiring::{Between, DaPorts, RaftPorts, SignerPorts, SupervisorPorts, Wiring};
 use baton_actors::da::Da;
+use baton_actors::signer::Signer;
 use baton_actors::signer::audit::MemoryAudit;
+use baton_storage::memory::Disk;
 
 use super::proposals::Proposals;
 use super::relay::Relay;
+use crate::history::Port;
 use crate::power::Power;
+use crate::tap::{Delay, delayed};
 
+use durability::CheckedTransport;
+pub(super) use durability::is_durable;
 pub(crate) use engine::Executions;
 
 /// The observers of one machine.
 pub(super) struct Observers {
     pub(super) index: usize,
     pub(super) power: Power,
+    pub(super) disk: Disk,
     pub(super) executions: Executions,
     /// Receives every signature, whichever signer made it.
     pub(super) audit: MemoryAudit,
@@ -39,18 +47,57 @@ impl Observers {
         signer::observe(wiring, &self.audit, &self.power);
     }
 
-    /// Observes proposals, and lets a history delay leadership notifications. Interceptors of the test stay in place.
-    pub(super) fn intercept(&self, wiring: &mut Wiring) {
-        let (slot, index) = (self.relay.clone(), self.index);
+    /// Observes proposals and acknowledgements, and lets a history delay leadership notifications. Interceptors of the test
+    /// stay in place.
+    pub(super) fn intercept(&self, wiring: &mut Wiring, append_bytes: Option<usize>) {
+        let (slot, index, disk) = (self.relay.clone(), self.index, self.disk.clone());
+        let inner = wiring.parts.transport.clone();
+        wiring.parts.transport =
+            Arc::new(CheckedTransport { inner, index, disk: disk.clone(), append_bytes });
+        let reader = wiring.parts.store.reader();
         wrap(&mut wiring.supervisor, move |ports| {
             let relay = Relay::new(ports.leadership.clone()).start();
             *slot.borrow_mut() = Some(relay.clone());
-            SupervisorPorts { leadership: relay.recipient(), ..ports }
+            let raft_health = durability::check_restarts(ports.raft_health, index, disk, reader);
+            SupervisorPorts { leadership: relay.recipient(), raft_health, ..ports }
         });
         wrap(&mut wiring.proposals, move |ports| RaftPorts {
             propose: Proposals::new(index, ports.propose).start().recipient(),
             ..ports
         });
+    }
+}
+
+/// The delays of one machine's ports.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Delays {
+    propose: Delay,
+    record: Delay,
+    sign: Delay,
+}
+
+impl Delays {
+    pub(super) const fn of(&self, port: Port) -> &Delay {
+        match port {
+            Port::Propose => &self.propose,
+            Port::Record => &self.record,
+            Port::Sign => &self.sign,
+        }
+    }
+
+    /// Puts the delays in front of Raft and the signer.
+    pub(super) fn attach(&self, wiring: &mut Wiring) {
+        let Self { propose, record, sign } = self.clone();
+        wrap(&mut wiring.proposals, move |ports| RaftPorts {
+            propose: delayed(ports.propose, &propose),
+            record: delayed(ports.record, &record),
+            ..ports
+        });
+        let signer = wiring.signer.take().or_else(|| {
+            let (config, parts) = (wiring.settings.signer.clone(), wiring.parts.signer.take()?);
+            Some(SignerPorts::of(&Signer::open(config, parts, &wiring.parts.progress).start()))
+        });
+        wiring.signer = signer.map(|ports| SignerPorts { sign: delayed(ports.sign, &sign), ..ports });
     }
 }
 

@@ -1,5 +1,7 @@
 //! Clients: each sends one transaction after another, and stays with a node while it answers.
 
+use std::time::Duration;
+
 use baton_messages::types::{Height, Tx};
 
 use super::draw::Chance;
@@ -8,6 +10,11 @@ use crate::cluster::{Accepting, Cluster};
 
 /// How long a client waits before it goes to another node.
 const PATIENCE_MS: u64 = 1_000;
+
+/// Appends `bytes` dots to a transaction's text. Large transactions share one key, so that the state stays small.
+pub(super) fn padded(text: String, bytes: u64) -> String {
+    text + &".".repeat(usize::try_from(bytes).unwrap_or_default())
+}
 
 struct Client {
     number: usize,
@@ -68,6 +75,35 @@ impl Clients {
         for client in self.clients.iter_mut().filter(|client| client.node == Some(node)) {
             client.node = None;
             client.waits = None;
+        }
+    }
+
+    /// A new client posts `count` transactions in one request. Each is padded by `bytes`.
+    pub(super) fn burst(&mut self, cluster: &mut Cluster, node: usize, count: u64, bytes: u64) {
+        self.sittings += 1;
+        let (app, sitting) = (cluster.machine(node).app, self.sittings);
+        let tx = |number| {
+            app.tx(Sender::Sitting(sitting), number, padded(format!("burst={sitting}.{number}"), bytes))
+        };
+        drop(cluster.hand_in_all(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
+    }
+
+    /// A new client posts one transaction to every running member, in turn.
+    pub(super) fn broadcast(&mut self, cluster: &mut Cluster, apart_ms: u64, chance: &mut Chance) {
+        let mut members: Vec<usize> =
+            cluster.up().filter(|index| !cluster.host(*index).is_witness()).collect();
+        if members.is_empty() {
+            return;
+        }
+        let first = chance.index(members.len());
+        members.rotate_left(first);
+        self.sittings += 1;
+        let machine = cluster.machine(members[0]);
+        let tx = machine.app.tx(Sender::Sitting(self.sittings), 0, format!("broadcast={}", self.sittings));
+        let since = Some(cluster.reached_heights().0);
+        for (turn, member) in (0..).zip(members) {
+            let delay = Duration::from_millis(turn * apart_ms);
+            drop(cluster.hand_in_all(member, vec![tx.clone()], None, since, delay));
         }
     }
 

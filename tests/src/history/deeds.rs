@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use actix::MailboxError;
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff, MemberChange, Pause, Resume};
-use baton_messages::types::Term;
+use baton_messages::types::{Term, Tx};
 use baton_storage::backend::StoreError;
 use baton_storage::memory::Keep;
 
 use super::drive::Drive;
 use super::lies::Lie;
-use super::{Among, DaFault, DiskFault, EngineFault, EventKind, Left, Situation, What, Who};
+use super::triggers::Armed;
+use super::{Among, DaFault, DiskFault, EngineFault, EventKind, Left, Port, Situation, What, Who};
 use crate::cluster::{Sources, address, name};
-use crate::engine::CALLS;
+use crate::engine::{CALLS, REJECTED};
 use crate::power::Power;
 
 /// The answer to a hand-off, once there is one.
@@ -37,6 +38,9 @@ pub(super) const RESUME_AGAIN_MS: u64 = 200;
 
 /// What comes later.
 pub(super) enum End {
+    /// A triggered fault strikes.
+    Deed(What),
+    Delay(usize, Port),
     /// A node starts again.
     Start(usize),
     /// A node that is down, or refused, is set up anew.
@@ -113,6 +117,11 @@ impl Drive {
 
     fn up(&self, who: Who) -> Option<usize> {
         self.who(who).filter(|index| self.cluster.is_up(*index))
+    }
+
+    /// Returns the node if it is running and accepts transactions.
+    fn serving(&self, who: Who) -> Option<usize> {
+        self.up(who).filter(|index| !self.cluster.host(*index).is_witness())
     }
 
     /// A node whose disk the cluster can do without, while no other one is being set up anew.
@@ -273,6 +282,7 @@ impl Drive {
                 match fault {
                     EngineFault::Slow(ms) => script.slow(Duration::from_millis(*ms)),
                     EngineFault::Hang => script.hang(),
+                    EngineFault::Picky => script.picky(true),
                     EngineFault::Away => script.unavailable(&CALLS),
                     EngineFault::Lost => script.restart(Keep::Prefix(self.chance.index(12))),
                 }
@@ -341,6 +351,27 @@ impl Drive {
             What::Stale => {
                 let leader = self.cluster.leader()?;
                 self.ask_sinks(leader)?;
+            }
+            &What::On { trigger, after_ms, strike, for_ms } => {
+                self.triggers.armed.push(Armed { trigger, after_ms, strike, for_ms });
+            }
+            What::Delay { node, port, by_ms, for_ms } => {
+                let index = self.up(*node)?;
+                self.cluster.host(index).delay(*port, Duration::from_millis(*by_ms));
+                self.later(*for_ms, End::Delay(index, *port));
+            }
+            What::Burst { node, txs, bytes } => {
+                let index = self.serving(*node)?;
+                self.clients.burst(&mut self.cluster, index, *txs, *bytes);
+            }
+            What::ForcedBurst { txs, bytes } => self.users.burst(&self.cluster, *txs, *bytes)?,
+            What::Broadcast { apart_ms } => {
+                self.clients.broadcast(&mut self.cluster, *apart_ms, &mut self.chance)
+            }
+            What::Rejected { node } => {
+                let index =
+                    self.serving(*node).filter(|index| self.cluster.machine(*index).app.is_key_value())?;
+                drop(self.cluster.post(index, Tx(format!("{REJECTED}{}", self.now_ms()).into())));
             }
         }
         Some(())
@@ -451,6 +482,8 @@ impl Drive {
 
     pub(super) fn end(&mut self, end: End) {
         match end {
+            End::Deed(what) => self.deed(&what),
+            End::Delay(index, port) => self.cluster.host(index).delay(port, Duration::ZERO),
             End::Start(index) => {
                 if !self.cluster.is_up(index) && !self.operator.retired.contains(&index) {
                     self.start(index);
@@ -525,6 +558,7 @@ impl Drive {
     pub(super) fn engine_is_well(&mut self, index: usize) {
         let script = self.cluster.script(index);
         script.slow(Duration::ZERO);
+        script.picky(false);
         script.unavailable(&[]);
         script.release();
     }

@@ -5,12 +5,14 @@
 
 mod full;
 mod limits;
+mod stress;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::{
-    Among, DaFault, Deed, DiskFault, EngineFault, Form, History, Left, Limits, Shape, Storm, What, Who,
+    Among, DaFault, Deed, DiskFault, EngineFault, Form, History, Left, Limits, Shape, Storm, Tuning, What,
+    Who,
 };
 
 /// How long things are done to a cluster.
@@ -145,7 +147,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
         }
     }
     deeds.extend(now_and_then(seed));
-    let shape = match near {
+    let mut shape = match near {
         Some(near) => {
             deeds.extend(near.deeds);
             let (snapshot_after, keep_entries) =
@@ -154,6 +156,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
         }
         None => shape,
     };
+    deeds.extend(stress::deeds(seed, &mut shape));
     deeds.sort_by_key(|deed| deed.at_ms);
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
 }
@@ -260,6 +263,7 @@ fn shape(chance: &mut Chance, form: Form) -> Shape {
         rates_ppm: vec![],
         snapshots_every: 0,
         limits: Limits::default(),
+        tuning: Tuning::default(),
     }
 }
 
@@ -426,7 +430,7 @@ mod tests {
                 );
             }
         }
-        assert_eq!(names.len(), 32, "{names:?}");
+        assert_eq!(names.len(), 38, "{names:?}");
     }
 
     #[test]

@@ -16,6 +16,7 @@ use super::draw::Chance;
 use super::full::Beside;
 use super::operator::Operator;
 use super::sinks::{Asked, Refusals};
+use super::triggers::Triggers;
 use super::{Broken, Coverage, Deed, EventKind, History, Left, Outcome, Situation, What, forced, panics};
 use crate::app::ChainApp;
 use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan};
@@ -109,6 +110,7 @@ pub(super) struct Drive {
     pub(super) clients: Clients,
     pub(super) users: forced::Users,
     pub(super) operator: Operator,
+    pub(super) triggers: Triggers,
     pub(super) usual: Weather,
     /// What ends or follows, by time and order.
     pub(super) later: BTreeMap<(u64, u64), End>,
@@ -161,6 +163,8 @@ impl Drive {
             forced_epoch: (shape.forced_ms > 0).then_some(shape.limits.epoch),
             replay_window: usize::try_from(shape.limits.replay_window).unwrap_or(usize::MAX),
             queue_txs: usize::try_from(shape.limits.queue_txs).unwrap_or(usize::MAX),
+            tuning: shape.tuning,
+            delays_replies: history.deeds.iter().any(|deed| matches!(deed.what, What::Delay { .. })),
             ..ClusterPlan::default()
         };
         let mut cluster = Cluster::of(shape.voters, history.seed, plan);
@@ -178,6 +182,7 @@ impl Drive {
             clients: Clients::new(shape.clients, shape.client_ms),
             users: forced::Users::new(shape.forced_ms),
             operator: Operator::default(),
+            triggers: Triggers::default(),
             usual,
             later: BTreeMap::new(),
             order: 0,
@@ -262,6 +267,7 @@ impl Drive {
             }
         }
         self.look_after_full();
+        self.fire_triggers();
         let now = self.now_ms();
         while let Some(entry) = self.later.first_entry().filter(|entry| entry.key().0 <= now) {
             let end = entry.remove();

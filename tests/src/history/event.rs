@@ -52,6 +52,8 @@ pub enum EventKind {
     Included { height: u64 },
     /// A node went on from a snapshot.
     Installed { height: u64 },
+    /// A node applied the membership in the log entry with this index.
+    MembershipApplied { index: u64 },
     /// A node, or a part of it, refused something: `guard`, `da`, `verdict`, `raft`, `life`.
     Refused { by: String, text: String },
     /// A hand-off was answered.

@@ -7,6 +7,7 @@ use baton_messages::epoch::Epoch;
 use baton_messages::types::{DaHeight, Hash, Height, Tx};
 use baton_storage::{LeftOut, Reader};
 
+use super::clients::padded;
 use crate::app::Sender;
 use crate::cluster::Cluster;
 use crate::da::Ledger;
@@ -56,18 +57,31 @@ impl Users {
             return false;
         }
         self.next_ms = now_ms + self.every_ms;
-        let machine = cluster.machine(0);
-        let number = self.posted.len();
-        let tx = machine.app.tx(Sender::Forcing, number as u64, format!("f{number}=v{now_ms}"));
-        // The oracle panics when it is in the chain twice.
-        machine.oracle.attempt(&tx);
-        self.posted.push(tx.hash());
-        let at = machine.ledger.append(vec![Blob { namespace: Namespace::of("forced"), data: tx.0 }]);
+        let blob = self.next_blob(cluster, |number| format!("f{number}=v{now_ms}"));
+        let at = cluster.ledger().append(vec![blob]);
         let Some(leader) = cluster.leader() else { return false };
         let term = cluster.host(leader).vote().map_or(0, |vote| vote.leader_id.term);
         let (before, last) = std::mem::replace(&mut self.last, (term, at));
         // Everything on DA below the position is in the chain.
         before > 0 && term > before && cluster.reader(leader).forced().da_height <= last
+    }
+
+    /// Forces `count` transactions in one DA block. Returns `None` if the chain has no forced inclusion.
+    pub(super) fn burst(&mut self, cluster: &Cluster, count: u64, bytes: u64) -> Option<()> {
+        (self.every_ms > 0).then(|| {
+            let blobs = (0..count)
+                .map(|_| self.next_blob(cluster, |number| padded(format!("forced={number}"), bytes)));
+            cluster.ledger().append(blobs.collect());
+        })
+    }
+
+    fn next_blob(&mut self, cluster: &Cluster, text: impl FnOnce(u64) -> String) -> Blob {
+        let (machine, number) = (cluster.machine(0), self.posted.len() as u64);
+        let tx = machine.app.tx(Sender::Forcing, number, text(number));
+        // The oracle panics if it is in the chain twice.
+        machine.oracle.attempt(&tx);
+        self.posted.push(tx.hash());
+        Blob { namespace: Namespace::of("forced"), data: tx.0 }
     }
 
     /// Whether everything is in this chain.

@@ -8,7 +8,7 @@ use baton_messages::types::Height;
 
 use super::deeds::{End, RESUME_AGAIN_MS};
 use super::drive::Drive;
-use super::{DiskFault, EventKind, History, Left, Limits, Situation};
+use super::{DiskFault, EventKind, History, Left, Limits, Port, Situation};
 use crate::app::Sender;
 use crate::cluster::name;
 use crate::net::Weather;
@@ -27,6 +27,8 @@ const RESUMED_MS: u64 = 2_000;
 const FIT_MS: u64 = 3_000;
 /// Every member takes a client's transaction, and says that it is executed, so soon.
 const SERVED_MS: u64 = 2_000;
+/// Time limit for the outcomes of all accepted transactions, once the clients have stopped.
+const OUTCOMES_MS: u64 = 10_000;
 /// DA must have everything so soon afterwards.
 const DRAINED_MS: u64 = 15_000;
 /// Everything forced must be in the chain so soon afterwards: an epoch, and what spills over.
@@ -54,8 +56,7 @@ impl Drive {
         // What an operator wants is no fault: a pause whose entry was on its way when everybody was told
         // to go on is lifted first.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
-        let stood = self.now_ms() + self.slowed(STOOD_MS);
-        self.wait("L1: time does not pass", STOOD_MS + 1_000, |drive| drive.now_ms() >= stood);
+        self.pass(self.slowed(STOOD_MS));
         self.full_rate(block_time);
         self.broken_line();
         let drained = self.cluster.reached_heights().0;
@@ -67,6 +68,18 @@ impl Drive {
         self.wait("L1: somebody is not fit to lead again", FIT_MS, |drive| {
             // Whose store is open again is fit until it has heard what it lacks.
             drive.is_level() && drive.voters_up().into_iter().all(|index| drive.can_lead(index))
+        });
+        self.wait("P7: included blocks do not become final on every member", FIT_MS, |drive| {
+            drive
+                .serving_members()
+                .into_iter()
+                .all(|index| drive.cluster.host(index).executions().finalized() >= drained)
+        });
+        self.wait("I12: a membership change stays half done", FIT_MS, |drive| {
+            drive
+                .cluster
+                .membership()
+                .is_some_and(|members| members.membership().get_joint_config().len() == 1)
         });
         // A queue that clients keep full refuses others, and nothing is wrong with that.
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
@@ -87,9 +100,14 @@ impl Drive {
         }
         self.trial(history);
         self.second_trial(history);
+        self.mistake_trial(history);
         self.wait("L1: not everybody has everything in the end", LEVEL_MS, |drive| drive.is_level());
         self.full_comes_to_rest();
         self.note_refusals();
+        self.clients.silence(true);
+        self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| {
+            drive.serving_members().into_iter().all(|index| drive.cluster.host(index).open_waits().get() == 0)
+        });
         let retired = self.operator.retired.clone();
         self.cluster.leave_out(retired);
         self.cluster.settle();
@@ -98,6 +116,7 @@ impl Drive {
     /// Nothing is done any more, and what was done is over.
     fn faults_end(&mut self) {
         self.doomed.clear();
+        self.triggers.armed.clear();
         for index in 0..self.cluster.len() {
             self.cluster.freeze(index, false);
             self.cluster.host(index).power().disarm();
@@ -125,6 +144,9 @@ impl Drive {
             self.disk_is_well(index, DiskFault::Hang);
             self.engine_is_well(index);
             self.cluster.cut_da(index, false);
+            for port in Port::ALL {
+                self.cluster.host(index).delay(port, Duration::ZERO);
+            }
             if !self.cluster.is_up(index) && !self.operator.retired.contains(&index) {
                 self.start(index);
             }
@@ -160,12 +182,23 @@ impl Drive {
         })
     }
 
-    /// L1: whichever member a client asks, it is served.
-    fn everybody_serves(&mut self) {
-        let Some(membership) = self.cluster.membership() else { return };
+    /// Lets time pass without deeds.
+    pub(super) fn pass(&mut self, ms: u64) {
+        let until = self.now_ms() + ms;
+        self.wait("L1: time does not pass", ms + 1_000, |drive| drive.now_ms() >= until);
+    }
+
+    /// Returns the running members that have an engine.
+    fn serving_members(&self) -> Vec<usize> {
+        let Some(membership) = self.cluster.membership() else { return vec![] };
         let members = membership.nodes().filter_map(|(id, _)| self.cluster.index_of(*id));
         let serves = |index: &usize| self.cluster.is_up(*index) && !self.cluster.host(*index).is_witness();
-        let members: Vec<usize> = members.filter(serves).collect();
+        members.filter(serves).collect()
+    }
+
+    /// L1: whichever member a client asks, it is served.
+    fn everybody_serves(&mut self) {
+        let members = self.serving_members();
         let ask = |index: usize| {
             let app = self.cluster.machine(index).app;
             self.cluster.serve(index, app.tx(Sender::Asking(index), 0, format!("served{index}=1")))
@@ -199,8 +232,7 @@ impl Drive {
         let Some(other) = self.voters_up().into_iter().find(|index| *index != leader) else { return };
         let before = term(self);
         self.cluster.break_line(leader, other);
-        let until = self.now_ms() + BROKEN_MS;
-        self.wait("L1: time does not pass", BROKEN_MS + 1_000, |drive| drive.now_ms() >= until);
+        self.pass(BROKEN_MS);
         assert_eq!(before, term(self), "L5: a broken line to n{other} ended the term of n{leader}");
     }
 

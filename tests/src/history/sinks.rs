@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use baton_actors::executor::build;
 use baton_actors::signer::audit::Event as Audit;
-use baton_messages::chain::{Block, Data, Header};
+use baton_messages::chain::{Block, Data, Header, SignedHeader, Signer};
+use baton_messages::command::{Command, HeaderSignature, Lane, Submitted};
 use baton_messages::da::{DaError, SubmitBlobs};
 use baton_messages::engine::GetPosition;
 use baton_messages::p2p::{NotPublished, PublishTail};
-use baton_messages::raft::{ProposeBlock, ProposeError};
-use baton_messages::signer::{SignError, SignHeader};
-use baton_messages::types::{Grant, Hash, Term, Timestamp};
+use baton_messages::raft::{ProposeBlock, ProposeError, Record};
+use baton_messages::signer::{NoteSigned, SignAgain, SignData, SignEnvelope, SignError, SignHeader};
+use baton_messages::types::{DaHeight, Grant, Hash, Height, Term, Timestamp};
+use bytes::Bytes;
 
 use super::Situation;
 use super::drive::Drive;
@@ -54,6 +56,74 @@ async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
     let (header, data) = (next.header().clone(), next.data().clone());
     let elsewhere = Header { last_header_hash: Hash::of(b"nowhere").to_bytes(), ..header.clone() };
     Some([at(time, header, data.clone()), Block::shared(elsewhere, data)])
+}
+
+/// Distance of a height that the chain cannot reach while the requests are under way.
+const FAR: u64 = 1_000;
+
+/// Returns an error if a request that must be refused succeeded.
+fn refused<T, E, M>(reply: &Result<Result<T, E>, M>, violation: &str) -> Answer {
+    if matches!(reply, Ok(Ok(_))) { Err(violation.to_owned()) } else { Ok(None) }
+}
+
+/// P2: the signer signs nothing that is not tied to its guard. `block` is the last block that it signed.
+async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signer) -> Vec<Answer> {
+    let changed = |change: &dyn Fn(&mut Header)| {
+        let (mut header, mut data) = (block.header().clone(), block.data().clone());
+        change(&mut header);
+        data.metadata.iter_mut().for_each(|metadata| metadata.height = header.height);
+        at(Timestamp(header.time.0 + 1), header, data)
+    };
+    let child_of = |height: u64, parent: Hash| {
+        changed(&|header| (header.height, header.last_header_hash) = (Height(height), parent.to_bytes()))
+    };
+    let forged = |block: &Block| {
+        let signature = Bytes::from_static(&[9; 64]);
+        Arc::new(SignedHeader { header: block.header().clone(), signature, signer: signer.clone() })
+    };
+    let (height, ports) = (block.height().0, &node.ports().signer);
+    let (far, below) = (child_of(height + FAR, block.hash()), child_of(height - 1, block.hash()));
+    let mut answers = vec![];
+    for (block, what) in [
+        (far.clone(), "P2: a header far above the guard was signed"),
+        (below.clone(), "I1: another header below the guard was signed"),
+        (child_of(height + 1, Hash::of(b"nowhere")), "P2: a header of another parent was signed"),
+    ] {
+        answers.push(refused(&ports.sign.send(SignHeader { grant, block }).timeout(WITHIN).await, what));
+    }
+    let mut children = vec![forged(&child_of(height, below.hash()))];
+    children.extend(node.reader().signed_header(block.height(), signer).ok().flatten().map(Arc::new));
+    for child in children {
+        let again = SignAgain { header: Arc::new(below.header().clone()), child };
+        let reply = ports.sign_again.send(again).timeout(WITHIN).await;
+        answers.push(refused(&reply, "I1: a header was signed again without proof from its child"));
+    }
+    let reply = ports.sign_envelope.send(SignEnvelope { signed: forged(&below) }).timeout(WITHIN).await;
+    answers.push(refused(&reply, "P2: an envelope around a forged signature was signed"));
+    let reply = ports.sign_data.send(SignData { block: far.clone() }).timeout(WITHIN).await;
+    answers.push(refused(&reply, "P2: data above the guard were signed"));
+    let note = NoteSigned { signed: forged(&far), last_block: far.height() };
+    answers.push(refused(
+        &ports.note_signed.send(note).timeout(WITHIN).await,
+        "P2: a forged signature moved the guard",
+    ));
+    answers
+}
+
+/// P7: the log records no signature of another header, and no DA progress beyond the chain.
+async fn mislead_log(node: &Node, grant: Grant) -> Vec<Answer> {
+    let (tip, da) = (node.tip().height, node.reader().da_progress());
+    let far = Height(tip.0 + FAR);
+    let signature =
+        HeaderSignature { height: tip, hash: Hash::of(b"nowhere"), signature: Bytes::from_static(&[9; 64]) };
+    let range = Submitted { lane: Lane::Header, from: da.headers.next(), to: far, da_height: DaHeight(1) };
+    let mut answers = vec![];
+    for command in [Command::Signature(signature), Command::Submitted(range), Command::Included(far)] {
+        let violation = format!("P7: the log accepted {command}");
+        let reply = node.ports().raft.record.send(Record { grant, command }).timeout(WITHIN).await;
+        answers.push(refused(&reply, &violation));
+    }
+    answers
 }
 
 /// Entries that apply refused. What a producer with a grant proposes extends the tip, because it
@@ -102,7 +172,7 @@ impl Drive {
         let (height, _) = signed.filter(|(_, under)| *under == seen && seen.0 == term && term > 1)?;
         let block = self.cluster.reader(leader).block(height).ok().flatten()?;
         let (old, now) = (Grant { term: Term(term - 1) }, Grant { term: Term(term) });
-        let other = sibling(&block);
+        let (other, identity) = (sibling(&block), host.machine().signer());
         let asked = self.cluster.begin(leader, move |node| async move {
             let mut answers: Vec<Answer> = vec![];
             let signer = &node.ports().signer.sign;
@@ -158,6 +228,8 @@ impl Drive {
             for almost in almost_next(&node).await.into_iter().flatten() {
                 let _ = propose.send(proposal(now, almost)).timeout(WITHIN).await;
             }
+            answers.extend(mislead_signer(&node, now, &block, &identity).await);
+            answers.extend(mislead_log(&node, now).await);
             answers
         });
         *self.refusals.asked.entry(leader).or_default() += REFUSED;

@@ -112,8 +112,7 @@ impl Drive {
         let oracle = self.cluster.machine(out).oracle;
         // What it had accepted stays there: that was forced.
         oracle.lost(out);
-        let told = self.now_ms() + self.slowed(TOLD_MS);
-        self.wait("L1: time does not pass", TOLD_MS * 2, |drive| drive.now_ms() >= told);
+        self.pass(self.slowed(TOLD_MS));
         let tx = self.cluster.machine(out).app.tx(Sender::Refused, 0, "removed=1".to_owned());
         let answer = self.cluster.post(out, tx);
         self.wait("P3: a removed member does not answer", TOLD_MS * 3, |_| answer.borrow().is_some());
@@ -148,7 +147,7 @@ impl Drive {
         voters.filter(|index| self.cluster.is_up(*index)).collect()
     }
 
-    fn blocks(&mut self, what: &str, within_ms: u64) {
+    pub(super) fn blocks(&mut self, what: &str, within_ms: u64) {
         let wanted = self.cluster.reached_heights().0.0 + BLOCKS;
         self.wait(what, within_ms, |drive| drive.cluster.reached_heights().0.0 >= wanted);
     }

@@ -33,6 +33,11 @@ impl Notes {
         }
     }
 
+    /// Returns the events after the first `count`.
+    pub(crate) fn since(&self, count: usize) -> &[Event] {
+        self.events.get(count..).unwrap_or_default()
+    }
+
     /// Takes everything.
     pub(crate) fn take(&mut self) -> (Vec<Event>, Coverage) {
         (std::mem::take(&mut self.events), std::mem::take(&mut self.coverage))

@@ -28,6 +28,8 @@ struct State {
     highest: Height,
     /// Highest height that the store reported as included on DA in any boot.
     included: Height,
+    /// Highest height that was made final in any boot.
+    finalized: Height,
     /// Highest height that the engine reported in this boot.
     reached: Height,
     /// Height in the engine's latest reply.
@@ -67,6 +69,11 @@ impl Executions {
         self.state().reached
     }
 
+    /// Returns the highest height that the engine was asked to make final, or has reported as final.
+    pub(crate) fn finalized(&self) -> Height {
+        self.state().finalized
+    }
+
     /// Records the DA progress in the store. A reopened store may report less, but a `SetFinal` request from before the
     /// reopening is still valid.
     pub(crate) fn record_included(&self, height: Height) {
@@ -89,7 +96,12 @@ impl Executions {
     /// Begins a new boot, and observes the engine in this wiring.
     pub(super) fn observe(&self, wiring: &mut Wiring) {
         let mut state = self.state();
-        *state = State { highest: state.highest, included: state.included, ..State::default() };
+        *state = State {
+            highest: state.highest,
+            included: state.included,
+            finalized: state.finalized,
+            ..State::default()
+        };
         drop(state);
         let observer = Observer { executions: self.clone(), reader: wiring.parts.store.reader() };
         if let Some(ports) = wiring.engine.take() {
@@ -114,8 +126,10 @@ impl Observer {
     }
 
     fn check_included(&self, height: Height) {
-        let included = self.reader.da_progress().included.max(self.executions.state().included);
+        let mut state = self.executions.state();
+        let included = self.reader.da_progress().included.max(state.included);
         assert!(height <= included, "P7: {height} was made final, {included} is included");
+        state.finalized = state.finalized.max(height);
     }
 
     fn record_executed(&self, reply: &Result<Executed, EngineError>) {
@@ -132,7 +146,9 @@ impl Observer {
 
     fn record_position(&self, reply: &Result<EnginePosition, EngineError>) {
         if let Ok(position) = reply {
-            self.executions.state().move_to(position.height);
+            let mut state = self.executions.state();
+            state.move_to(position.height);
+            state.finalized = state.finalized.max(position.final_height);
         }
     }
 

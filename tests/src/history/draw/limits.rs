@@ -105,21 +105,14 @@ fn slow_successors(chance: &mut Chance, form: Form) -> Vec<Deed> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::stress::PINNED;
     use super::*;
-
-    /// Seeds with a meaning from before there were limits: those of `tests/seeds.txt`, and those that find planted bugs late.
-    const BEFORE: [u64; 65] = [
-        0, 1, 2, 3, 4, 5, 7, 8, 14, 18, 20, 24, 26, 29, 31, 33, 40, 47, 52, 55, 57, 74, 78, 100, 107, 172,
-        191, 197, 215, 306, 323, 346, 371, 372, 388, 404, 499, 530, 557, 603, 727, 739, 819, 896, 897, 943,
-        1007, 1079, 1083, 1644, 2343, 2477, 2676, 5404, 5842, 10972, 19052, 25751, 27128, 44259, 46612,
-        51097, 57044, 65019, 74830,
-    ];
 
     #[test]
     fn listed_seeds_keep_the_histories_they_were_listed_for() {
-        let changed: Vec<u64> =
-            BEFORE.into_iter().filter(|seed| near(*seed, Form::USUAL).is_some()).collect();
-        assert!(changed.is_empty(), "{changed:?} have other histories now");
+        let with_limits: Vec<u64> =
+            PINNED.into_iter().filter(|seed| near(*seed, Form::USUAL).is_some()).collect();
+        assert_eq!(with_limits, [150, 972], "only these were listed with limits");
         let near = (0..1_000).filter(|seed| near(*seed, Form::USUAL).is_some()).count();
         assert!((120..200).contains(&near), "{near} of a thousand reach limits");
     }

@@ -1,0 +1,127 @@
+//! Checks that a member's Raft relies only on durable data (B13, I10).
+//!
+//! The check sits between Raft and the transport, so it sees each acknowledgement at the moment it leaves the member.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::Recipient;
+use baton_actors::members::wire::{self, Answer, Appended, Call, RaftCall, Request};
+use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
+use baton_messages::codec;
+use baton_messages::raft::RaftHealthChanged;
+use baton_messages::types::Member;
+use baton_storage::memory::Disk;
+use baton_storage::{LogIdRecord, Reader};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use uuid::Uuid;
+
+use crate::tap::tap;
+
+/// Returns whether this log entry, or a state that includes it, survives a power loss.
+pub(crate) fn is_durable(disk: &Disk, id: LogIdRecord) -> bool {
+    disk.entry(id.index, true).is_some_and(|entry| entry.0 == id.term) || disk.durably_applied() >= id.index
+}
+
+/// A transport that compares each acknowledgement with the member's disk.
+pub(super) struct CheckedTransport {
+    pub(super) inner: Arc<dyn Transport>,
+    pub(super) index: usize,
+    pub(super) disk: Disk,
+    /// Size limit of an append, if it is below the transport's own.
+    pub(super) append_bytes: Option<usize>,
+}
+
+fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &[u8]) {
+    let call = || match wire::request(request) {
+        Ok(Request::Raft(RaftCall { call, .. })) => Some(call),
+        _ => None,
+    };
+    let durable_term = || disk.durable_vote().map_or(0, |vote| vote.term);
+    match codec::decode(reply) {
+        // Heartbeats travel in another class, and do not count towards a quorum.
+        Ok(Answer::Append(Appended::Success)) if class == Class::Append => {
+            let Some(Call::Append(append)) = call() else { return };
+            let Some(id) = append.entries.last().map(|entry| entry.id).or(append.previous) else { return };
+            // A later leader may have replaced the entry already.
+            let is_kept = is_durable(disk, id) || durable_term() > append.vote.term;
+            assert!(is_kept, "B13: n{index} acknowledged {id:?}, which is not durable");
+        }
+        Ok(Answer::Vote { granted: true, .. }) => {
+            let Some(Call::Vote(ballot)) = call() else { return };
+            assert!(
+                durable_term() >= ballot.vote.term,
+                "I10: n{index} granted {ballot:?} before it was durable"
+            );
+        }
+        _ => {}
+    }
+}
+
+impl Transport for CheckedTransport {
+    fn call(
+        &self,
+        to: Member,
+        class: Class,
+        request: Bytes,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
+        let limit = self.limit(class);
+        if request.len() > limit {
+            return Box::pin(std::future::ready(Err(CallError::TooLarge { bytes: request.len(), limit })));
+        }
+        self.inner.call(to, class, request, within)
+    }
+
+    fn serve(&self, serve: Option<Serve>) {
+        let (index, disk) = (self.index, self.disk.clone());
+        self.inner.serve(serve.map(|serve| -> Serve {
+            Arc::new(move |caller, class, request| {
+                let (reply, disk) = (serve(caller, class, request.clone()), disk.clone());
+                Box::pin(async move {
+                    reply.await.inspect(|reply| check_reply(index, &disk, class, &request, reply))
+                })
+            })
+        }));
+    }
+
+    fn know(&self, names: Option<Names>) {
+        self.inner.know(names);
+    }
+
+    fn watch(&self, gone: Option<Gone>) {
+        self.inner.watch(gone);
+    }
+
+    fn belongs_to(&self, cluster: Uuid) {
+        self.inner.belongs_to(cluster);
+    }
+
+    fn limit(&self, class: Class) -> usize {
+        self.append_bytes.filter(|_| class == Class::Append).unwrap_or_else(|| self.inner.limit(class))
+    }
+}
+
+/// Checks that Raft restarts only on a durable log: openraft counts every entry that it finds at its start as synced.
+pub(super) fn check_restarts(
+    port: Recipient<RaftHealthChanged>,
+    index: usize,
+    disk: Disk,
+    reader: Reader,
+) -> Recipient<RaftHealthChanged> {
+    let at_stop = Cell::new(None);
+    tap(port, move |RaftHealthChanged { trouble }, ()| {
+        let durable_term = disk.durable_vote().map_or(0, |vote| vote.term);
+        if trouble.is_some() {
+            let last = reader.last_log().map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
+            at_stop.set(last.map(|last| (last, disk.generation(), durable_term)));
+        } else if let Some((last, generation, term)) = at_stop.take() {
+            // A reopened store has dropped its unsynced entries, and a later leader may have replaced them.
+            let is_kept = is_durable(&disk, last) || generation != disk.generation() || durable_term > term;
+            assert!(is_kept, "B13: n{index} restarted Raft while {last:?} was not durable");
+        }
+        true
+    })
+}

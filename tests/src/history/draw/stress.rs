@@ -1,0 +1,222 @@
+//! Draws unusual workloads, late replies and faults that are tied to events or to each other.
+//!
+//! Each feature is in a fraction of the histories, independently of the others.
+
+use super::{CALM_MS, Chance, SPAN_MS, a_while, left};
+use crate::history::{Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
+
+/// Seeds that get none of these features. They keep the histories for which `tests/seeds.txt` and the table of planted
+/// bugs list them.
+pub(super) const PINNED: [u64; 67] = [
+    0, 1, 2, 3, 4, 5, 7, 8, 14, 18, 20, 24, 26, 29, 31, 33, 40, 47, 52, 55, 57, 74, 78, 100, 107, 150, 172,
+    191, 197, 215, 306, 323, 346, 371, 372, 388, 404, 499, 530, 557, 603, 727, 739, 819, 896, 897, 943, 972,
+    1007, 1079, 1083, 1644, 2343, 2477, 2676, 5404, 5842, 10972, 19052, 25751, 27128, 44259, 46612, 51097,
+    57044, 65019, 74830,
+];
+
+/// Size limit of an append in histories with a small one. The largest block fits, but not many of them.
+const SMALL_APPEND_BYTES: u64 = 16_000;
+
+/// Each feature, with the percentage of histories that have it.
+const FEATURES: [(u64, fn(&mut Draw<'_>)); 9] = [
+    (45, triggered_faults),
+    (30, late_replies),
+    (30, bursts),
+    (25, broadcasts),
+    (20, outlived_window),
+    (15, interrupted_membership_changes),
+    (12, cluster_changes_while_away),
+    (12, failed_hand_off),
+    (15, |draw| draw.shape.tuning.signs_ahead = true),
+];
+
+struct Draw<'a> {
+    chance: Chance,
+    shape: &'a mut Shape,
+    deeds: Vec<Deed>,
+}
+
+impl Draw<'_> {
+    /// Returns a time that leaves `needed_ms` before the faults end.
+    fn time(&mut self, needed_ms: u64) -> u64 {
+        self.chance.between(CALM_MS, SPAN_MS - needed_ms)
+    }
+
+    fn add(&mut self, at_ms: u64, what: What) {
+        self.deeds.push(Deed { at_ms, what });
+    }
+
+    fn member(&mut self) -> Who {
+        super::who(&mut self.chance, self.shape)
+    }
+
+    /// Arms a random fault for the next occurrence of `trigger`.
+    fn arm(&mut self, at_ms: u64, trigger: Trigger) {
+        let chance = &mut self.chance;
+        let strike = match chance.below(10) {
+            0..=3 => Strike::Crash(left(chance)),
+            4 | 5 => Strike::Isolate,
+            6 => Strike::Freeze,
+            7 => Strike::Disk(chance.pick(&[
+                DiskFault::Sync,
+                DiskFault::Write,
+                DiskFault::Hang,
+                DiskFault::Slow(80),
+            ])),
+            8 => Strike::Engine(chance.pick(&[EngineFault::Away, EngineFault::Lost, EngineFault::Slow(300)])),
+            _ => Strike::Guard,
+        };
+        let (after_ms, for_ms) = (chance.pick(&[0, 0, 0, 1, 3, 10, 50]), chance.spread(10, 1_500));
+        self.add(at_ms, What::On { trigger, after_ms, strike, for_ms });
+    }
+}
+
+/// Adds this seed's features to `shape`, and returns their deeds.
+pub(super) fn deeds(seed: u64, shape: &mut Shape) -> Vec<Deed> {
+    if PINNED.contains(&seed) {
+        return vec![];
+    }
+    let mut deeds = vec![];
+    for (number, (percent, feature)) in (0u64..).zip(FEATURES) {
+        // Each feature has its own generator, so that a new one does not change the others.
+        let mut chance = Chance::new(seed ^ 0x7374_7265_7373 ^ (number << 56));
+        if chance.percent(percent) {
+            let mut draw = Draw { chance, shape: &mut *shape, deeds: vec![] };
+            feature(&mut draw);
+            deeds.append(&mut draw.deeds);
+        }
+    }
+    deeds
+}
+
+/// Chains of faults: a first fault causes events, and each event triggers the next fault.
+fn triggered_faults(draw: &mut Draw<'_>) {
+    use Trigger::{
+        Elected, GrantEnded, Granted, Signed, SnapshotInstalled, Started, StoreFailed, StoreReopened, Voted,
+    };
+    for _ in 0..draw.chance.between(2, 5) {
+        let (at_ms, node, for_ms) = (draw.time(2_000), draw.member(), draw.chance.spread(100, 1_500));
+        let (first, triggers): (What, &[Trigger]) = match draw.chance.below(4) {
+            0 => {
+                let what = What::Crash { node: Who::Leader, left: left(&mut draw.chance), down_ms: for_ms };
+                (what, &[Started, Voted, Elected, Granted, Signed])
+            }
+            1 => {
+                let fault = draw.chance.pick(&[DiskFault::Sync, DiskFault::Write, DiskFault::Written]);
+                (What::Disk { node, fault, for_ms: for_ms / 4 }, &[StoreFailed, StoreReopened, StoreReopened])
+            }
+            2 => (What::HandOff { to: Who::Follower(0) }, &[GrantEnded, Voted, Elected, Granted]),
+            _ => (
+                What::Partition { away: vec![node], for_ms: for_ms * 2 },
+                &[SnapshotInstalled, Voted, Elected],
+            ),
+        };
+        draw.add(at_ms, first);
+        for _ in 0..draw.chance.between(1, 2) {
+            let trigger = draw.chance.pick(triggers);
+            draw.arm(at_ms, trigger);
+        }
+    }
+}
+
+/// Replies to the executor arrive late, some after its timeout of two seconds.
+fn late_replies(draw: &mut Draw<'_>) {
+    for _ in 0..draw.chance.between(1, 4) {
+        let (at_ms, port) =
+            (draw.time(1_000), draw.chance.pick(&[Port::Propose, Port::Record, Port::Sign, Port::Sign]));
+        let (by_ms, for_ms) =
+            (draw.chance.pick(&[30, 150, 450, 900, 2_100, 2_100]), draw.chance.spread(100, 1_500));
+        draw.add(at_ms, What::Delay { node: Who::Leader, port, by_ms, for_ms });
+        if draw.chance.percent(50) {
+            let later_ms = draw.chance.below(by_ms + 100);
+            draw.arm(at_ms + later_ms, Trigger::Signed);
+        }
+    }
+}
+
+/// More transactions than fit into a block, an append or the engine.
+fn bursts(draw: &mut Draw<'_>) {
+    if draw.chance.percent(60) {
+        draw.shape.tuning.append_bytes = Some(SMALL_APPEND_BYTES);
+    }
+    for _ in 0..draw.chance.between(1, 3) {
+        let (at_ms, node) = (draw.time(2_000), draw.member());
+        let (txs, bytes) = (draw.chance.spread(4, 24), draw.chance.pick(&[20, 900, 2_500]));
+        draw.add(at_ms, What::Burst { node, txs, bytes });
+        draw.add(at_ms, What::Rejected { node });
+        if draw.shape.forced_ms > 0 {
+            draw.add(at_ms, What::ForcedBurst { txs: txs.min(12), bytes: bytes.min(900) });
+        }
+        let for_ms = draw.chance.spread(200, 2_000);
+        match draw.chance.below(3) {
+            0 => draw.add(at_ms, What::Engine { node: Who::Leader, fault: EngineFault::Picky, for_ms }),
+            1 => draw.add(at_ms, What::Partition { away: vec![Who::Follower(0)], for_ms }),
+            _ => {}
+        }
+    }
+}
+
+/// Clients send each transaction to every member, while one disk is slower than a block.
+fn broadcasts(draw: &mut Draw<'_>) {
+    for _ in 0..draw.chance.between(1, 3) {
+        let (at_ms, node) = (draw.time(2_000), draw.member());
+        let fault = DiskFault::Slow(draw.chance.pick(&[5, 30, 80]));
+        draw.add(at_ms, What::Disk { node, fault, for_ms: 1_500 });
+        for _ in 0..12 {
+            let (later_ms, apart_ms) = (draw.chance.below(1_200), draw.chance.spread(1, 120));
+            draw.add(at_ms + later_ms, What::Broadcast { apart_ms });
+        }
+    }
+}
+
+/// A follower with queued transactions receives nothing for longer than the replay window.
+fn outlived_window(draw: &mut Draw<'_>) {
+    draw.shape.limits.replay_window = 20;
+    if draw.chance.percent(60) {
+        (draw.shape.snapshot_after, draw.shape.keep_entries) = (20, 5);
+    }
+    let (at_ms, for_ms) = (draw.time(6_000), draw.chance.between(2_300, 4_500));
+    let follower = Who::Follower(draw.chance.index(2));
+    draw.add(at_ms, What::Burst { node: follower, txs: 3, bytes: 20 });
+    let cut = match draw.chance.below(3) {
+        0 => What::CutOneWay { from: Who::Leader, to: follower, for_ms },
+        1 => What::Hold { from: Who::Leader, to: follower, for_ms },
+        _ => What::Partition { away: vec![follower], for_ms },
+    };
+    let later_ms = draw.chance.pick(&[0, 10, 20]);
+    draw.add(at_ms + later_ms, cut);
+    draw.arm(at_ms, Trigger::SnapshotInstalled);
+}
+
+/// A member is promoted and demoted repeatedly, and each change is interrupted by a fault.
+fn interrupted_membership_changes(draw: &mut Draw<'_>) {
+    let node = Who::Node(draw.shape.voters + draw.shape.learners);
+    draw.add(CALM_MS, What::Join);
+    for round in 0..draw.chance.between(2, 6) {
+        let at_ms = 2_000 + 3_000 * round + draw.chance.below(500);
+        draw.add(at_ms, if round % 2 == 0 { What::Promote { node } } else { What::Demote { node } });
+        draw.arm(at_ms, Trigger::MembershipApplied);
+    }
+}
+
+/// While a member is away, a node that it has never seen joins, becomes a voter and takes the lead.
+fn cluster_changes_while_away(draw: &mut Draw<'_>) {
+    let (at_ms, newcomer) = (SPAN_MS - 5_000, Who::Node(draw.shape.voters + draw.shape.learners));
+    let away = What::Crash { node: Who::Follower(0), left: left(&mut draw.chance), down_ms: 4_500 };
+    draw.add(at_ms, away);
+    draw.add(at_ms + 100, What::Join);
+    for attempt in 1..=3 {
+        draw.add(at_ms + 1_000 * attempt, What::Promote { node: newcomer });
+        draw.add(at_ms + 1_000 * attempt + 500, What::HandOff { to: newcomer });
+    }
+}
+
+/// A leader with unsynced entries transfers leadership, and the request never arrives.
+fn failed_hand_off(draw: &mut Draw<'_>) {
+    let (at_ms, for_ms) = (draw.time(3_000), 600 + a_while(&mut draw.chance) / 2);
+    let fault = draw.chance.pick(&[DiskFault::Hang, DiskFault::Slow(500)]);
+    draw.add(at_ms, What::Disk { node: Who::Leader, fault, for_ms });
+    let at_ms = at_ms + draw.chance.between(110, 190);
+    draw.add(at_ms, What::Transfer { to: Who::Follower(0) });
+    draw.add(at_ms, What::Partition { away: vec![Who::Leader], for_ms: 400 });
+}
