@@ -34,16 +34,15 @@ use tokio::sync::Semaphore;
 use tracing::{debug, error};
 
 mod answer;
-mod direct;
 mod gather;
 pub mod pool;
+#[cfg(test)]
+mod socket_tests;
 #[cfg(test)]
 mod tests;
 
 use crate::body::{Budget, Unread};
-use crate::rpc::serve::Front;
 use answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
-use direct::Direct;
 pub use gather::Gather;
 
 /// The queue of the sequencer.
@@ -211,24 +210,16 @@ impl Api {
 /// The API for a request that holds one of the `max_requests` places. An extractor costs less than a middleware.
 struct Admitted(Arc<Api>);
 
-impl Admitted {
-    /// Takes a place; the error is the response to give.
-    #[allow(clippy::result_large_err, reason = "it is the reply, and returned as such")]
-    fn to(api: &Arc<Api>) -> Result<Self, Response> {
+impl FromRequestParts<Arc<Api>> for Admitted {
+    type Rejection = Response;
+
+    async fn from_request_parts(_: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
         let Ok(place) = api.requests.try_acquire() else {
             api.metrics.overloaded.inc();
             return Err(refusal(StatusCode::TOO_MANY_REQUESTS, "full", "too many requests in progress"));
         };
         place.forget();
         Ok(Self(api.clone()))
-    }
-}
-
-impl FromRequestParts<Arc<Api>> for Admitted {
-    type Rejection = Response;
-
-    async fn from_request_parts(_: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
-        Self::to(api)
     }
 }
 
@@ -249,11 +240,6 @@ impl Drop for Admitted {
 impl KvHttp {
     /// The routes, to be served by any server that limits connections and header sizes.
     pub fn router(self) -> Router {
-        self.served().0
-    }
-
-    /// As `router`, with a quicker way for plain posts where the app allows one. Both share the limits.
-    pub fn served(self) -> (Router, Option<Arc<dyn Front>>) {
         let mut routes = Router::new().route("/tx", any(post_tx)).route("/tx/batch", any(post_batch));
         if self.view.is_some() {
             routes = routes
@@ -261,18 +247,15 @@ impl KvHttp {
                 .route("/store", any(get_store))
                 .route("/stats", any(get_stats));
         }
-        let api = Arc::new(Api {
-            requests: Semaphore::new(self.config.max_requests),
-            bodies: Budget::new(self.config.max_body_bytes),
-            listings: Semaphore::new(self.config.max_listings),
-            listings_and_waiting: Semaphore::new(self.config.max_listings * (1 + WAITING_EACH)),
-            http: self,
-        });
-        // An app's check runs on other threads, where pipelined posts would overtake each other.
-        let keeps_order = api.gather.is_some() && api.admit.is_none();
-        let front = keeps_order.then(|| Arc::new(Direct(api.clone())) as Arc<dyn Front>);
-        let unknown = || async { error_text(StatusCode::NOT_FOUND, "404 page not found") };
-        (routes.fallback(unknown).with_state(api), front)
+        routes.fallback(|| async { error_text(StatusCode::NOT_FOUND, "404 page not found") }).with_state(
+            Arc::new(Api {
+                requests: Semaphore::new(self.config.max_requests),
+                bodies: Budget::new(self.config.max_body_bytes),
+                listings: Semaphore::new(self.config.max_listings),
+                listings_and_waiting: Semaphore::new(self.config.max_listings * (1 + WAITING_EACH)),
+                http: self,
+            }),
+        )
     }
 
     /// Hands transactions in; the error is the response to give.

@@ -107,8 +107,7 @@ impl Ports {
             info!(address = %listener.local_addr(), "serving the key-value app");
             let routes = routes.map(|routes| routes(intake)).unwrap_or_default();
             let _on_its_threads = threads.enter();
-            let (router, front) = kv.served();
-            servers.add(|closed| listener.serve_behind(front, router.merge(routes), closed));
+            servers.add(|closed| listener.serve(kv.router().merge(routes), closed));
         }
         if let (Some(listener), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");

@@ -9,16 +9,13 @@ use baton_messages::types::{Hash, Height, Place};
 use bytes::Bytes;
 use serde::Serialize;
 
-/// The body of the reply to a plain post.
-pub(super) const ACCEPTED: &str = "Transaction accepted";
-pub(super) const PLAIN: &str = "text/plain; charset=utf-8";
-const TEXT: HeaderValue = HeaderValue::from_static(PLAIN);
+const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const NO_SNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 
 /// The height below which an accepted transaction is in no block.
-pub(super) const SINCE: HeaderName = HeaderName::from_static("baton-since");
+const SINCE: HeaderName = HeaderName::from_static("baton-since");
 /// The leader's name.
 const LEADER: HeaderName = HeaderName::from_static("baton-leader");
 /// The term it leads.
@@ -150,7 +147,7 @@ impl Answer {
 
 /// The plain answer of `POST /tx`, as testapp's, and the height to name in a repetition.
 pub(super) fn accepted(since: Height) -> Response {
-    let mut response = text(StatusCode::ACCEPTED, ACCEPTED);
+    let mut response = text(StatusCode::ACCEPTED, "Transaction accepted");
     response.headers_mut().insert(SINCE, since.0.into());
     response
 }

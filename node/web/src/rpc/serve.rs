@@ -15,16 +15,13 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -162,22 +159,10 @@ pub enum BindError {
     },
 }
 
-/// Answers the first requests of a connection before the HTTP library gets it.
-pub trait Front: Send + Sync {
-    /// Returns the bytes that were read and not answered; `None` when the connection has ended.
-    fn serve<'a>(
-        &'a self,
-        stream: &'a mut TcpStream,
-        pace: &'a Arc<Pace>,
-        stopping: watch::Receiver<bool>,
-    ) -> BoxFuture<'a, Option<Bytes>>;
-}
-
 /// What all connections of a port are served with.
 #[derive(Clone)]
 struct Served {
     router: Router,
-    front: Option<Arc<dyn Front>>,
     answers: Budget,
     limits: Limits,
     stopping: watch::Receiver<bool>,
@@ -216,20 +201,10 @@ impl Listener {
 
     /// Answers until `shutdown` completes, then lets requests under way end for a while.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
-        self.serve_behind(None, router, shutdown).await;
-    }
-
-    /// As `serve`; each connection goes to the front first.
-    pub async fn serve_behind(
-        self,
-        front: Option<Arc<dyn Front>>,
-        router: Router,
-        shutdown: impl Future<Output = ()>,
-    ) {
         let Self { listener, limits, metrics, .. } = self;
         let places = Arc::new(Semaphore::new(limits.connections));
         let (stop, stopping) = watch::channel(false);
-        let served = Served { router, front, answers: Budget::new(limits.answers), limits, stopping };
+        let served = Served { router, answers: Budget::new(limits.answers), limits, stopping };
         let mut connections = JoinSet::new();
         tokio::pin!(shutdown);
         loop {
@@ -327,20 +302,13 @@ fn refuse(stream: TcpStream) {
 }
 
 /// Serves one connection to its end, or until it has asked for nothing for too long.
-async fn converse(mut stream: TcpStream, served: Served, _place: ConnectionSlot) {
-    let Served { router, front, answers, limits, mut stopping } = served;
+async fn converse(stream: TcpStream, served: Served, _place: ConnectionSlot) {
+    let Served { router, answers, limits, mut stopping } = served;
     // The second of two replies must not wait until the client acknowledges the first.
     if let Err(error) = stream.set_nodelay(true) {
         debug!(%error, "cannot switch off delays on a connection");
     }
     let pace = Arc::new(Pace::new(limits));
-    let unread = match front {
-        Some(front) => front.serve(&mut stream, &pace, stopping.clone()).await,
-        None => Some(Bytes::new()),
-    };
-    let Some(unread) = unread else { return };
-    let (from, to) = stream.into_split();
-    let stream = tokio::io::join(io::Cursor::new(unread).chain(from), to);
     let unsent = Unsent::new(answers);
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         let busy = pace.begin();
@@ -402,8 +370,7 @@ async fn converse(mut stream: TcpStream, served: Served, _place: ConnectionSlot)
 }
 
 /// When a connection has asked for nothing for too long.
-#[derive(Debug)]
-pub struct Pace {
+struct Pace {
     since: Instant,
     idle: Duration,
     /// Requests being worked on.
@@ -418,26 +385,26 @@ impl Pace {
         Self { since: Instant::now(), idle: limits.idle, busy: AtomicUsize::new(0), deadline }
     }
 
-    pub(crate) fn begin(self: &Arc<Self>) -> Busy {
+    fn begin(self: &Arc<Self>) -> Busy {
         self.busy.fetch_add(1, Ordering::SeqCst);
         Busy(Arc::clone(self))
     }
 
     /// When to look again.
-    pub(crate) fn due(&self) -> Instant {
+    fn due(&self) -> Instant {
         match self.busy.load(Ordering::SeqCst) {
             0 => self.since + Duration::from_millis(self.deadline.load(Ordering::SeqCst)),
             _ => Instant::now() + self.idle,
         }
     }
 
-    pub(crate) fn is_over(&self) -> bool {
+    fn is_over(&self) -> bool {
         self.busy.load(Ordering::SeqCst) == 0 && self.due() <= Instant::now()
     }
 }
 
 /// A request being worked on.
-pub(crate) struct Busy(Arc<Pace>);
+struct Busy(Arc<Pace>);
 
 impl Drop for Busy {
     fn drop(&mut self) {
