@@ -1,15 +1,19 @@
-//! The syncer follows the chain and keeps the engine level with it.
+//! The syncer keeps the engine in step with the stored chain.
 //!
-//! After a start it replays what the engine lacks, or rolls the engine back where it is ahead;
-//! afterwards every applied block is executed here, on every member. It compares the engine's
-//! root with the next header's before it goes on (P5). On a leader the executor asks for the
-//! same executions; the engine answers both.
+//! At startup it replays the blocks that the engine is missing, or rolls back an engine that is ahead. It
+//! then executes every applied block and finalizes included blocks. Before it executes a block, it compares
+//! the engine's state root with the root in that block's header (P5). On a leader, the executor requests the
+//! same executions, and the engine replies to both.
 //!
-//! After a snapshot block bodies are missing: it fetches them from other members first. A witness
-//! has no engine; there it does only that.
+//! The inputs are `Applied` and `TermApplied`. The outputs are engine calls, `ExecutionFollowed` and
+//! `ExecutionTrouble`. Only one step runs at a time: locate the engine, recheck its position, execute a
+//! block, finalize, or import part of a snapshot.
 //!
-//! On a node that is no member of a cluster it holds the `Writer`, and lets in what was found on DA
-//! and among peers (`follow`). A light node has no engine either: there headers are let in.
+//! After a snapshot, the syncer fetches missing block bodies from other members (`backfill`). A witness has
+//! no engine, so backfill is its only task.
+//!
+//! On a node outside a cluster, the syncer owns the store's `Writer` and stores the blocks found on DA and
+//! received from peers (`follow`). A light node has no engine and stores only headers.
 
 pub mod backfill;
 pub mod candidates;
@@ -49,66 +53,66 @@ use tracing::{debug, error, info, trace, warn};
 use crate::log_throttle::LogThrottle;
 use crate::timer::Timer;
 
-/// How the syncer behaves.
+/// Syncer settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How long an answer of the engine may take.
+    /// Timeout for engine calls.
     pub reply_within: Duration,
-    /// The pause after a failure that may pass.
+    /// Delay before a retry after a transient failure.
     pub retry_after: Duration,
-    /// Progress of a replay is logged every so many blocks.
+    /// Interval between progress logs during a replay, in blocks.
     pub log_every: u64,
-    /// How missing bodies are fetched.
+    /// Settings for fetching missing block bodies.
     pub backfill: backfill::Config,
-    /// There is an engine to lead. Without one, on a witness, only bodies are fetched, and on a light
-    /// node headers are let in.
+    /// Whether the node has an engine. Without an engine, a witness only fetches block bodies and a light
+    /// node only stores headers.
     pub executes: bool,
 }
 
-/// Everything the syncer says, and to whom.
+/// Recipients of the syncer's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Prepares the state before the first block.
+    /// Initializes the engine's state before the first block.
     pub init_chain: Recipient<InitChain>,
-    /// Says where the engine is.
+    /// Returns the engine's position.
     pub position: Recipient<GetPosition>,
     /// Executes a committed block.
     pub execute: Recipient<ExecuteBlock>,
-    /// Takes the engine back.
+    /// Rolls the engine back.
     pub rollback: Recipient<Rollback>,
-    /// Makes an included block final.
+    /// Finalizes an included block.
     pub set_final: Recipient<SetFinal>,
-    /// Hears how far execution is.
+    /// Subscribers to execution progress.
     pub followed: Vec<Recipient<ExecutionFollowed>>,
-    /// Hears what keeps execution from going on.
+    /// Receives the errors that pause or stop execution.
     pub trouble: Recipient<ExecutionTrouble>,
-    /// Where missing bodies come from; `None` where this node is all there is.
+    /// Source of missing block bodies. `None` if there are no other members to fetch from.
     pub source: Option<backfill::Source>,
-    /// Where snapshots of the engine's state come from, if this node takes any.
+    /// Source of engine state snapshots. `None` if this node does not import snapshots.
     pub snapshots: Option<snapshots::Source>,
-    /// Removes old blocks, where they are not all kept.
+    /// Pruning of old blocks. `None` if all blocks are kept.
     pub pruning: Option<pruning::Links>,
 }
 
-/// What the syncer counts.
+/// Syncer metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// Last executed height.
     pub height: Gauge,
-    /// Last height made final.
+    /// Last finalized height.
     pub final_height: Gauge,
-    /// Blocks executed here, by whoever asked first.
+    /// Executed blocks, including blocks that the executor requested first.
     pub executed: Counter,
-    /// Attempts that failed.
+    /// Failed attempts.
     pub failures: Counter,
-    /// Missing bodies.
+    /// Metrics for fetching missing block bodies.
     pub backfill: backfill::Metrics,
-    /// Snapshots of the engine's state.
+    /// Metrics for snapshot imports.
     pub snapshot: snapshots::Metrics,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         let sequencer = registry.sub_registry_with_prefix("sequencer");
         sequencer.register("height", "Last executed height", self.height.clone());
@@ -121,19 +125,19 @@ impl Metrics {
     }
 }
 
-/// Why execution has stopped.
+/// The reason why execution paused or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The engine's actor has not replied.
+    /// The engine actor did not reply.
     #[error("no reply from the engine: {0}")]
     NoReply(#[from] MailboxError),
-    /// The engine failed or refused.
+    /// The engine failed or rejected the call.
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The engine computed another state than the chain commits to.
+    /// The engine's state root differs from the root in the chain.
     #[error(
         "the engine's state root after height {height} is {own}, but the chain's is {chain}: \
          roll the engine back or restore it, then restart the node"
@@ -146,7 +150,7 @@ pub enum Error {
         /// The root in the next header.
         chain: StateRoot,
     },
-    /// The engine's state is another one, without a block.
+    /// The engine's state root changed although no block was executed.
     #[error(
         "the engine's state root after height {height} changed from {before} to {now}: \
          restore the engine, then restart the node"
@@ -157,7 +161,7 @@ pub enum Error {
         before: StateRoot,
         now: StateRoot,
     },
-    /// The engine reported a rollback, and is still above that height.
+    /// The engine reported a successful rollback but is still above the requested height.
     #[error(
         "the engine reported a rollback to height {asked}, but is at height {now}: \
          restore the engine to a state from before height {asked}, then restart the node"
@@ -165,10 +169,10 @@ pub enum Error {
     NotRolledBack {
         /// The requested height.
         asked: Height,
-        /// Its height afterwards.
+        /// The engine's height after the rollback.
         now: Height,
     },
-    /// The blocks may be in the log.
+    /// The engine is ahead of the tip. The missing blocks may still be waiting in the Raft log.
     #[error("the engine is at height {engine}, ahead of the tip at {tip}: waiting for committed blocks")]
     Ahead {
         /// The engine's height.
@@ -179,23 +183,23 @@ pub enum Error {
     /// The next block's body is missing.
     #[error("fetching old blocks: {left} left")]
     NoBody {
-        /// Bodies that are missing.
+        /// Number of missing bodies.
         left: u64,
     },
-    /// The next header follows another block than the tip.
+    /// The parent of the next header is not the tip.
     #[error(
         "the chain forks below height {height}: {reason}; find out which chain is the right one, then start with an empty store"
     )]
     OtherParent {
-        /// The height of that header.
+        /// The height of the next header.
         height: Height,
-        /// The two parents.
+        /// A description of the expected and the actual parent.
         reason: String,
     },
 }
 
 impl Error {
-    /// A person is needed; a restart would not help.
+    /// Returns whether the error requires manual intervention. A restart does not fix such an error.
     const fn is_integrity(&self) -> bool {
         match self {
             Self::OtherRoot { .. }
@@ -211,23 +215,24 @@ impl Error {
     }
 }
 
-/// The engine is looked at when nothing was asked of it for one to two times so many pauses.
-const LOOK_EVERY: u32 = 4;
-/// How often a node that follows shows and writes how far it is.
-const TEND_EVERY: Duration = Duration::from_secs(1);
+/// Interval of the idle check, in multiples of `retry_after`. The engine's position is rechecked after one to
+/// two intervals without an engine call.
+const IDLE_CHECK_FACTOR: u32 = 4;
+/// Interval at which a full or light node reports and stores its sync progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What one step came to.
+/// The outcome of one step.
 enum Step {
-    /// The engine is known to stand here, on the store's chain.
+    /// The engine was located at this position, which is on the stored chain.
     At(EnginePosition),
     /// A block was executed.
     Executed(Executed),
-    /// Heights up to this one are final.
+    /// All blocks up to this height are final.
     Final(Height),
-    /// The engine is where it was, or further.
-    Looked,
-    /// A snapshot of the engine's state is being taken.
-    Snapshot(snapshots::Taken),
+    /// The engine is at or beyond its last known position.
+    Rechecked,
+    /// A step of a snapshot import finished.
+    Snapshot(snapshots::StepOutcome),
 }
 
 #[derive(Debug)]
@@ -236,39 +241,40 @@ pub struct Syncer {
     links: Links,
     metrics: Metrics,
     reader: Reader,
-    /// Where the engine is, once it was compared with the store.
+    /// The engine's height and state root. `None` until they have been checked against the store.
     position: Option<(Height, StateRoot)>,
-    /// How far execution is as others have heard it.
-    told: Height,
+    /// The last executed height sent to subscribers.
+    notified_height: Height,
     final_height: Height,
-    /// The tip is known to be all that was committed before this process started.
+    /// Whether the tip covers every block that was committed before this process started.
     tip_is_known: bool,
-    /// Nothing was asked of the engine since it was looked at last.
+    /// Whether no step has started since the last idle check.
     idle: bool,
-    /// The engine may stand elsewhere than it did: look before the next block.
-    look: bool,
+    /// Whether the engine's position must be rechecked before the next block.
+    recheck: bool,
     busy: bool,
     in_trouble: bool,
-    /// What was said last about it.
-    quiet: LogThrottle,
-    /// Filling in missing bodies.
+    /// Suppresses repeated log lines for the same error.
+    throttle: LogThrottle,
+    /// State of the backfill of missing block bodies.
     fill: backfill::State,
-    /// The search for signatures that were passed over.
-    mending: signatures::Mending,
-    /// A snapshot on its way into the engine.
+    /// State of the search for signatures that a snapshot skipped.
+    signature_repair: signatures::SignatureRepair,
+    /// State of the snapshot import.
     snapshot: snapshots::State,
-    /// Old blocks are being removed.
+    /// Whether a pruning task is running.
     pruning: bool,
-    /// The timer of the next attempt after a failure.
+    /// Timer for the next retry after a failure.
     retry: Option<Timer>,
-    /// Following a chain from outside, where there is no Raft.
+    /// Sync state of a full or light node. `None` on a cluster member.
     follow: Option<follow::Following>,
-    /// Nothing more is begun; who wants to know when the last step has ended.
+    /// Set on shutdown, after which no new step starts. Holds the callers that wait for the current step to
+    /// end.
     closing: Option<Vec<oneshot::Sender<()>>>,
 }
 
 impl Syncer {
-    /// A syncer that begins when it is started.
+    /// Creates a syncer. It does no work until the actor is started.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
         Self {
@@ -277,16 +283,16 @@ impl Syncer {
             metrics,
             reader,
             position: None,
-            told: Height(0),
+            notified_height: Height(0),
             final_height: Height(0),
             tip_is_known: false,
             idle: false,
-            look: false,
+            recheck: false,
             busy: false,
             in_trouble: false,
-            quiet: LogThrottle::default(),
+            throttle: LogThrottle::default(),
             fill: backfill::State::default(),
-            mending: signatures::Mending::default(),
+            signature_repair: signatures::SignatureRepair::default(),
             snapshot: snapshots::State::default(),
             pruning: false,
             retry: None,
@@ -295,7 +301,7 @@ impl Syncer {
         }
     }
 
-    /// Does the next thing that is due, one at a time.
+    /// Starts the next step, unless one is already running.
     fn begin_step(&mut self, ctx: &mut Context<Self>) {
         if self.busy || self.closing.is_some() {
             return;
@@ -303,12 +309,12 @@ impl Syncer {
         if !self.config.executes {
             return self.enter_headers(ctx);
         }
-        // While a snapshot is taken the engine is not led on.
-        let may_go_on = match self.snapshot.is_on() {
+        // No new block enters the store during a snapshot import.
+        let may_continue = match self.snapshot.is_on() {
             true => self.follow.as_ref().is_none_or(|follow| !follow.is_reopening()),
             false => self.enter_next(ctx),
         };
-        if !may_go_on {
+        if !may_continue {
             return;
         }
         let tip = self.reader.tip().height;
@@ -321,16 +327,16 @@ impl Syncer {
             writer: self.follow.as_ref().map(follow::Following::writer),
         };
         let snapshot = match &self.position {
-            // While its state is replaced, the engine answers nothing else.
+            // The engine accepts no other calls while its state is being replaced.
             _ if self.snapshot.is_on() => self.snapshot_step(Height(0), tip),
-            Some((at, _)) if !self.look => self.snapshot_step(*at, tip),
+            Some((at, _)) if !self.recheck => self.snapshot_step(*at, tip),
             Some(_) | None => None,
         };
         let position = self.position.clone();
         let step: futures::future::LocalBoxFuture<'static, Result<Step, Error>> = match (snapshot, position) {
             (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.run().await)) }),
             (None, None) => Box::pin(engine.locate()),
-            (None, Some((at, root))) if self.look => Box::pin(engine.look(at, root)),
+            (None, Some((at, root))) if self.recheck => Box::pin(engine.recheck(at, root)),
             (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root)),
             (None, Some((at, _))) if self.final_height < included.min(at) => {
                 Box::pin(engine.make_final(included.min(at)))
@@ -339,7 +345,7 @@ impl Syncer {
         };
         self.busy = true;
         self.idle = false;
-        self.look = false;
+        self.recheck = false;
         ctx.spawn(step.into_actor(self).map(|step, this, ctx| this.end_step(step, ctx)));
         self.begin_preparing(ctx);
     }
@@ -348,7 +354,7 @@ impl Syncer {
         self.busy = false;
         if let Some(closing) = &mut self.closing {
             for waiting in closing.drain(..) {
-                // The caller may have given up.
+                // The caller may have stopped waiting.
                 let _ = waiting.send(());
             }
             return;
@@ -371,10 +377,10 @@ impl Syncer {
                 self.metrics.final_height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
                 self.begin_pruning(ctx);
             }
-            Ok(Step::Looked) => {}
+            Ok(Step::Rechecked) => {}
             Ok(Step::Snapshot(taken)) => {
                 let Some(position) = self.end_snapshot_step(taken, ctx) else {
-                    // What execution waits for is still missing.
+                    // Keep any reported error: its cause remains until the import completes.
                     return if self.retry.is_none() {
                         self.begin_step(ctx)
                     };
@@ -402,25 +408,27 @@ impl Syncer {
         }
     }
 
-    /// Looks where the engine is when nothing else would tell: it may have been restarted and
-    /// lost its last executions, or be in a trouble that has passed.
-    fn look_after_engine(&mut self, ctx: &mut Context<Self>) {
-        // A snapshot came without a hint.
+    /// Rechecks the position of an idle engine.
+    ///
+    /// The engine may have restarted and lost its last executions, or it may have recovered from a failure.
+    /// Without this check, an idle node would notice neither.
+    fn recheck_idle_engine(&mut self, ctx: &mut Context<Self>) {
+        // A snapshot may have left gaps in the store without a notification.
         self.begin_fill(ctx);
         if std::mem::replace(&mut self.idle, true) && !self.in_trouble {
-            self.begin_look(ctx);
+            self.begin_recheck(ctx);
         }
     }
 
-    /// Every body is here: what waited for them goes on at once.
-    fn bodies_are_here(&mut self, ctx: &mut Context<Self>) {
+    /// Resumes execution without waiting for the retry timer, because all block bodies are now stored.
+    fn on_backfill_complete(&mut self, ctx: &mut Context<Self>) {
         if let Some(retry) = self.retry.take() {
             retry.cancel(ctx);
             self.begin_step(ctx);
         }
     }
 
-    /// What was filled in does not meet what is here.
+    /// Reports that backfilled blocks contradict the stored chain.
     fn end_in_damage(&mut self, error: &backfill::Error) {
         error!(%error, "the store is damaged: cannot add old blocks; manual intervention required");
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
@@ -429,33 +437,33 @@ impl Syncer {
         self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity: true });
     }
 
-    fn begin_look(&mut self, ctx: &mut Context<Self>) {
-        self.look = true;
+    fn begin_recheck(&mut self, ctx: &mut Context<Self>) {
+        self.recheck = true;
         self.begin_step(ctx);
     }
 
     fn followed(&mut self, height: Height, root: StateRoot) {
         self.metrics.height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
         self.position = Some((height, root.clone()));
-        if !self.follow.as_ref().is_none_or(|follow| follow.tells_of(height)) {
+        if !self.follow.as_ref().is_none_or(|follow| follow.should_notify(height)) {
             return;
         }
-        self.tell(height, &root);
+        self.notify(height, &root);
     }
 
-    fn tell(&mut self, height: Height, root: &StateRoot) {
-        self.told = height;
+    fn notify(&mut self, height: Height, root: &StateRoot) {
+        self.notified_height = height;
         for link in &self.links.followed {
             link.do_send(ExecutionFollowed { height, root: root.clone() });
         }
     }
 
-    /// Others hear how far execution is, where that was left for later and nothing comes later.
-    fn tell_the_rest(&mut self) {
+    /// Notifies subscribers of the latest executed height if batching delayed that notification.
+    fn flush_notifications(&mut self) {
         if let Some((height, root)) = self.position.clone()
-            && height != self.told
+            && height != self.notified_height
         {
-            self.tell(height, &root);
+            self.notify(height, &root);
         }
     }
 
@@ -470,10 +478,10 @@ impl Syncer {
         self.metrics.failures.inc();
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
         let integrity = error.is_integrity();
-        let is_news = self.quiet.says(&error.to_string());
+        let is_news = self.throttle.says(&error.to_string());
         match error {
             _ if integrity => error!(%error, "execution stopped: manual intervention required"),
-            // The engine's actor reports it.
+            // The engine actor already logs this error.
             Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {error}"),
             Error::NoBody { .. } | Error::Ahead { .. } if is_news && !self.in_trouble => {
                 info!("execution paused: {error}");
@@ -482,7 +490,8 @@ impl Syncer {
             _ if is_news => warn!("execution paused: {error}"),
             _ => debug!("execution paused: {error}"),
         }
-        // The engine may have lost its last executions: look again where it is. A missing block says nothing about it.
+        // The engine may have lost its last executions, so locate it again. A missing body is not an engine
+        // failure and leaves the position valid.
         if !integrity && !matches!(error, Error::NoBody { .. }) {
             self.position = None;
         }
@@ -493,7 +502,7 @@ impl Syncer {
 
     fn end_of_trouble(&mut self) {
         if std::mem::take(&mut self.in_trouble) {
-            self.quiet.is_over();
+            self.throttle.is_over();
             let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
             self.links.trouble.do_send(ExecutionTrouble { height, trouble: None, integrity: false });
         }
@@ -506,10 +515,10 @@ impl Actor for Syncer {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.begin_fill(ctx);
         self.begin_step(ctx);
-        ctx.run_interval(self.config.retry_after * LOOK_EVERY, Self::look_after_engine);
-        ctx.run_interval(self.config.backfill.longest_pause, Self::begin_mending);
+        ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);
+        ctx.run_interval(self.config.backfill.longest_pause, Self::begin_signature_repair);
         if self.follow.is_some() {
-            ctx.run_interval(TEND_EVERY, Self::tend);
+            ctx.run_interval(PROGRESS_INTERVAL, Self::on_progress_tick);
         }
     }
 }
@@ -536,7 +545,7 @@ impl Handler<Shutdown> for Syncer {
         let (ended, end) = oneshot::channel();
         closing.push(ended);
         Box::pin(async move {
-            // A syncer that is gone has ended too.
+            // A dropped sender means that the syncer has already stopped.
             let _ = end.await;
         })
     }
@@ -548,24 +557,24 @@ impl Handler<TermApplied> for Syncer {
     fn handle(&mut self, _: TermApplied, ctx: &mut Context<Self>) {
         self.tip_is_known = true;
         if !self.in_trouble {
-            // The store may have been opened again, and an engine in it have lost executions.
-            self.begin_look(ctx);
+            // If the store was reopened, an engine that keeps its state there may have lost executions.
+            self.begin_recheck(ctx);
         }
     }
 }
 
-/// The questions to the engine, so that the actor is untouched while they are asked.
+/// The engine calls of one step. Owns copies of its inputs so that the future does not borrow the actor.
 struct Engine {
     links: Links,
     reader: Reader,
     reply_within: Duration,
     tip_is_known: bool,
-    /// The store's, on a node that follows.
+    /// The store's writer. Only set on a node outside a cluster.
     writer: Option<Writer>,
 }
 
 impl Engine {
-    /// Finds out where the engine is and takes it back to the store's chain if it is off it.
+    /// Reads the engine's position, and rolls the engine back if it is not on the stored chain.
     async fn locate(self) -> Result<Step, Error> {
         let genesis = self.reader.genesis();
         let init = InitChain {
@@ -576,16 +585,16 @@ impl Engine {
         self.links.init_chain.send(init).timeout(self.reply_within).await??;
         let mut position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
         if let Some(writer) = &self.writer {
-            // Of a snapshot that did not get into the engine nothing is expected any more.
+            // Stop expecting the base block of a snapshot that never reached the engine.
             writer.settle_base(position.height).await?;
         }
         let base = self.reader.expected_base();
         if base.is_some_and(|base| position.hash.is_none_or(|hash| hash == base.hash)) {
-            // The engine has the state of a snapshot, and the store continues from its block.
+            // The engine holds a snapshot's state, and the store will continue from that snapshot's block.
             return Ok(Step::At(position));
         }
         loop {
-            // Before the first block the engine stands below it, which may be far up.
+            // A new engine is just below the initial height, which can be far above zero.
             let tip = self.reader.tip().height.max(genesis.initial_height.previous());
             if position.height > tip {
                 if !self.tip_is_known {
@@ -607,7 +616,7 @@ impl Engine {
                 break;
             }
             if ours.is_none() {
-                // Its header comes with its body.
+                // The header is not stored yet. Backfill fetches it together with the body.
                 return Err(Error::NoBody { left: self.reader.bodies_missing() });
             }
             warn!(
@@ -619,24 +628,25 @@ impl Engine {
         Ok(Step::At(position))
     }
 
-    /// Compares the engine with where it was; starts over when it is elsewhere.
-    async fn look(self, at: Height, root: StateRoot) -> Result<Step, Error> {
+    /// Compares the engine's position with the last known one. Locates the engine again if it has fallen
+    /// back.
+    async fn recheck(self, at: Height, root: StateRoot) -> Result<Step, Error> {
         let position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
-        // The executor may have led it on meanwhile.
+        // The executor may have advanced the engine in the meantime.
         if position.height > at || (position.height == at && position.root == root) {
-            return Ok(Step::Looked);
+            return Ok(Step::Rechecked);
         }
         let ours = self.reader.header(at)?.map(|header| header.hash());
         let same_block = position.height == at && (position.hash.is_none() || position.hash == ours);
         if same_block && at >= self.reader.initial_height() {
             return Err(Error::ChangedRoot { height: at, before: root, now: position.root });
         }
-        // It has lost executions, or even that the chain has begun.
+        // The engine lost executed blocks, and possibly its `InitChain` state too.
         warn!(was = at.0, now = position.height.0, "the engine lost executed blocks: executing them again");
         self.locate().await
     }
 
-    /// Takes the engine back, and looks where it says it is then (hazard C6).
+    /// Rolls the engine back and verifies the height that it reports afterwards (hazard C6).
     async fn roll_back(&self, height: Height) -> Result<EnginePosition, Error> {
         let back = self.links.rollback.send(Rollback { height }).timeout(self.reply_within).await??;
         if back.height > height {

@@ -1,8 +1,8 @@
-//! Bodies that are missing after a snapshot: fetched from other members, downwards from the head.
+//! Backfill of the block bodies that are missing after a snapshot.
 //!
-//! Each block's hash is the parent hash of the one above it, so nobody can give a wrong one: what
-//! does not link is thrown away and asked of somebody else. What is still missing is on disk; a
-//! restart goes on where it was.
+//! Bodies are fetched from other members, newest first. Each block is verified against the parent hash in the
+//! block above it. A block that fails this check is discarded and requested from another member. The gaps are
+//! recorded on disk, so the backfill resumes after a restart.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,17 +25,17 @@ use super::Syncer;
 use super::signatures;
 use crate::log_throttle::LogThrottle;
 
-/// How missing bodies are fetched.
+/// Backfill settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Most bytes of blocks that are asked for at a time.
+    /// Maximum size of the blocks in one reply, in bytes.
     pub max_bytes: usize,
-    /// How long an answer may take.
+    /// Timeout for each request.
     pub reply_within: Duration,
-    /// The pause after a failure; it doubles with every one that follows.
+    /// Initial backoff after a failure. It doubles with each consecutive failure, up to `longest_pause`.
     pub first_pause: Duration,
     pub longest_pause: Duration,
-    /// Progress is logged that often.
+    /// Interval between progress logs.
     pub log_every: Duration,
 }
 
@@ -43,7 +43,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             max_bytes: 1 << 20,
-            // The largest block, over a line that takes 4 MiB in a second, and a member or two that do not answer.
+            // Long enough for the largest block at 4 MiB/s, plus one or two unresponsive members.
             reply_within: Duration::from_secs(60),
             first_pause: Duration::from_millis(100),
             longest_pause: Duration::from_secs(5),
@@ -52,39 +52,39 @@ impl Default for Config {
     }
 }
 
-/// What is fetched from, and where it goes.
+/// Dependencies of the backfill.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Asks other members: Raft.
+    /// Fetches blocks from other members through the Raft actor.
     pub fetch: Recipient<FetchBlocks>,
-    /// Takes what they give.
+    /// Stores the fetched blocks.
     pub filler: Filler,
     /// The signer of the chain's headers.
     pub signer: Signer,
-    /// Signs a header again whose signature no member has.
+    /// Signs a header again if no member has its signature.
     pub sign_again: Recipient<SignAgain>,
 }
 
-/// Why an attempt failed.
+/// Label for the cause of a failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Cause {
-    /// One word.
+    /// `no_reply`, `nobody_has_it`, `other_block` or `store`.
     pub cause: &'static str,
 }
 
-/// What is counted.
+/// Backfill metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Bodies that are missing.
+    /// Number of missing bodies.
     pub left: Gauge,
-    /// Bodies filled in.
+    /// Bodies fetched and stored.
     pub blocks: Counter,
-    /// Attempts that failed, by cause.
+    /// Failed attempts, by cause.
     pub failures: Family<Cause, Counter>,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("backfill");
         registry.register("left", "Missing block bodies", self.left.clone());
@@ -97,7 +97,7 @@ impl Metrics {
     }
 }
 
-/// Why bodies were not filled in.
+/// The reason why a backfill attempt failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
     #[error("no reply from raft: {0}")]
@@ -125,7 +125,7 @@ impl Error {
         }
     }
 
-    /// What is stored contradicts what is committed: a person is needed.
+    /// Returns whether the store contradicts the committed chain, which requires manual intervention.
     pub(super) const fn is_integrity(&self) -> bool {
         matches!(
             self,
@@ -135,27 +135,27 @@ impl Error {
     }
 }
 
-/// Where filling in is.
+/// The syncer's backfill state.
 #[derive(Debug, Default)]
 pub(super) struct State {
     busy: bool,
     failures: u32,
     progress: Option<Progress>,
-    /// What the log has reported of failures.
-    quiet: LogThrottle,
+    /// Suppresses repeated log lines for the same error.
+    throttle: LogThrottle,
 }
 
-/// After so many failures in a row the missing blocks are taken for removed.
-const REMOVED: u32 = 5;
+/// Number of consecutive failures after which the missing blocks are assumed to be pruned on all members.
+const FAILURES_UNTIL_PRUNED: u32 = 5;
 
 impl State {
-    /// No member has had the next missing block for a while.
+    /// Returns whether the next missing block has repeatedly been unavailable.
     pub(super) const fn lacks_source(&self) -> bool {
-        self.failures >= REMOVED
+        self.failures >= FAILURES_UNTIL_PRUNED
     }
 }
 
-/// When it began, and how much was left then and when it was logged last.
+/// Start time and initial size of a backfill, and the time of its last progress log.
 #[derive(Clone, Copy, Debug)]
 struct Progress {
     since: Instant,
@@ -164,7 +164,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// Blocks in a second so far, and how long the rest takes at that rate.
+    /// Returns the average rate in blocks per second, and the estimated remaining time.
     fn rate(&self, left: u64, now: Instant) -> (f64, Option<Duration>) {
         let spent = now.duration_since(self.since).as_secs_f64();
         let done = u32::try_from(self.left.saturating_sub(left)).unwrap_or(u32::MAX);
@@ -177,8 +177,10 @@ impl Progress {
     }
 }
 
-/// How many of these blocks, from the front, are the wanted one and its ancestors down to a height,
-/// each with the data that its header and the block above say.
+/// Returns the length of the valid prefix of `blocks`.
+///
+/// The prefix starts with the `wanted` block and continues through its ancestors, at most to `down_to`. Each
+/// block's data must match its own header and the block above it.
 fn linked(
     blocks: &[FetchedBlock],
     wanted: (Height, Hash),
@@ -199,11 +201,11 @@ fn linked(
     blocks.iter().take_while(fits).count()
 }
 
-/// So many failures in a row are worth a warning.
-const LASTING: u32 = 5;
+/// Number of consecutive failures after which a warning is logged.
+const FAILURES_UNTIL_WARNING: u32 = 5;
 
 impl Syncer {
-    /// Fetches the next bodies that are missing, one request at a time.
+    /// Fetches the next missing bodies, unless a request is already in flight.
     pub(super) fn begin_fill(&mut self, ctx: &mut Context<Self>) {
         let Some(source) = self.links.source.clone() else { return };
         if self.fill.busy {
@@ -242,8 +244,8 @@ impl Syncer {
                 let config = &self.config.backfill;
                 let pause = config.first_pause * 2u32.pow(self.fill.failures.min(16) - 1);
                 let pause = pause.min(config.longest_pause);
-                // A member that was asked may have been stopping.
-                match self.fill.failures < LASTING || !self.fill.quiet.says(&error.to_string()) {
+                // Do not warn about the first failures, because the member may just have been shutting down.
+                match self.fill.failures < FAILURES_UNTIL_WARNING || !self.fill.throttle.says(&error.to_string()) {
                     true => {
                         debug!(%error, failures = self.fill.failures, ?pause, "failed to fetch old blocks: retrying")
                     }
@@ -259,9 +261,9 @@ impl Syncer {
             }
         }
         if self.reader.bodies_missing() == 0 {
-            self.mending.begin_again();
-            self.begin_mending(ctx);
-            self.bodies_are_here(ctx);
+            self.signature_repair.begin_again();
+            self.begin_signature_repair(ctx);
+            self.on_backfill_complete(ctx);
         }
     }
 
@@ -287,7 +289,7 @@ impl Syncer {
     }
 }
 
-/// One request and what comes of it: how many blocks were filled in.
+/// Fetches, verifies and stores one batch of blocks. Returns the number of stored blocks.
 async fn fill(
     source: Source,
     reader: Reader,
@@ -296,8 +298,8 @@ async fn fill(
     attempt: u32,
 ) -> Result<usize, Error> {
     let Some((from, hash)) = reader.missing()? else { return Ok(0) };
-    let asked = FetchBlocks { from, hash, max_bytes: config.max_bytes, down_to, attempt };
-    let mut blocks = source.fetch.send(asked).timeout(config.reply_within).await??;
+    let request = FetchBlocks { from, hash, max_bytes: config.max_bytes, down_to, attempt };
+    let mut blocks = source.fetch.send(request).timeout(config.reply_within).await??;
     let above = reader.block(from.next())?;
     blocks.truncate(linked(&blocks, (from, hash), down_to, above));
     if blocks.is_empty() {
@@ -320,7 +322,7 @@ mod tests {
 
     use super::*;
 
-    /// Blocks on top of each other, the newest first.
+    /// Builds a chain of linked blocks, newest first.
     fn chain(heights: std::ops::RangeInclusive<u64>) -> Vec<FetchedBlock> {
         let (mut blocks, mut parent, mut last_data_hash) = (Vec::new(), Hash::of(b"below"), Bytes::new());
         for height in heights {
@@ -357,7 +359,7 @@ mod tests {
         assert_eq!(linked(&[], wanted, Height(1), None), 0);
     }
 
-    /// What the metadata say of the parent is in no header: another body under the right hash.
+    /// No header commits to `last_data_hash`, so a forged body can have the correct block hash.
     #[test]
     fn a_fetched_body_must_match_the_data_hash_in_the_next_block() {
         let blocks = chain(3..=7);

@@ -1,9 +1,14 @@
-//! Pieces of blocks that are not in the chain yet: headers and data that wait for their turn or
-//! for their other half.
+//! Buffer for pieces (headers and block data) that are not in the chain yet. A piece waits for earlier
+//! blocks, or for the other piece of its block.
 //!
-//! Bounded: what lies too far ahead, or does not fit, is dropped, and where on DA that was is
-//! remembered, so that it is read again when its turn comes. Headers are checked before they come
-//! here; data are chosen by the header's commitment, so nobody blocks a height with wrong data.
+//! The buffer is bounded. A piece that is too far ahead or does not fit is dropped. If it came from DA, its
+//! DA height is recorded so that it can be read again when it is needed.
+//!
+//! Headers are validated before they are buffered. Data is selected by the header's commitment, so invalid
+//! data cannot block a height.
+//!
+//! A header with legacy fields can have a *twin*: a second encoding with the same signature but a different
+//! hash (hazard H21).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,14 +18,15 @@ use baton_messages::follow::Origin;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use bytes::Bytes;
 
-/// How much may wait.
+/// Limits of the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Heights above the tip.
+    /// Maximum distance above the tip, in blocks.
     pub ahead: u64,
-    /// Bytes of all that waits, as it is in memory; the next block finds room in any case.
+    /// Maximum in-memory size of all pieces, in bytes. The next block is accepted even above this limit.
     pub bytes: usize,
-    /// Different data of one height whose header is not known yet; one of each peer.
+    /// Maximum number of different data items per height while the header is unknown. Each peer may supply
+    /// one.
     pub per_height: usize,
 }
 
@@ -30,7 +36,7 @@ impl Default for Limits {
     }
 }
 
-/// A header that waits.
+/// A buffered header.
 #[derive(Clone, Debug)]
 struct HeaderAt {
     signed: Arc<SignedHeader>,
@@ -38,13 +44,13 @@ struct HeaderAt {
     bytes: usize,
     from: Origin,
     da: Option<DaHeight>,
-    /// It is signed in the encoding of old chains, and may be another header in the chain.
+    /// Whether the header is signed in the legacy encoding, so that the chain may contain its twin instead.
     may_have_a_twin: bool,
-    /// Where on DA it is in its other encoding.
+    /// DA height at which the twin was seen.
     twin_da: Option<DaHeight>,
 }
 
-/// Data that wait.
+/// Buffered block data.
 #[derive(Clone, Debug)]
 struct DataAt {
     data: Arc<Data>,
@@ -54,75 +60,75 @@ struct DataAt {
     da: Option<DaHeight>,
 }
 
-/// What became of a piece.
+/// The result of adding a piece to the buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// It waits for its turn.
+    /// The piece was buffered.
     New,
-    /// It waits already.
+    /// The piece was already buffered.
     Known,
-    /// There is no room for it.
+    /// The buffer has no room for the piece.
     Dropped,
-    /// The header that waits already says that these data belong to another block.
+    /// The data does not match the buffered header at its height.
     Foreign,
-    /// It is the header that waits already in its other encoding: one of them is the chain's.
+    /// The header is the twin of the buffered header. Only one of the two belongs to the chain.
     Twin,
-    /// Another header of this height waits already: that one, and where it came from.
+    /// A conflicting header is buffered at this height. Contains that header and its origin.
     Fork(Arc<SignedHeader>, Origin),
 }
 
-/// A block whose halves are both here.
+/// A block whose header and data are both available.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ready {
     pub signed: Arc<SignedHeader>,
     /// The header's hash.
     pub hash: Hash,
     pub data: Arc<Data>,
-    /// Where the header came from.
+    /// Origin of the header.
     pub from: Origin,
-    /// Where the data came from; where the header did for a block without transactions.
+    /// Origin of the data. For an empty block, this is the origin of the header.
     pub data_from: Origin,
-    /// Where on DA the header is.
+    /// DA height of the header, if it was seen on DA.
     pub header_da: Option<DaHeight>,
-    /// Where on DA the data are.
+    /// DA height of the data, if it was seen on DA.
     pub data_da: Option<DaHeight>,
 }
 
-/// Something on DA was read and not kept.
+/// Lower bounds of the pieces that were read from DA and dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Dropped {
-    /// The lowest height of it.
+    /// The lowest block height.
     height: Height,
-    /// The lowest place of it.
+    /// The lowest DA height.
     da: DaHeight,
 }
 
-/// Something on DA was read whose time has not come.
+/// Lower bounds of the pieces that were read from DA with a timestamp in the future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Early {
-    /// The lowest height of it.
+    /// The lowest block height.
     height: Height,
-    /// The lowest place of it.
+    /// The lowest DA height.
     da: DaHeight,
-    /// The lowest time of it.
+    /// The earliest timestamp.
     time: Timestamp,
 }
 
-/// The pieces that wait.
+/// The buffer of headers and data.
 #[derive(Debug)]
 pub struct Candidates {
     limits: Limits,
     headers: BTreeMap<Height, HeaderAt>,
     data: BTreeMap<Height, Vec<DataAt>>,
     bytes: usize,
-    /// How many pieces wait that lie at each place on DA.
+    /// Number of buffered pieces per DA height.
     places: BTreeMap<DaHeight, usize>,
     dropped: Option<Dropped>,
     early: Option<Early>,
 }
 
 impl Candidates {
-    /// Nothing waits yet.
+    /// Creates an empty buffer.
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
         Self {
@@ -136,50 +142,51 @@ impl Candidates {
         }
     }
 
-    /// Whether this very header waits.
+    /// Returns whether the header with this height and hash is buffered.
     #[must_use]
     pub fn knows(&self, height: Height, hash: Hash) -> bool {
         self.headers.get(&height).is_some_and(|known| known.hash == hash)
     }
 
-    /// Whether a header of this height waits.
+    /// Returns whether any header is buffered at this height.
     #[must_use]
     pub fn has_header(&self, height: Height) -> bool {
         self.headers.contains_key(&height)
     }
 
-    /// The header of this height that waits, its hash, and where it came from.
+    /// Returns the buffered header at this height, with its hash and origin.
     #[must_use]
     pub fn header_of(&self, height: Height) -> Option<(Arc<SignedHeader>, Hash, Origin)> {
         let header = self.headers.get(&height)?;
         Some((header.signed.clone(), header.hash, header.from.clone()))
     }
 
-    /// How many pieces wait.
+    /// Returns the number of buffered pieces.
     #[must_use]
     pub fn len(&self) -> usize {
         self.headers.len() + self.data.values().map(Vec::len).sum::<usize>()
     }
 
-    /// Nothing waits.
+    /// Returns whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.headers.is_empty() && self.data.is_empty()
     }
 
-    /// Bytes of what waits.
+    /// Returns the size of the buffered pieces, in bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// So much waits that no more should be offered, as long as there is something to do.
+    /// Returns whether the buffer is at least half full. The syncer then delays offers while it has work to
+    /// do.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.bytes >= self.limits.bytes / 2 || self.headers.len() as u64 >= self.limits.ahead / 2
     }
 
-    /// Takes a checked header above the tip.
+    /// Adds a validated header above the tip.
     pub fn header(&mut self, tip: Height, signed: Arc<SignedHeader>, hash: Hash, from: Origin) -> Kept {
         let height = signed.header.height;
         if let Some(known) = self.headers.get_mut(&height) {
@@ -200,14 +207,15 @@ impl Candidates {
             return self.drop_it(height, &from);
         }
         let bytes = signed.weight();
-        // The next header may wait for the one above it: there is room for that one, too.
+        // Always accept the two headers after the tip. The second may be needed to select the encoding of the
+        // first.
         if height > tip.next().next() && !self.has_room(tip, height, bytes) {
             return self.drop_it(height, &from);
         }
         let da = from.da();
         self.place(da);
         self.bytes += bytes;
-        // Data that came before it and are another block's.
+        // Drop data that arrived earlier and does not match this header.
         if let Some(waiting) = self.data.remove(&height) {
             let (fit, foreign): (Vec<_>, Vec<_>) =
                 waiting.into_iter().partition(|data| belongs(&signed.header, &data.data, data.commitment));
@@ -223,15 +231,17 @@ impl Candidates {
         Kept::New
     }
 
-    /// The header of this height that waits is signed in the encoding of old chains.
+    /// Marks the buffered header at this height as signed in the legacy encoding.
     pub fn may_have_a_twin(&mut self, height: Height) {
         if let Some(header) = self.headers.get_mut(&height) {
             header.may_have_a_twin = header.signed.header.twin().is_some();
         }
     }
 
-    /// Whether it is known in which encoding the header of this height is the chain's: in the one on
-    /// which the header above stands, and it is in that one from now on (hazard H21).
+    /// Resolves the encoding of the header at this height (hazard H21).
+    ///
+    /// If the child header references the twin, the twin replaces the buffered header. Returns `false` if the
+    /// header may have a twin and its child is not buffered yet.
     pub fn settle(&mut self, height: Height) -> bool {
         let above =
             self.headers.get(&height.next()).map(|above| above.signed.header.last_header_hash.clone());
@@ -251,13 +261,13 @@ impl Candidates {
             std::mem::swap(&mut header.da, &mut header.twin_da);
         }
         header.may_have_a_twin = false;
-        // What a stranger wrote in the other encoding is not the chain's.
-        let strangers = header.twin_da.take();
-        self.displace(strangers);
+        // The blob in the other encoding is not part of the chain, so forget its DA height.
+        let discarded_da = header.twin_da.take();
+        self.displace(discarded_da);
         true
     }
 
-    /// Takes data above the tip.
+    /// Adds block data above the tip.
     pub fn data(
         &mut self,
         tip: Height,
@@ -299,8 +309,8 @@ impl Candidates {
         Kept::New
     }
 
-    /// Whether more data of a height may wait. What the proposer has signed takes the place of what
-    /// peers gave, which nobody has signed.
+    /// Returns whether another data item may be buffered at this height. Data from DA is signed by the
+    /// proposer, so it may evict unsigned data from a peer.
     fn has_place(&mut self, height: Height, from: &Origin) -> bool {
         let Some(waiting) = self.data.get_mut(&height) else { return true };
         if from.da().is_none() && waiting.iter().any(|known| known.from == *from) {
@@ -317,9 +327,11 @@ impl Candidates {
         evicted.is_some()
     }
 
-    /// Drops the data of a height, now the next, that peers gave and that do not name the data of the
-    /// tip: they would never enter, and be in the way of those that do. Where those with transactions
-    /// came from; without them they may be what an honest node made up from the header.
+    /// Drops peer data at the next height that does not reference the tip's data hash. Such data can never be
+    /// stored and would take the slots of valid data.
+    ///
+    /// Returns the origins of the dropped data that contained transactions. Empty data is not reported,
+    /// because an honest node may have derived it from the header.
     pub fn drop_unlinked(&mut self, height: Height, last_data_hash: &Bytes) -> Vec<Origin> {
         let Some(waiting) = self.data.remove(&height) else { return vec![] };
         let (keep, unlinked): (Vec<_>, Vec<_>) =
@@ -333,9 +345,10 @@ impl Candidates {
         unlinked.into_iter().filter(|data| !data.data.txs.is_empty()).map(|data| data.from).collect()
     }
 
-    /// The block of a height, if both halves are here. `last_data_hash` is the hash of the data
-    /// before: among equal transactions the data that say so are taken, others only from DA, where
-    /// the proposer has signed them.
+    /// Returns the block at this height if both its header and its data are available.
+    ///
+    /// `last_data_hash` is the hash of the previous block's data. Data that references this hash is
+    /// preferred. Other data is accepted only from DA, where the proposer has signed it.
     #[must_use]
     pub fn ready(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
         let header = self.headers.get(&height)?;
@@ -367,17 +380,18 @@ impl Candidates {
         Some(ready(chosen.data.clone(), &chosen.from, data_da))
     }
 
-    /// As [`Self::ready`], where the data before are not known: any data to which the header commits will do.
+    /// Like [`Self::ready`], but for use when the previous data hash is unknown. Accepts any data that
+    /// matches the header's commitment.
     #[must_use]
     pub fn ready_unlinked(&self, height: Height) -> Option<Ready> {
         let waiting = self.data.get(&height)?;
-        // What the proposer has signed goes first.
+        // Prefer data from DA, which the proposer has signed.
         let waiting = waiting.iter().find(|data| data.da.is_some()).or(waiting.first())?;
         let last_data_hash = waiting.data.metadata.as_ref().map(|metadata| metadata.last_data_hash.clone());
         self.ready(height, &last_data_hash?)
     }
 
-    /// Forgets everything up to a height: it is in the chain.
+    /// Removes all pieces up to and including the new tip.
     pub fn passed(&mut self, tip: Height) {
         while self.headers.first_key_value().is_some_and(|(height, _)| *height <= tip) {
             if let Some((_, header)) = self.headers.pop_first() {
@@ -393,14 +407,14 @@ impl Candidates {
         }
     }
 
-    /// Forgets the header of a height: it was found wrong. What is right is read again.
+    /// Removes an invalid header, which makes room for the valid header at this height.
     pub fn reject(&mut self, height: Height) {
         if let Some(header) = self.headers.remove(&height) {
             self.forget_header(&header);
         }
     }
 
-    /// Forgets data that do not belong to their header.
+    /// Removes the data from this origin, because it does not match the header.
     pub fn reject_data(&mut self, height: Height, from: &Origin) {
         let Some(mut waiting) = self.data.remove(&height) else { return };
         waiting.retain(|data| {
@@ -416,7 +430,7 @@ impl Candidates {
         }
     }
 
-    /// Something of DA has no room.
+    /// Records that a piece did not fit. A piece from DA is read again later.
     pub fn drop_it(&mut self, height: Height, from: &Origin) -> Kept {
         if let Some(da) = from.da() {
             let now = self.dropped.get_or_insert(Dropped { height, da });
@@ -426,7 +440,7 @@ impl Candidates {
         Kept::Dropped
     }
 
-    /// The time of something above the tip has not come by the clock here.
+    /// Records that a piece above the tip has a timestamp ahead of the local clock.
     pub fn not_yet(&mut self, height: Height, time: Timestamp, from: &Origin) {
         let Some(da) = from.da() else { return };
         let early = self.early.get_or_insert(Early { height, da, time });
@@ -435,18 +449,21 @@ impl Candidates {
         early.time = early.time.min(time);
     }
 
-    /// Where on DA to read again for what was there before its time: when that has come, or when it is
-    /// what the tip waits for and nothing else is looked for further on.
+    /// Returns the DA height from which to reread pieces that arrived too early, if a reread is due.
+    ///
+    /// A reread is due when the earliest timestamp has been reached. It is also due when such a piece is
+    /// needed for the next block and `nothing_above` is set, which means that no stored block waits for later
+    /// DA heights.
     pub fn reread_early(&mut self, tip: Height, nothing_above: bool, now: Timestamp) -> Option<DaHeight> {
         let is_due = |early: &mut Early| early.time <= now || (nothing_above && early.height <= tip.next());
         self.early.take_if(is_due).map(|early| early.da)
     }
 
-    /// Where on DA to read again, once what was dropped there is the next that is missing.
+    /// Returns the DA height from which to reread dropped pieces, once the next block needs one of them.
     pub fn reread(&mut self, tip: Height) -> Option<DaHeight> {
         let next = tip.next();
         let header = self.headers.get(&next);
-        // It may be the header above that is missing, which says in which encoding the next one is.
+        // The missing piece may be the child header, which selects the encoding of the next header.
         let unsettled = header.is_some_and(|header| header.may_have_a_twin);
         let lacks_above = unsettled && !self.headers.contains_key(&next.next());
         let lacks = header.is_none() || self.lacks_data(next);
@@ -456,7 +473,7 @@ impl Candidates {
         self.dropped.take_if(is_due).map(|dropped| dropped.da)
     }
 
-    /// The lowest place on DA of which something waits, was dropped or came before its time.
+    /// Returns the lowest DA height of any piece that is buffered, was dropped, or arrived too early.
     #[must_use]
     pub fn lowest_da(&self) -> Option<DaHeight> {
         let waiting = self.places.first_key_value().map(|(da, _)| *da);
@@ -474,7 +491,8 @@ impl Candidates {
         self.bytes + bytes <= self.limits.bytes || height == tip.next() || self.make_room(height, bytes)
     }
 
-    /// Drops data of the highest heights until so many bytes fit below; `false` if they do not.
+    /// Evicts data above `below`, highest first, until `bytes` more bytes fit. Returns `false` if that is not
+    /// possible.
     fn make_room(&mut self, below: Height, bytes: usize) -> bool {
         while self.bytes + bytes > self.limits.bytes {
             let Some((height, waiting)) = self.data.pop_last() else { return false };
@@ -522,23 +540,23 @@ fn displace(places: &mut BTreeMap<DaHeight, usize>, da: Option<DaHeight>) {
     }
 }
 
-/// Whether data are those of a header: the transactions, and all of the metadata that it says, too.
+/// Returns whether the data matches the header's commitment, chain ID, height and time.
 fn belongs(header: &Header, data: &Data, commitment: Hash) -> bool {
-    let says_so = |metadata: &Metadata| {
+    let matches_header = |metadata: &Metadata| {
         metadata.chain_id == header.chain_id
             && metadata.height == header.height
             && metadata.time == header.time
     };
-    header.data_hash == commitment.0[..] && data.metadata.as_ref().is_none_or(says_so)
+    header.data_hash == commitment.0[..] && data.metadata.as_ref().is_none_or(matches_header)
 }
 
-/// Whether data name these as the data before.
+/// Returns whether the data references `last_data_hash` as the hash of the previous data.
 #[must_use]
 pub fn links(data: &Data, last_data_hash: &Bytes) -> bool {
     data.metadata.as_ref().is_some_and(|metadata| metadata.last_data_hash == *last_data_hash)
 }
 
-/// Whether a header says that its block has no transactions (wire section 4.4).
+/// Returns whether a header's data hash denotes a block without transactions.
 #[must_use]
 pub fn is_empty(data_hash: &Bytes) -> bool {
     data_hash.is_empty() || *data_hash == Data::default().commitment().0[..]

@@ -1,20 +1,20 @@
-//! How catching up goes: what is left, at which rate, and when it will be done.
+//! Tracks the progress of a catch-up: remaining blocks, sync rate and estimated time to completion.
 
 use std::time::Duration;
 
 use baton_messages::follow::{CatchUpView, DaRead};
 use baton_messages::types::Height;
 
-/// So many blocks behind is following, not catching up.
-const LEVEL: u64 = 3;
-/// So many blocks behind is catching up at first sight, however soon it will be over.
-const FAR: u64 = 100;
-/// So many DA blocks behind is following.
+/// Maximum number of missing blocks at which the node counts as caught up.
+const CAUGHT_UP_LAG: u64 = 3;
+/// Number of missing blocks that starts a catch-up immediately, without waiting for the periodic update.
+const FAR_BEHIND_LAG: u64 = 100;
+/// Maximum number of unread DA blocks at which the node counts as caught up.
 pub const DA_LEVEL: u64 = 3;
-/// The rate is that of about so long.
+/// Approximate time window over which the rate is measured.
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// Where the chain was at a moment.
+/// A sample of the sync position.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     at: Duration,
@@ -22,45 +22,46 @@ struct Mark {
     da: u64,
 }
 
-/// A catch-up that is on its way.
+/// The catch-up progress tracker.
 #[derive(Debug, Default)]
 pub struct CatchUp {
     began: Option<Mark>,
-    /// The beginning of the window that the rate is taken of, and of the one before.
+    /// The starts of the previous and the current rate window.
     marks: Option<(Mark, Mark)>,
     view: Option<CatchUpView>,
 }
 
-/// What changed.
+/// A transition of the catch-up state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Nothing.
+    /// The state is unchanged.
     None,
-    /// There is much to catch up with.
+    /// A catch-up began.
     Began,
-    /// It is done: so many blocks in so long.
+    /// The catch-up finished. Contains the number of synced blocks and the elapsed time.
     Done(u64, Duration),
 }
 
 impl Change {
-    /// Blocks per second of a catch-up that is done.
+    /// Returns the rate of a finished catch-up, in blocks per second.
     #[must_use]
     pub fn rate(blocks: u64, spent: Duration) -> u64 {
         to_whole(as_float(blocks) / spent.as_secs_f64().max(0.001))
     }
 }
 
-/// When it is looked.
+/// The trigger of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Glance {
-    /// From time to time: whoever is still behind by then does not follow by itself.
+    /// The periodic update. A node that is still behind at this point starts a catch-up.
     Now,
-    /// Something came or got in. A DA block of many blocks is nothing to catch up with.
+    /// Blocks were offered or stored. Only a large gap starts a catch-up, because a single DA block can
+    /// contain many blocks.
     Meanwhile,
 }
 
 impl CatchUp {
-    /// The node is here now. `now` is time since any fixed moment.
+    /// Updates the tracker with the node's current position. `now` is the time since any fixed instant.
     pub fn look(
         &mut self,
         glance: Glance,
@@ -71,14 +72,14 @@ impl CatchUp {
         let blocks_left = highest.0.saturating_sub(tip.0);
         let da_left = read.map_or(0, |read| read.head.0.saturating_add(1).saturating_sub(read.next.0));
         let mark = Mark { at: now, tip, da: read.map_or(0, |read| read.next.0) };
-        if blocks_left <= LEVEL && da_left <= DA_LEVEL {
+        if blocks_left <= CAUGHT_UP_LAG && da_left <= DA_LEVEL {
             self.view = None;
             self.marks = None;
             let done =
                 |began: Mark| Change::Done(tip.0.saturating_sub(began.tip.0), now.saturating_sub(began.at));
             return self.began.take().map_or(Change::None, done);
         }
-        if self.began.is_none() && glance == Glance::Meanwhile && blocks_left < FAR {
+        if self.began.is_none() && glance == Glance::Meanwhile && blocks_left < FAR_BEHIND_LAG {
             return Change::None;
         }
         let change = if self.began.is_none() { Change::Began } else { Change::None };
@@ -92,8 +93,8 @@ impl CatchUp {
         let per_second = |done: u64| if spent > 0.0 { as_float(done) / spent } else { 0.0 };
         let (blocks, da) =
             (per_second(tip.0 - since.tip.0.min(tip.0)), per_second(mark.da.saturating_sub(since.da)));
-        // Reading again goes back on DA, and what is on DA only is not known as blocks yet: the slower
-        // of the two says how long it takes.
+        // Use the longer of the two estimates. Neither is enough alone: a reread rewinds the DA position, and
+        // unread DA heights contain an unknown number of blocks.
         let lasts = |left: u64, rate: f64| match left {
             0 => Some(0.0),
             _ if rate <= 0.0 => None,
@@ -109,13 +110,13 @@ impl CatchUp {
         change
     }
 
-    /// One is on its way.
+    /// Returns whether a catch-up is in progress.
     #[must_use]
     pub const fn is_on(&self) -> bool {
         self.began.is_some()
     }
 
-    /// What is left; `None` when the node is level.
+    /// Returns the remaining work, or `None` if the node has caught up.
     #[must_use]
     pub const fn view(&self) -> Option<CatchUpView> {
         self.view
@@ -155,7 +156,7 @@ mod tests {
         let view = view.expect("it is behind");
         assert_eq!((view.blocks_left, view.milliblocks_per_second), (800, 100_000));
         assert_eq!(view.seconds_left, Some(8));
-        // It slows down: the window forgets how fast it was.
+        // After a slowdown, the earlier rate drops out of the window.
         let views = [(12, 210), (22, 220), (32, 230)].map(|(at, tip)| look(at, tip).1);
         assert_eq!(views[2].expect("behind").milliblocks_per_second, 1_000);
         assert_eq!(look(40, 999), (Change::Done(999, second(40)), None));

@@ -1,10 +1,13 @@
-//! Following a chain from outside: pieces of blocks from DA and peers come in, are put in order, and
-//! enter the store one block after the other, each checked against the chain so far and against the
-//! root that this node's own engine computed.
+//! Chain sync for nodes without Raft (full and light nodes).
 //!
-//! Only a node without Raft does this: there the syncer holds the `Writer`. What is not in the
-//! store yet is in memory only; the cursor on DA, written with the blocks, says from where it is
-//! found again.
+//! Headers and data arrive from DA and from peers in any order. Each header or data item is called a *piece*.
+//! Pieces are validated and buffered, and complete blocks enter the store in height order. Each block is
+//! checked against the stored chain and against the state root computed by this node's engine.
+//!
+//! The inputs are `Offer` and `GetSyncView`. The outputs are `Applied`, `ForkFound` and `ReportPeer`.
+//!
+//! The buffer is held in memory only. The DA cursor is stored together with the blocks and marks the DA
+//! height from which a restarted node reads the buffered pieces again.
 
 pub mod forks;
 mod headers;
@@ -40,22 +43,22 @@ use crate::world::World;
 
 pub use metrics::{Metrics, Refused, Source};
 
-/// How a chain is followed.
+/// Settings for following a chain.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How much may wait.
+    /// Limits of the piece buffer.
     pub limits: Limits,
-    /// Heights in the chain that were seen on DA and wait for those below them; a bound.
+    /// Maximum number of stored blocks that were seen on DA but are not yet recorded as included.
     pub most_unincluded: usize,
-    /// Progress of a catch-up is logged that often.
+    /// Interval between progress logs during a catch-up.
     pub log_every: Duration,
-    /// The store is opened again so long after it failed.
+    /// Delay before the store is reopened after a failure.
     pub reopen_after: Duration,
-    /// Headers are kept and no data: a light node.
+    /// Whether to store only headers, as a light node does.
     pub headers_only: bool,
 }
 
-/// What is said of data of the next height that do not follow those of the tip.
+/// Rejection reason for data at the next height that does not link to the tip's data.
 const UNLINKED: &str = "the data does not follow the data of the previous block";
 
 impl Default for Config {
@@ -70,20 +73,21 @@ impl Default for Config {
     }
 }
 
-/// What following says, and to whom.
+/// Recipients of the messages sent while following a chain.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Hear that a block entered the store.
+    /// Notified when a block is stored.
     pub applied: Vec<Recipient<Applied>>,
-    /// Hear that the proposer signed two chains.
+    /// Notified when the proposer has signed two conflicting chains.
     pub forks: Vec<Recipient<ForkFound>>,
-    /// Hears where on DA blocks may be, as peers say; `None` where DA is not followed.
+    /// Receives the DA heights at which peers claim that blocks are posted. `None` if the node does not read
+    /// DA.
     pub hint: Option<Recipient<DaHint>>,
-    /// Hears who gave what was of no use; `None` where only DA is followed.
+    /// Receives reports about peers that sent useless data. `None` if the node reads only DA.
     pub report: Option<Recipient<ReportPeer>>,
 }
 
-/// A following node's part of the syncer.
+/// The part of the syncer's state that only full and light nodes have.
 pub struct Following {
     config: Config,
     links: Links,
@@ -97,37 +101,40 @@ pub struct Following {
     catch_up: CatchUp,
     read: Option<DaRead>,
     highest: Height,
-    /// The highest header that is right but for its time, which has not come by the clock here.
+    /// Height of the highest header that is valid except that its timestamp is ahead of the local clock.
     future: Height,
-    /// Nothing from this height on may become final.
+    /// Height of the lowest known fork. No block at or above this height may become final.
     forked_at: Option<Height>,
-    /// The hash of the data of the tip.
+    /// Cached height and data hash of the tip.
     last_data: Option<(Height, Bytes)>,
-    /// The block after the one that is being executed, as far as it can be checked before that.
+    /// The next block, checked as far as possible while the engine executes its parent.
     prepared: Option<Prepared>,
-    /// Read DA again from here: what was found above is lost, or had no room, or came too early.
+    /// DA height from which to read again, because pieces at or above it were lost, did not fit, or arrived
+    /// too early.
     restart: Option<DaHeight>,
-    /// Offers that wait until there is room.
-    waiting: Vec<Waiting>,
-    /// The last block in the store that others have heard of.
-    told: Height,
+    /// Offers whose reply is delayed until the buffer has room.
+    waiting: Vec<DelayedOffer>,
+    /// The last stored height sent to subscribers.
+    notified_height: Height,
     began: Instant,
     logged: Instant,
     reopening: bool,
-    /// Whether everything forced is in the chain; `None` where nobody asks.
+    /// The forced inclusion check. `None` if it is not configured.
     pub(super) check: Option<forced::Check>,
-    /// DA has shown that the links since the last snapshot are right.
+    /// Whether signed data on DA has confirmed the data hash links since the last snapshot.
     links_proven: bool,
-    /// A snapshot is about to get into the engine. What DA has of the blocks below it is passed over from here on, and
-    /// read again should the snapshot be refused.
+    /// The DA cursor, saved just before a snapshot import completes.
+    ///
+    /// From then on, blocks below the snapshot are skipped on DA. If the snapshot is rejected, DA is read
+    /// again from this height.
     held: Option<DaHeight>,
 }
 
-/// An offer that waits until there is room for more.
-struct Waiting {
-    /// It comes from reading DA in order: only that can go back.
+/// An offer whose reply is delayed until the buffer has room.
+struct DelayedOffer {
+    /// Whether the offer comes from the sequential DA read. Only that read can be rewound.
     reads: bool,
-    told: oneshot::Sender<Option<DaHeight>>,
+    reply: oneshot::Sender<Option<DaHeight>>,
 }
 
 impl std::fmt::Debug for Following {
@@ -137,11 +144,11 @@ impl std::fmt::Debug for Following {
 }
 
 impl Following {
-    /// Makes a store one of a following node, or goes on in it.
+    /// Initializes the store for a full or light node, or resumes from its existing state.
     ///
     /// # Errors
     ///
-    /// `FollowError` when the store belongs to a node of another kind, or fails.
+    /// Returns an error if the store belongs to another kind of node, or if the store fails.
     pub async fn begin(
         config: Config,
         links: Links,
@@ -179,7 +186,7 @@ impl Following {
             prepared: None,
             restart: None,
             waiting: vec![],
-            told: reader.tip().height,
+            notified_height: reader.tip().height,
             began: now,
             logged: now,
             reopening: false,
@@ -189,12 +196,12 @@ impl Following {
         })
     }
 
-    /// Checks forced inclusion, and takes no block of a proposer who was found to leave something
-    /// out, also in an earlier life.
+    /// Enables the forced inclusion check. The node accepts no further blocks after a violation, even one
+    /// that was found before a restart.
     ///
     /// # Errors
     ///
-    /// When the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn checking(mut self, config: forced::Config, links: forced::Links) -> Result<Self, StoreError> {
         let reader = self.store.reader();
         if let Some(left_out) = reader.left_out() {
@@ -212,19 +219,19 @@ impl Following {
         self.writer.clone()
     }
 
-    /// The highest header of the proposer that was seen.
+    /// Returns the height of the highest header received from the proposer.
     pub(super) const fn highest(&self) -> Height {
         self.highest
     }
 
-    /// A snapshot is about to get into the engine: DA may have to be read again from where it is read now.
+    /// Saves the DA cursor before a snapshot import completes, in case the snapshot is rejected.
     pub(super) fn hold_cursor(&mut self) {
         if self.held.is_none() {
-            self.held = Some(self.note().cursor);
+            self.held = Some(self.update_record().cursor);
         }
     }
 
-    /// The snapshot is in the engine, or was refused.
+    /// Releases the saved DA cursor. If the snapshot was rejected, DA is read again from that height.
     pub(super) fn release_cursor(&mut self, refused: bool) {
         let held = self.held.take();
         if refused {
@@ -232,7 +239,7 @@ impl Following {
         }
     }
 
-    /// The store has failed and is opened again.
+    /// Returns whether the store is being reopened after a failure.
     pub(super) const fn is_reopening(&self) -> bool {
         self.reopening
     }
@@ -245,19 +252,19 @@ impl Following {
         self.world.wall()
     }
 
-    /// From where DA is read.
+    /// Returns the DA height at which reading resumes.
     #[must_use]
     pub const fn cursor(&self) -> DaHeight {
         self.record.cursor
     }
 
-    /// Where on DA the proposer began to sign envelopes, when that was seen.
+    /// Returns the DA height at which the proposer began to sign header envelopes, if known.
     #[must_use]
     pub const fn strict_from(&self) -> Option<DaHeight> {
         self.record.strict_from
     }
 
-    /// Who hears where on DA blocks may be.
+    /// Returns the recipient of DA height hints.
     pub(super) const fn hint(&self) -> Option<&Recipient<DaHint>> {
         self.links.hint.as_ref()
     }
@@ -266,7 +273,7 @@ impl Following {
         self.store.reader().tip()
     }
 
-    /// The hash of the data of the tip, which the data of the next block name.
+    /// Returns the hash of the tip's data. The next block's data must reference this hash.
     fn last_data_hash(&mut self) -> Result<Bytes, StoreError> {
         let tip = self.tip().height;
         if let Some((height, hash)) = &self.last_data
@@ -280,7 +287,7 @@ impl Following {
         Ok(hash)
     }
 
-    /// What DA is known to hold, up to the tip and below a fork.
+    /// Returns the commands that record DA inclusion, up to the tip and below any fork.
     fn inclusions(&mut self, tip: Height) -> Vec<Command> {
         let up_to = self.forked_at.map_or(tip, |fork| tip.min(fork.previous()));
         let progress = self.store.reader().da_progress();
@@ -291,8 +298,8 @@ impl Following {
         self.inclusion.take(&progress, up_to)
     }
 
-    /// The record as it is right now.
-    fn note(&mut self) -> FollowRecord {
+    /// Updates the DA cursor in the follow record and returns a copy of the record.
+    fn update_record(&mut self) -> FollowRecord {
         if let Some(read) = self.read {
             let unrecorded = self.candidates.lowest_da().into_iter().chain(self.inclusion.lowest_da());
             let unrecorded = unrecorded.chain(self.restart).chain(self.held).min();
@@ -304,19 +311,19 @@ impl Following {
         self.record.clone()
     }
 
-    /// Writes what DA is known to hold, and how far it was read, when either changed.
+    /// Stores the DA inclusion progress and the DA cursor if either has changed.
     fn record_progress(&mut self) -> Result<(), StoreError> {
         let commands = self.inclusions(self.tip().height);
         let before = self.record.clone();
-        let record = self.note();
+        let record = self.update_record();
         if commands.is_empty() && record == before {
-            // A store that failed under something else is opened again all the same.
+            // Report a failure caused by another write too, so that the store is reopened.
             return self.store.trouble().map_or(Ok(()), Err);
         }
         self.writer.follow(&commands, &record).map(|_| ())
     }
 
-    /// The block after the tip, when both halves are here.
+    /// Returns the block after the tip if both its header and its data are buffered.
     fn next(&mut self) -> Result<Option<Ready>, StoreError> {
         let next = self.next_height();
         if !self.candidates.settle(next) {
@@ -327,20 +334,21 @@ impl Following {
         if self.knows_links() {
             return Ok(ready);
         }
-        // Of the snapshot's block not even empty data can be made up: they name the data before.
+        // The data of a snapshot's base block cannot be derived locally, even if it is empty, because it
+        // contains the hash of the previous data. Prefer received data for that block.
         let (unlinked, is_base) =
             (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
         Ok(if is_base { unlinked.or(ready) } else { ready.or(unlinked) })
     }
 
-    /// Whether it is known which data the next ones name. After a snapshot it is not, until DA has shown data that the
-    /// proposer signed.
+    /// Returns whether the data hash that the next block must reference is known. After a snapshot, the hash
+    /// is unconfirmed until data signed by the proposer is found on DA.
     fn knows_links(&self) -> bool {
         let reader = self.store.reader();
         reader.expected_base().is_none() && !reader.has_unproven_links()
     }
 
-    /// The height below the next one: of the tip, or of what comes before the first block.
+    /// Returns the height just below the next expected block. This is normally the tip.
     fn floor(&self) -> Height {
         self.next_height().previous()
     }
@@ -349,8 +357,7 @@ impl Following {
         self.store.reader().next_height()
     }
 
-    /// Lets the next block into the store, if it is here and right. `root` is the engine's after
-    /// the tip.
+    /// Stores the next block if it is complete and valid. `root` is the engine's state root after the tip.
     fn enter(&mut self, root: &StateRoot) -> Result<Option<Tip>, Stop> {
         let Some(ready) = self.next()? else { return Ok(None) };
         let header = &ready.signed.header;
@@ -396,7 +403,7 @@ impl Following {
         self.candidates.passed(height);
         let mut commands = vec![Command::Block(entry)];
         commands.extend(self.inclusions(height));
-        let record = self.note();
+        let record = self.update_record();
         let verdicts = self.writer.follow(&commands, &record)?;
         match verdicts.first() {
             Some(Verdict::Committed(tip)) => {
@@ -404,7 +411,7 @@ impl Following {
                 self.last_data = Some((height, last_data));
                 let source = if ready.from.da().is_some() { "da" } else { "p2p" };
                 self.metrics.blocks.get_or_create(&Source { source }).inc();
-                // The engine has a line for each block.
+                // Use trace level, because the engine already logs every block.
                 trace!(height = height.0, hash = %ready.hash, txs = ready.data.txs.len(), from = %ready.from, "followed");
                 Ok(Some(*tip))
             }
@@ -413,7 +420,8 @@ impl Following {
         }
     }
 
-    /// Continues the chain from the block after which the engine's state was taken.
+    /// Stores the base block, which is the last block covered by an imported snapshot. The chain continues
+    /// from there.
     fn enter_base(&mut self, ready: Ready, base: Base) -> Result<Option<Tip>, Stop> {
         let height = base.height;
         if ready.hash != base.hash {
@@ -434,14 +442,14 @@ impl Following {
         }
         self.saw_on_da(&ready);
         self.candidates.passed(height);
-        let record = self.note();
+        let record = self.update_record();
         let tip = self.writer.follow_base(&block, ready.signed.signature.clone(), &record)?;
         self.last_data = Some((height, last_data));
         info!(height = height.0, "the chain continues from the snapshot: older blocks count as pruned");
         Ok(Some(tip))
     }
 
-    /// Notes where on DA the halves of a block are that enters.
+    /// Records the DA heights of the header and data of a block that is being stored.
     fn saw_on_da(&mut self, ready: &Ready) {
         let (height, empty) = (ready.signed.header.height, ready.data.txs.is_empty());
         for (lane, at) in [(Lane::Header, ready.header_da), (Lane::Data, ready.data_da)] {
@@ -451,60 +459,61 @@ impl Following {
         }
     }
 
-    /// The data do not belong to their header.
+    /// Discards data that does not match its header.
     fn reject(&mut self, ready: &Ready, wrong: &Invalid) {
         let height = ready.signed.header.height;
         warn!(%wrong, height = height.0, from = %ready.data_from, "discarding data: it does not match its header");
         self.metrics.refuse("foreign");
         match ready.data.txs.is_empty() {
-            // The data were made from the header: that is wrong then.
+            // Empty data is derived from the header, so the header is the invalid piece.
             true => self.candidates.reject(height),
             false => self.candidates.reject_data(height, &ready.data_from),
         }
     }
 
-    /// Looks at the next block while the engine executes the one before.
+    /// Checks the next block while the engine executes its parent.
     fn prepare(&mut self) {
         if let Ok(Some(ready)) = self.next() {
-            // What is wrong with it is said when its turn comes.
+            // An invalid block is reported later, by the attempt to store it.
             self.prepared = Prepared::of(&ready).ok();
         }
     }
 
-    /// Whether others hear of a block: of every one, or of every so many while there are so many, and of
-    /// the last that is known.
-    pub(super) const fn tells_of(&self, height: Height) -> bool {
-        !self.catch_up.is_on() || height.0.is_multiple_of(TOLD_TOGETHER) || height.0 >= self.highest.0
+    /// Returns whether subscribers are notified of this height. During a catch-up, they are notified only
+    /// once per `NOTIFY_BATCH` blocks and at the highest known block.
+    pub(super) const fn should_notify(&self, height: Height) -> bool {
+        !self.catch_up.is_on() || height.0.is_multiple_of(NOTIFY_BATCH) || height.0 >= self.highest.0
     }
 
-    /// A block, or a header, entered the store.
-    fn entered(&mut self, tip: Tip, tell: bool) {
+    /// Updates the catch-up state after a block or header was stored, and optionally notifies subscribers.
+    fn entered(&mut self, tip: Tip, notify: bool) {
         if self.catch_up.is_on() && tip.height >= self.highest {
-            self.look_at_catch_up(Glance::Meanwhile);
+            self.update_catch_up(Glance::Meanwhile);
         }
-        if tell {
-            self.tell(tip);
+        if notify {
+            self.notify(tip);
         }
     }
 
-    fn tell(&mut self, tip: Tip) {
-        self.told = tip.height;
+    fn notify(&mut self, tip: Tip) {
+        self.notified_height = tip.height;
         for link in &self.links.applied {
             link.do_send(Applied { tip });
         }
     }
 
-    /// Nothing more comes that others would hear of together with the last blocks.
-    fn tell_the_rest(&mut self) -> bool {
-        let level = !self.catch_up.is_on();
+    /// Sends any notification that batching delayed, once the node has caught up. Returns whether it has
+    /// caught up.
+    fn flush_notifications(&mut self) -> bool {
+        let caught_up = !self.catch_up.is_on();
         let tip = self.tip();
-        if level && tip.height > self.told {
-            self.tell(tip);
+        if caught_up && tip.height > self.notified_height {
+            self.notify(tip);
         }
-        level
+        caught_up
     }
 
-    /// The next block's data can be told apart from what peers made up, now that the tip is known.
+    /// Drops peer data at `height` that does not link to the new tip's data, and reports the senders.
     fn drop_unlinked(&mut self, height: Height, last_data: &Bytes) {
         if !self.knows_links() {
             return;
@@ -512,14 +521,15 @@ impl Following {
         for origin in self.candidates.drop_unlinked(height, last_data) {
             self.metrics.refuse("foreign");
             if let (Origin::Peer(peer), Some(report)) = (origin, &self.links.report) {
-                // It may be another's that an honest node has kept for true.
+                // This is only a minor offence, because an honest peer may have accepted the data from
+                // another node.
                 let (peer, offence, reason) = (PeerId(peer), Offence::Useless, UNLINKED.to_owned());
                 report.do_send(ReportPeer { peer, offence, reason });
             }
         }
     }
 
-    fn show(&self) {
+    fn update_metrics(&self) {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         self.metrics.pending.set(whole(self.candidates.len() as u64));
         self.metrics.pending_bytes.set(whole(self.candidates.bytes() as u64));
@@ -531,8 +541,8 @@ impl Following {
         self.metrics.seconds_left.set(seconds.map_or(-1, whole));
     }
 
-    /// Looks how catching up goes, and says so.
-    fn look_at_catch_up(&mut self, glance: Glance) {
+    /// Updates the catch-up state, and reports it in the log and the metrics.
+    fn update_catch_up(&mut self, glance: Glance) {
         let now = Instant::now();
         let tip = self.tip().height;
         let since = now.duration_since(self.began);
@@ -561,10 +571,10 @@ impl Following {
                 "catching up"
             );
         }
-        self.show();
+        self.update_metrics();
     }
 
-    /// Everything that waits is forgotten, and read again.
+    /// Clears all buffered state and schedules a DA reread from the stored cursor.
     fn start_over(&mut self) {
         self.candidates = Candidates::new(self.config.limits);
         self.inclusion = Inclusion::new(self.config.most_unincluded);
@@ -580,27 +590,30 @@ impl Following {
         }
     }
 
-    /// Looks whether something must be read again. All that lies above comes again with it.
+    /// Schedules a DA reread if a piece that was not kept is now needed. The reread also covers all later DA
+    /// heights.
     ///
-    /// Where the next block came before its time, its time is waited for; but not while halves of blocks
-    /// that are in the chain lie further on: those would not become final meanwhile (hazard H22).
-    fn look_back(&mut self) {
+    /// If the next block's timestamp is in the future, the DA read normally stays at that block until its
+    /// time arrives. The exception is when stored blocks still wait for pieces at later DA heights. Stopping
+    /// there would keep those blocks from becoming final (hazard H22).
+    fn schedule_reread(&mut self) {
         let (tip, now) = (self.floor(), self.world.wall());
         let reader = self.store.reader();
         let included = reader.da_progress().included.max(reader.initial_height().previous());
         let nothing_above = self.is_headers_only() || included >= tip;
         let early = self.candidates.reread_early(tip, nothing_above, now.plus(MAX_DRIFT));
         let wanted = self.candidates.reread(tip).into_iter().chain(early).chain(self.inclusion.reread());
-        // Hints show what lies ahead: that is read when its turn comes, and nothing before it is passed over.
+        // Hints can deliver pieces from DA heights that the sequential read has not reached. Never jump
+        // forward to such a height, because that would skip the heights before it.
         let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
         self.restart = wanted.filter(behind).chain(self.restart).min();
-        // What was read above is forgotten until it comes again: a crash meanwhile must not pass over it.
+        // Rewind the read position now, so that a crash before the reread does not skip these heights.
         if let (Some(read), Some(from)) = (&mut self.read, self.restart) {
             read.next = read.next.min(from);
         }
     }
 
-    /// DA was read up to here. Who is to read again from further down is told so until it has.
+    /// Records the progress of the DA read. A pending reread stays in effect until the reader has rewound.
     fn has_read(&mut self, read: DaRead) {
         self.restart.take_if(|from| read.next.0 <= from.0.saturating_add(1));
         if self.restart.is_none() {
@@ -615,20 +628,20 @@ impl Following {
         let (reading, others): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.waiting).into_iter().partition(|waiting| waiting.reads);
         for waiting in others {
-            // Who offered may have given up.
-            let _ = waiting.told.send(None);
+            // The sender of the offer may have stopped waiting.
+            let _ = waiting.reply.send(None);
         }
         if !reading.is_empty() {
-            self.look_back();
+            self.schedule_reread();
         }
         for waiting in reading {
-            // Also to those who do not listen any more: nobody can tell.
-            let _ = waiting.told.send(self.restart);
+            // The receiver may be gone or may ignore the reply, so `restart` stays set.
+            let _ = waiting.reply.send(self.restart);
         }
     }
 }
 
-/// A block whose data belong to its header; whether it is the next one is not known yet.
+/// A block whose data matches its header. It has not been checked against the tip yet.
 struct Prepared {
     signed: Arc<SignedHeader>,
     data: Arc<Data>,
@@ -646,17 +659,17 @@ impl Prepared {
     }
 
     fn is_of(&self, ready: &Ready) -> bool {
-        // Data of an empty block are made anew each time.
+        // Compare the data by value, because an empty block's data is rebuilt on every call.
         Arc::ptr_eq(&self.signed, &ready.signed) && self.data == ready.data
     }
 }
 
-/// Why no block enters any more.
+/// The reason why no further block can be stored.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// The next header stands on another block than the tip.
+    /// The parent of the next header is not the tip.
     Parent { second: Arc<SignedHeader>, from: Origin, tip: Tip, reason: String },
-    /// Its state root is not this node's.
+    /// The state root in the next header differs from the engine's root.
     Root { height: Height, own: StateRoot, chain: StateRoot },
     /// The store failed.
     Store(StoreError),
@@ -668,19 +681,21 @@ impl From<StoreError> for Stop {
     }
 }
 
-/// Keeps what speaks against the proposer, and tells of it. Where the store has failed it is opened again
-/// meanwhile, and this tries until the evidence is durable: it may be nowhere else.
-pub(super) async fn keep_for_good(
+/// Stores evidence against the proposer and sends the notification.
+///
+/// Retries until the evidence is durable, because this node may hold the only copy. The syncer reopens a
+/// failed store in the meantime.
+pub(super) async fn persist_evidence(
     keep: impl AsyncFn() -> Result<(), StoreError>,
-    tell: impl FnOnce(),
+    notify: impl FnOnce(),
     pause: Duration,
 ) {
     let mut kept = keep().await;
-    // Told also when it is not kept yet: a person is needed more than ever then.
-    tell();
-    let mut quiet = LogThrottle::default();
+    // Notify even if the write failed, because the operator must still intervene.
+    notify();
+    let mut throttle = LogThrottle::default();
     while let Err(error) = kept {
-        if quiet.says(&error.to_string()) {
+        if throttle.says(&error.to_string()) {
             warn!(%error, "failed to store the evidence of a fork: retrying");
         }
         tokio::time::sleep(pause).await;
@@ -688,30 +703,30 @@ pub(super) async fn keep_for_good(
     }
 }
 
-/// Others hear of so many blocks together during a catch-up: each word wakes another thread.
-const TOLD_TOGETHER: u64 = 32;
-/// So many included blocks are made final together while there are blocks to execute.
-const FINAL_TOGETHER: u64 = 64;
+/// Number of blocks per notification during a catch-up. Each notification wakes another thread.
+const NOTIFY_BATCH: u64 = 32;
+/// Number of included blocks that are finalized together while more blocks wait for execution.
+const FINALITY_BATCH: u64 = 64;
 
 impl Syncer {
-    /// This syncer follows a chain from outside.
+    /// Configures the syncer to follow the chain through DA and peers instead of Raft.
     #[must_use]
     pub fn following(mut self, following: Following) -> Self {
         self.follow = Some(following);
-        // What is in the store is all there is.
+        // There is no Raft log to apply, so the stored tip is already up to date.
         self.tip_is_known = true;
         self
     }
 
-    /// Lets the next block into the store when the engine stands at the tip. `false`: that went
-    /// wrong, and nothing more is to be done now.
+    /// Stores the next block if the engine has executed the tip. Returns `false` after a failure, in which
+    /// case the caller must not start a step.
     pub(super) fn enter_next(&mut self, ctx: &mut Context<Self>) -> bool {
         let Some((at, root)) = self.position.clone().filter(|_| self.follow.is_some()) else { return true };
         let included = self.reader.da_progress().included.min(at);
         let (tip, final_height) = (self.reader.tip().height, self.final_height);
         let Some(follow) = &mut self.follow else { return true };
-        let finality_is_due = included.0.saturating_sub(final_height.0) >= FINAL_TOGETHER;
-        if at < tip || finality_is_due || self.look || follow.reopening {
+        let finality_is_due = included.0.saturating_sub(final_height.0) >= FINALITY_BATCH;
+        if at < tip || finality_is_due || self.recheck || follow.reopening {
             return !follow.reopening;
         }
         if follow.check.as_ref().is_some_and(forced::Check::is_halted) {
@@ -720,8 +735,8 @@ impl Syncer {
         loop {
             match follow.enter(&root) {
                 Ok(Some(tip)) => {
-                    follow.entered(tip, follow.tells_of(tip.height));
-                    // The block of a snapshot is in the engine's state already.
+                    follow.entered(tip, follow.should_notify(tip.height));
+                    // Continue after a snapshot's base block, because the engine's state already covers it.
                     if tip.height > at {
                         return true;
                     }
@@ -735,7 +750,7 @@ impl Syncer {
         }
     }
 
-    /// Nothing enters any more, until whatever it is was mended.
+    /// Handles a failure that blocks the sync until its cause is fixed.
     fn end_entering(&mut self, stop: Stop, ctx: &mut Context<Self>) {
         match stop {
             Stop::Root { height, own, chain } => {
@@ -751,7 +766,7 @@ impl Syncer {
         }
     }
 
-    /// Opens the store again, and goes on from what survived.
+    /// Reopens the store and resumes from the state that survived.
     pub(super) fn begin_reopen(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         if std::mem::replace(&mut follow.reopening, true) {
@@ -780,8 +795,9 @@ impl Syncer {
         }));
     }
 
-    /// Something may have become possible: blocks, room, progress to write.
-    pub(super) fn go_on(&mut self, ctx: &mut Context<Self>) {
+    /// Starts any work that has become possible: the next step, a forced inclusion check, or replies to
+    /// delayed offers.
+    pub(super) fn resume(&mut self, ctx: &mut Context<Self>) {
         if !self.in_trouble {
             self.begin_step(ctx);
         }
@@ -789,17 +805,17 @@ impl Syncer {
         self.make_room();
     }
 
-    /// The engine is busy: meanwhile the next block is looked at.
+    /// Checks the next block while the engine is busy.
     pub(super) fn begin_preparing(&mut self, ctx: &mut Context<Self>) {
         if self.follow.is_none() {
             return;
         }
-        // Behind the question to the engine, which is on its way by then.
-        let asked = std::future::ready(()).into_actor(self);
-        ctx.spawn(asked.map(|(), this, _| this.follow.as_mut().map_or((), Following::prepare)));
+        // Spawn this work so that it runs after the engine call has been sent.
+        let deferred = std::future::ready(()).into_actor(self);
+        ctx.spawn(deferred.map(|(), this, _| this.follow.as_mut().map_or((), Following::prepare)));
     }
 
-    /// Lets offers go on when there is room, or nothing to do that would make room.
+    /// Replies to delayed offers if the buffer has room, or if no running step would free any.
     pub(super) fn make_room(&mut self) {
         let busy = self.busy && !self.in_trouble;
         let Some(follow) = &mut self.follow else { return };
@@ -808,29 +824,30 @@ impl Syncer {
         }
     }
 
-    /// Once a second: progress is shown, and written where no block carries it.
-    pub(super) fn tend(&mut self, ctx: &mut Context<Self>) {
+    /// Reports progress, and stores any progress that was not written together with a block. Runs once per
+    /// second.
+    pub(super) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
-        follow.look_at_catch_up(Glance::Now);
+        follow.update_catch_up(Glance::Now);
         let proven = std::mem::take(&mut follow.links_proven).then(|| follow.writer());
-        if follow.tell_the_rest() {
-            self.tell_the_rest();
+        if follow.flush_notifications() {
+            self.flush_notifications();
         }
         if let Some(writer) = proven {
-            let noted = async move { writer.prove_links().await };
-            ctx.spawn(noted.into_actor(self).map(|noted, _, _| {
-                if let Err(error) = noted {
-                    // Found again with the next data on DA.
+            let recorded = async move { writer.prove_links().await };
+            ctx.spawn(recorded.into_actor(self).map(|recorded, _, _| {
+                if let Err(error) = recorded {
+                    // The next data on DA confirms the links again, which repeats this write.
                     warn!(%error, "failed to record that the blocks since the last snapshot are verified");
                 }
             }));
         }
         self.write_progress(ctx);
-        self.go_on(ctx);
+        self.resume(ctx);
     }
 
     pub(super) fn write_progress(&mut self, ctx: &mut Context<Self>) {
-        // Who was told to end writes nothing more: the store may belong to a cluster already.
+        // Write nothing after shutdown, because the store may already belong to a cluster.
         if self.closing.is_some() {
             return;
         }
@@ -856,19 +873,20 @@ impl Handler<Offer> for Syncer {
             follow.has_read(read);
         }
         if let Some(follow) = &mut self.follow {
-            // Before anything of it gets in: it may all be in before the next look.
-            follow.look_at_catch_up(Glance::Meanwhile);
+            // Update the catch-up state before storing anything. The whole offer may be stored before the
+            // next periodic update.
+            follow.update_catch_up(Glance::Meanwhile);
         }
         self.write_progress(ctx);
-        let (room, told) = oneshot::channel();
+        let (reply, released) = oneshot::channel();
         let highest = self.follow.as_ref().map_or(Height(0), |follow| follow.highest);
         if let Some(follow) = &mut self.follow {
-            follow.waiting.push(Waiting { reads, told: room });
+            follow.waiting.push(DelayedOffer { reads, reply });
         }
-        self.go_on(ctx);
+        self.resume(ctx);
         Box::pin(async move {
-            // The end of the syncer is no reason to read again.
-            let reread = told.await.unwrap_or_default();
+            // If the syncer has stopped, do not request a reread.
+            let reread = released.await.unwrap_or_default();
             Taken { judged, reread, highest }
         })
     }

@@ -1,10 +1,11 @@
-//! Whether the proposer has left out what was forced through DA, by ev-node's rule (wire section 4.6).
+//! Verifies that the proposer includes the transactions forced through DA, using ev-node's rule.
 //!
-//! A block that lies on DA beyond the grace of an epoch must have everything that was forced in that
-//! epoch in the chain up to itself. Blocks are judged in the order of the chain when they are found on
-//! DA, wherever they came from first, and become final after that. What is needed is looked up: in
-//! the store which blocks are where on DA, and on DA what was forced. Nothing is kept in memory, so a
-//! restart loses nothing.
+//! DA heights are grouped into epochs, and each epoch is followed by a grace period. If a block is posted to
+//! DA after that grace period, the chain up to that block must contain every transaction forced in the epoch.
+//!
+//! Blocks are checked in chain order once they are found on DA, even if they first came from a peer. A block
+//! becomes final only after this check. The check reads each block's DA height from the store and the forced
+//! transactions from DA, so a restart loses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,89 +21,92 @@ use futures::StreamExt;
 use tracing::{debug, error, info, warn};
 
 use super::Syncer;
-use super::follow::keep_for_good;
+use super::follow::persist_evidence;
 use super::inclusion::Inclusion;
 use crate::log_throttle::LogThrottle;
 
-/// How forced inclusion is checked.
+/// Settings for the forced inclusion check.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
-    /// Where forced transactions are.
+    /// The DA namespace of forced transactions.
     pub namespace: Namespace,
-    /// Larger ones the sequencer passes over.
+    /// Maximum size of a forced transaction. The sequencer skips larger ones.
     pub max_tx_bytes: usize,
-    /// How long an answer may take.
+    /// Timeout for each request.
     pub reply_within: Duration,
 }
 
-/// Who is asked, and who is told.
+/// Recipients of the check's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Reads blobs.
+    /// Reads blobs from DA.
     pub get: Recipient<GetBlobs>,
-    /// Says which transactions no block may hold: nobody is to blame for those.
+    /// Identifies invalid transactions, which the proposer is allowed to omit.
     pub filter: Recipient<FilterTxs>,
-    /// Hears what was left out.
+    /// Notified when the proposer has omitted forced transactions.
     pub left_out: Recipient<ForcedLeftOut>,
 }
 
-/// ev-node's largest blob. What comes behind so many bytes of an epoch is not judged, as in ev-node.
-const MOST_BYTES: usize = 5 << 20;
-/// A DA block with more bytes of transactions than this is full: 0.8 of the largest blob.
+/// ev-node's maximum blob size. As in ev-node, an epoch's transactions beyond this total size are not
+/// checked.
+const MAX_BLOB_BYTES: usize = 5 << 20;
+/// Transaction bytes above which a DA block counts as full: 80% of the maximum blob size.
 const FULL: u64 = 4_194_304;
-/// Epochs of grace at the most.
-const MOST_GRACE: u64 = 4;
-/// DA heights that are read at the same time.
+/// Maximum grace period, in epochs.
+const MAX_GRACE_EPOCHS: u64 = 4;
+/// Number of DA heights read concurrently.
 const IN_FLIGHT: usize = 16;
-/// Blocks are on DA in about their order: below so many that are further down nothing is looked for.
+/// Number of consecutive blocks posted before the epoch that end the backward search. Blocks are only roughly
+/// in order on DA, so the search cannot stop at the first one.
 const OUT_OF_ORDER: u32 = 256;
-/// The thread is for others too.
-const TURN: u32 = 64;
+/// Number of blocks scanned before yielding to other tasks on the thread.
+const YIELD_INTERVAL: u32 = 64;
 
-/// Epochs of grace, given how many bytes of transactions each DA block of the epoch holds.
+/// Returns the grace period in epochs, given the transaction bytes posted over the epoch's DA heights.
 fn grace(bytes: u64, heights: u64) -> u64 {
     let average = bytes / heights.max(1);
     let extra = average.saturating_sub(FULL) / FULL;
-    (1 + extra).min(MOST_GRACE)
+    (1 + extra).min(MAX_GRACE_EPOCHS)
 }
 
-/// A block that may be final once this epoch is judged.
+/// A block that cannot become final until `epoch` has been checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Wanted {
+struct PendingCheck {
     epoch: Epoch,
     height: Height,
     da: DaHeight,
 }
 
-/// Which blocks have been judged, and which epochs.
+/// Tracks the blocks and epochs that have been checked.
 #[derive(Debug)]
 struct Progress {
     epochs: Epochs,
-    /// The last DA height of the epochs that were judged; `None` before the first.
+    /// Last DA height of the newest checked epoch. `None` if no epoch has been checked.
     judged: Option<DaHeight>,
-    /// An epoch that ends here has grace up to there.
+    /// An extended grace period: the last DA height of the epoch, and the last DA height of its grace period.
     extended: Option<(DaHeight, DaHeight)>,
-    /// Blocks up to here may be final.
+    /// The highest block that may become final.
     admitted: Height,
-    /// Where those are on DA that are not recorded yet.
+    /// DA heights of the admitted blocks that are not yet recorded as included.
     recent: BTreeMap<Height, DaHeight>,
-    wanted: Option<Wanted>,
+    wanted: Option<PendingCheck>,
 }
 
 impl Progress {
-    /// What was final may be; its epochs have been judged but for those that may have had the longest
-    /// grace.
+    /// Resumes after the last included block, which is at DA height `at`. Earlier epochs count as checked,
+    /// except those that could still be within the maximum grace period.
     fn new(epochs: Epochs, included: Height, at: Option<DaHeight>) -> Self {
-        let longest = epochs.size().saturating_mul(MOST_GRACE);
+        let longest = epochs.size().saturating_mul(MAX_GRACE_EPOCHS);
         let judged = at.and_then(|at| at.0.checked_sub(longest)).and_then(|over| {
             let epoch = epochs.at(DaHeight(over));
-            // The epoch of that height is not over; the one before is, where there is one.
+            // The epoch containing this height may still be in its grace period. Use the previous epoch, if
+            // there is one.
             (epoch.number > 1).then(|| DaHeight(epoch.start.0 - 1))
         });
         Self { epochs, judged, extended: None, admitted: included, recent: BTreeMap::new(), wanted: None }
     }
 
-    /// The epoch that must be judged before a block at this DA height may be final.
+    /// Returns the epoch that must be checked before a block at this DA height may become final.
     fn due(&self, da: DaHeight) -> Option<Epoch> {
         let epoch = match self.judged {
             None => self.epochs.first(),
@@ -113,7 +117,7 @@ impl Progress {
         (grace < da.0).then_some(epoch)
     }
 
-    /// How far blocks may become final, out of those that could.
+    /// Returns the highest block, at most `up_to`, that may become final.
     fn up_to(&mut self, inclusion: &Inclusion, included: Height, up_to: Height) -> Height {
         self.admitted = self.admitted.max(included);
         self.recent = self.recent.split_off(&included.next());
@@ -123,7 +127,7 @@ impl Progress {
         {
             let height = self.admitted.next();
             if let Some(epoch) = self.due(da) {
-                self.wanted = Some(Wanted { epoch, height, da });
+                self.wanted = Some(PendingCheck { epoch, height, da });
                 break;
             }
             self.recent.insert(height, da);
@@ -133,7 +137,7 @@ impl Progress {
     }
 }
 
-/// Judges a chain.
+/// State of the forced inclusion check.
 #[derive(Debug)]
 pub(super) struct Check {
     config: Config,
@@ -141,39 +145,39 @@ pub(super) struct Check {
     progress: Progress,
     left_out: bool,
     busy: bool,
-    quiet: LogThrottle,
+    throttle: LogThrottle,
 }
 
 impl Check {
     pub(super) fn new(config: Config, links: Links, reader: &Reader) -> Result<Self, StoreError> {
         let progress = Self::progress(reader)?;
         let left_out = reader.held_by().is_some();
-        Ok(Self { config, links, progress, left_out, busy: false, quiet: LogThrottle::default() })
+        Ok(Self { config, links, progress, left_out, busy: false, throttle: LogThrottle::default() })
     }
 
     fn progress(reader: &Reader) -> Result<Progress, StoreError> {
         let included = reader.da_progress().included;
         let at = reader.da_heights(included)?.map(|(header, data)| header.max(data));
         let mut progress = Progress::new(Epochs::of(reader.genesis()), included, at);
-        // The node was let go on past what was found in this epoch.
+        // The operator allowed the node to continue past a violation in this epoch, so do not check it again.
         if let Some(passed) = reader.left_out().filter(|_| reader.held_by().is_none()) {
             progress.judged = progress.judged.max(Some(passed.to));
         }
         Ok(progress)
     }
 
-    /// What was not recorded is found again.
+    /// Resets the progress to the state recorded in the store.
     pub(super) fn start_over(&mut self, reader: &Reader) -> Result<(), StoreError> {
         self.progress = Self::progress(reader)?;
         Ok(())
     }
 
-    /// No further block is taken.
+    /// Returns whether a violation has stopped the node from accepting blocks.
     pub(super) const fn is_halted(&self) -> bool {
         self.left_out
     }
 
-    /// How far blocks may become final.
+    /// Returns the highest block, at most `up_to`, that may become final.
     pub(super) fn up_to(&mut self, inclusion: &Inclusion, included: Height, up_to: Height) -> Height {
         match self.left_out {
             true => up_to.min(included),
@@ -182,17 +186,17 @@ impl Check {
     }
 }
 
-/// What was found about an epoch.
+/// The result of checking an epoch.
 enum Judgement {
-    /// Everything is in the chain.
-    Kept,
-    /// Something is not, and may still come, up to this DA height.
+    /// All forced transactions are in the chain.
+    Complete,
+    /// Some transactions are missing, but the grace period lasts until this DA height.
     Later(DaHeight),
-    /// It is too late for these.
+    /// These transactions are missing after the end of the grace period.
     LeftOut(Vec<Hash>),
 }
 
-/// Why nothing was found.
+/// The reason why an epoch could not be checked.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply: {0}")]
@@ -207,27 +211,27 @@ enum Error {
     NoBlock(Height),
 }
 
-/// The questions about one epoch, so that the actor is untouched while they are asked.
-struct Judging {
+/// A task that checks one epoch. Owns copies of its inputs so that the future does not borrow the actor.
+struct EpochCheck {
     config: Config,
     links: Links,
     reader: Reader,
     epochs: Epochs,
-    wanted: Wanted,
+    wanted: PendingCheck,
     recent: BTreeMap<Height, DaHeight>,
 }
 
-impl Judging {
+impl EpochCheck {
     async fn judge(self) -> Result<Judgement, Error> {
         let mut missing = self.forced().await?;
         if missing.is_empty() {
-            return Ok(Judgement::Kept);
+            return Ok(Judgement::Complete);
         }
-        let bytes = self.look_for(&mut missing).await?;
+        let bytes = self.scan_chain(&mut missing).await?;
         if missing.is_empty() {
-            return Ok(Judgement::Kept);
+            return Ok(Judgement::Complete);
         }
-        let Wanted { epoch, da, .. } = self.wanted;
+        let PendingCheck { epoch, da, .. } = self.wanted;
         let size = self.epochs.size().max(1);
         let until = epoch.end.0.saturating_add(grace(bytes, size).saturating_mul(size));
         Ok(match until >= da.0 {
@@ -236,21 +240,21 @@ impl Judging {
         })
     }
 
-    /// What the epoch's transactions are that a block may hold.
+    /// Returns the hashes of the valid transactions forced in the epoch.
     async fn forced(&self) -> Result<BTreeSet<Hash>, Error> {
         let Epoch { start, end, .. } = self.wanted.epoch;
-        let ask = |height| {
+        let fetch = |height| {
             let get = GetBlobs { height: DaHeight(height), namespaces: vec![self.config.namespace] };
             self.links.get.send(get).timeout(self.config.reply_within)
         };
-        let mut answers = futures::stream::iter(start.0.max(1)..=end.0).map(ask).buffered(IN_FLIGHT);
+        let mut answers = futures::stream::iter(start.0.max(1)..=end.0).map(fetch).buffered(IN_FLIGHT);
         let (mut txs, mut bytes) = (vec![], 0);
         while let Some(answer) = answers.next().await {
             let own = answer??.into_iter().filter(|blob| blob.namespace == self.config.namespace);
-            let most = self.config.max_tx_bytes.min(MOST_BYTES);
+            let most = self.config.max_tx_bytes.min(MAX_BLOB_BYTES);
             for blob in own.filter(|blob| !blob.data.is_empty() && blob.data.len() <= most) {
                 bytes += blob.data.len();
-                if bytes <= MOST_BYTES {
+                if bytes <= MAX_BLOB_BYTES {
                     txs.push(Tx(blob.data));
                 }
             }
@@ -258,16 +262,16 @@ impl Judging {
         if txs.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let filter = FilterTxs { forced: txs.len(), txs: txs.clone(), max_bytes: MOST_BYTES };
+        let filter = FilterTxs { forced: txs.len(), txs: txs.clone(), max_bytes: MAX_BLOB_BYTES };
         let statuses = self.links.filter.send(filter).timeout(self.config.reply_within).await??;
         let valid = txs.iter().zip(statuses).filter(|(_, status)| *status == FilterStatus::Ok);
         Ok(valid.map(|(tx, _)| tx.hash()).collect())
     }
 
-    /// Strikes out what is in blocks up to the wanted one, downwards to where the epoch began. Returns
-    /// the bytes of transactions of the blocks that are on DA in the epoch.
-    async fn look_for(&self, missing: &mut BTreeSet<Hash>) -> Result<u64, Error> {
-        let Wanted { epoch, height: from, da } = self.wanted;
+    /// Removes from `missing` the transactions found in the chain, scanning backwards from the waiting block
+    /// to the start of the epoch. Returns the transaction bytes of the blocks posted to DA during the epoch.
+    async fn scan_chain(&self, missing: &mut BTreeSet<Hash>) -> Result<u64, Error> {
+        let PendingCheck { epoch, height: from, da } = self.wanted;
         let (mut height, mut below, mut bytes, mut turn) = (from, 0, 0_u64, 0);
         while height >= self.reader.initial_height() && below < OUT_OF_ORDER && !missing.is_empty() {
             let at = match self.recent.get(&height) {
@@ -289,7 +293,7 @@ impl Judging {
             }
             height = height.previous();
             turn += 1;
-            if turn % TURN == 0 {
+            if turn % YIELD_INTERVAL == 0 {
                 tokio::task::yield_now().await;
             }
         }
@@ -298,12 +302,12 @@ impl Judging {
 }
 
 impl Syncer {
-    /// Judges the epoch that keeps blocks from becoming final, one at a time.
+    /// Starts to check the epoch that holds up finality, unless a check is already running.
     pub(super) fn begin_judging(&mut self, ctx: &mut Context<Self>) {
         let Some(check) = self.follow.as_mut().and_then(|follow| follow.check.as_mut()) else { return };
         let Some(wanted) = check.progress.wanted.filter(|_| !check.busy && !check.left_out) else { return };
         check.busy = true;
-        let judging = Judging {
+        let judging = EpochCheck {
             config: check.config,
             links: check.links.clone(),
             reader: self.reader.clone(),
@@ -315,22 +319,22 @@ impl Syncer {
         ctx.spawn(judged.map(move |judged, this, ctx| this.end_judging(wanted, judged, ctx)));
     }
 
-    fn end_judging(&mut self, wanted: Wanted, judged: Result<Judgement, Error>, ctx: &mut Context<Self>) {
+    fn end_judging(&mut self, wanted: PendingCheck, judged: Result<Judgement, Error>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let Some(check) = &mut follow.check else { return };
         check.busy = false;
-        let Wanted { epoch, .. } = wanted;
+        let PendingCheck { epoch, .. } = wanted;
         if check.progress.wanted.is_none_or(|now| now.epoch != epoch) {
             return self.judge_on(ctx);
         }
         match judged {
-            Ok(Judgement::Kept) => {
+            Ok(Judgement::Complete) => {
                 debug!(
                     from = epoch.start.0,
                     to = epoch.end.0,
                     "all forced transactions of this epoch are in the chain"
                 );
-                check.quiet.is_over();
+                check.throttle.is_over();
                 check.progress.judged = Some(epoch.end);
             }
             Ok(Judgement::Later(until)) => {
@@ -345,7 +349,7 @@ impl Syncer {
                 return self.end_left_out(wanted, missing, ctx);
             }
             Err(error) => {
-                match check.quiet.says(&error.to_string()) {
+                match check.throttle.says(&error.to_string()) {
                     true => {
                         warn!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion: retrying")
                     }
@@ -362,11 +366,12 @@ impl Syncer {
 
     fn judge_on(&mut self, ctx: &mut Context<Self>) {
         self.write_progress(ctx);
-        self.go_on(ctx);
+        self.resume(ctx);
     }
 
-    /// The proposer censors: nothing more of it is taken, and a person hears why.
-    fn end_left_out(&mut self, wanted: Wanted, missing: Vec<Hash>, ctx: &mut Context<Self>) {
+    /// Handles censorship by the proposer: stops accepting blocks, stores the evidence and alerts the
+    /// operator.
+    fn end_left_out(&mut self, wanted: PendingCheck, missing: Vec<Hash>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let (writer, found, pause) = (follow.writer(), follow.wall(), follow.reopen_after());
         follow.count_left_out(missing.len() as u64);
@@ -383,14 +388,14 @@ impl Syncer {
         };
         let reason = said(&left_out);
         error!(%reason, "forced inclusion violated");
-        let told = check.links.left_out.clone();
+        let recipient = check.links.left_out.clone();
         let keep = async move || writer.keep_left_out(left_out.clone()).await;
-        let tell = move || told.do_send(ForcedLeftOut { reason });
-        ctx.spawn(keep_for_good(keep, tell, pause).into_actor(self));
+        let notify = move || recipient.do_send(ForcedLeftOut { reason });
+        ctx.spawn(persist_evidence(keep, notify, pause).into_actor(self));
     }
 }
 
-/// What is said about it.
+/// Returns the operator-facing description of a violation, including the recommended action.
 #[must_use]
 pub fn said(left_out: &LeftOut) -> String {
     let LeftOut { from, to, height, da_height, count, txs, found: Timestamp(_) } = left_out;

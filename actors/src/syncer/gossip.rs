@@ -1,4 +1,4 @@
-//! What peers gossip: judged at once, forwarded only when it is new and right.
+//! Validation of gossiped headers and data. An item is forwarded only if it is new and valid.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl Handler<Gossiped> for Syncer {
     fn handle(&mut self, message: Gossiped, ctx: &mut Context<Self>) -> Self::Result {
         let Gossiped { publisher, item, .. } = message;
         if self.follow.is_none() {
-            // A member of a cluster takes blocks from its log only.
+            // A cluster member takes blocks only from its Raft log.
             return MessageResult(Verdict::Ignore);
         }
         let (piece, hint) = match item {
@@ -26,10 +26,11 @@ impl Handler<Gossiped> for Syncer {
         };
         let judged = self.judge(vec![Candidate { piece, origin: Origin::Peer(publisher.0) }], ctx).pop();
         let verdict = match judged {
-            // Others must see a fork too; the first header of it has been forwarded already.
+            // Forward a conflicting header too, so that other nodes detect the fork. The first header has
+            // already been forwarded.
             Some(Judged::New | Judged::Fork) => Verdict::Accept,
             Some(Judged::Invalid(_)) => Verdict::Reject,
-            // Data that anybody may have made up are not spread.
+            // Do not forward data without a matching header, because any peer could have forged it.
             Some(Judged::Unproven | Judged::Known | Judged::Ignored) | None => Verdict::Ignore,
         };
         if verdict == Verdict::Accept
@@ -38,7 +39,7 @@ impl Handler<Gossiped> for Syncer {
         {
             hints.do_send(DaHint(hint));
         }
-        self.go_on(ctx);
+        self.resume(ctx);
         MessageResult(verdict)
     }
 }

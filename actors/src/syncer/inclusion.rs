@@ -1,40 +1,43 @@
-//! Which blocks of the chain are on DA: a height is included once its header was seen there and,
-//! if it has transactions, its data.
+//! Tracks the DA inclusion of stored blocks. A block is included once its header has been seen on DA, along
+//! with its data if it has transactions.
 //!
-//! Blocks that came from peers are seen on DA later and in any order; inclusion is recorded in
-//! the order of heights. It stops below a fork: what may be taken back is never final.
+//! Blocks received from peers appear on DA later and in any order, but inclusion is recorded in height order.
+//! Recording stops below a fork, because a block that may be reverted must never become final.
 
 use std::collections::BTreeMap;
 
 use baton_messages::command::{Command, DaProgress, Lane, Submitted};
 use baton_messages::types::{DaHeight, Height};
 
-/// Where the halves of a block are.
+/// The DA heights of a block's header and data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct SeenAt {
     header: Option<DaHeight>,
     data: Option<DaHeight>,
-    /// It has no transactions, so there are no data to wait for.
+    /// Whether the block has no transactions, and therefore no data on DA.
     empty: bool,
 }
 
-/// Blocks in the chain that were seen on DA and are not recorded as included.
+/// Stored blocks that were seen on DA but are not yet recorded as included.
 #[derive(Debug)]
 pub struct Inclusion {
     most: usize,
     seen: BTreeMap<Height, SeenAt>,
-    /// The lowest place on DA of what had no room.
+    /// The lowest DA height of any header or data that was not tracked because the limit was reached.
     refused: Option<DaHeight>,
 }
 
 impl Inclusion {
-    /// Remembers at most so many heights.
+    /// Creates a tracker for at most `most` blocks.
     #[must_use]
     pub const fn new(most: usize) -> Self {
         Self { most, seen: BTreeMap::new(), refused: None }
     }
 
-    /// Half of a block was seen. `false`: there is no room to remember it, and [`Self::reread`] says so when there is.
+    /// Records that a block's header or data was seen on DA.
+    ///
+    /// Returns `false` if the tracker is full. [`Self::reread`] returns the skipped DA height once there is
+    /// room again.
     pub fn saw(&mut self, lane: Lane, height: Height, at: DaHeight, empty: bool) -> bool {
         if self.seen.len() >= self.most && !self.seen.contains_key(&height) {
             self.refused = Some(self.refused.map_or(at, |refused| refused.min(at)));
@@ -46,12 +49,12 @@ impl Inclusion {
             Lane::Header => &mut places.header,
             Lane::Data => &mut places.data,
         };
-        // The first place counts: a copy further on changes nothing.
+        // Keep the lowest DA height and ignore later duplicates.
         *place = Some(place.map_or(at, |known| known.min(at)));
         true
     }
 
-    /// What can be recorded now, in order, at most up to a height.
+    /// Removes consecutive included blocks, at most up to `up_to`, and returns the commands that record them.
     pub fn take(&mut self, progress: &DaProgress, up_to: Height) -> Vec<Command> {
         let mut commands = vec![];
         let (mut headers, mut data, mut included) = (progress.headers, progress.data, progress.included);
@@ -81,7 +84,7 @@ impl Inclusion {
         commands
     }
 
-    /// Where on DA a block is whole; `None` while half of it was not seen.
+    /// Returns the DA height at which a block is complete, or `None` if its header or data has not been seen.
     #[must_use]
     pub fn place(&self, height: Height) -> Option<DaHeight> {
         let places = self.seen.get(&height)?;
@@ -89,23 +92,23 @@ impl Inclusion {
         places.data.or_else(|| places.empty.then_some(header)).map(|data| data.max(header))
     }
 
-    /// The lowest place on DA of which something is not recorded.
+    /// Returns the lowest DA height of any header or data whose inclusion is not yet recorded.
     #[must_use]
     pub fn lowest_da(&self) -> Option<DaHeight> {
-        // Heights are on DA in about their order: the first few are the lowest.
+        // Blocks are roughly in order on DA, so checking the first entries is enough.
         let places = |places: &SeenAt| places.header.into_iter().chain(places.data);
-        self.seen.values().take(LOOKED_AT).flat_map(places).chain(self.refused).min()
+        self.seen.values().take(SCAN_LIMIT).flat_map(places).chain(self.refused).min()
     }
 
-    /// Where on DA to read again, once there is room for half of what can be remembered.
+    /// Returns the DA height from which to reread skipped blobs, once the tracker is at most half full.
     pub fn reread(&mut self) -> Option<DaHeight> {
         self.refused.take_if(|_| self.seen.len() <= self.most / 2)
     }
 }
 
-/// How many heights are looked at for the lowest place. Further up they would have to be further
-/// down on DA than all of these; then a few copies are read again after a restart, no more.
-const LOOKED_AT: usize = 1024;
+/// Number of blocks that `lowest_da` examines. A later block would change the result only if it was posted to
+/// DA before all of these.
+const SCAN_LIMIT: usize = 1024;
 
 #[cfg(test)]
 mod tests {

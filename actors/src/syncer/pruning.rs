@@ -1,4 +1,4 @@
-//! Which block bodies are removed, where `node.keep_blocks` limits them.
+//! Pruning of old block bodies when `node.keep_blocks` is set.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::command::Lane;
@@ -9,40 +9,41 @@ use tracing::{info, warn};
 
 use super::Syncer;
 
-/// Where pruning works.
+/// Settings and dependencies for pruning.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// So many of the last blocks are kept.
+    /// Number of recent blocks to keep.
     pub keep: u64,
-    /// Removes bodies.
+    /// Removes block bodies from the store.
     pub filler: Filler,
-    /// Queued transactions may be in blocks that were not read yet.
+    /// The transaction queue. Blocks are kept until they have been scanned for queued transactions.
     pub queue: QueueStore,
-    /// Forgets what is only needed to go back, and what it stores of old blocks.
+    /// Prunes the engine's undo data and its records of old blocks.
     pub engine: Option<Recipient<Prune>>,
-    /// New members continue from the newest of these: what is above it stays. `None` where nobody joins.
+    /// The local snapshots. Blocks above the newest snapshot are kept, because new members execute them.
+    /// `None` if no members can join.
     pub snapshots: Option<Snapshots>,
-    /// Nothing is removed before the first one is complete.
+    /// Whether pruning waits for the first complete snapshot.
     pub needs_snapshot: bool,
 }
 
-/// What is known when blocks may be removed.
+/// The heights that limit pruning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Situation {
+struct Watermarks {
     tip: Height,
-    /// The last block that the engine has executed: a replay begins after it.
+    /// The last executed block. A replay starts after it.
     executed: Height,
-    /// Blocks up to here are on DA for good.
+    /// The last block that is safely stored on DA.
     included: Height,
-    /// The newest complete snapshot.
+    /// Height of the newest complete snapshot.
     snapshot: Height,
     pruned: Height,
 }
 
-/// Up to where blocks may go now, if that is worth a write.
-fn prune_to(keep: u64, now: &Situation) -> Option<Height> {
+/// Returns the height up to which blocks can be pruned, or `None` if there are too few to justify a write.
+fn prune_to(keep: u64, now: &Watermarks) -> Option<Height> {
     let old = Height(now.tip.0.checked_sub(keep)?);
-    // The header of each of these is compared with what follows.
+    // Keep the block at each of these heights, because its header is compared with the next block.
     let needed = now.executed.min(now.included).min(now.snapshot).previous();
     let to = old.min(needed);
     let worth = (keep / 16).max(1);
@@ -50,7 +51,7 @@ fn prune_to(keep: u64, now: &Situation) -> Option<Height> {
 }
 
 impl Syncer {
-    /// Removes blocks that are too many. Called when more of them are final.
+    /// Prunes blocks beyond the retention limit. Called when the final height advances.
     pub(super) fn begin_pruning(&mut self, ctx: &mut Context<Self>) {
         let Some(links) = self.links.pruning.clone().filter(|_| !self.pruning) else { return };
         let (progress, tip) = (self.reader.da_progress(), self.reader.tip().height);
@@ -65,11 +66,12 @@ impl Syncer {
             Err(error) => return warn!(%error, "failed to prune blocks"),
         };
         let pruned = self.reader.pruned();
-        // What DA has lost is posted again.
+        // Keep blocks that DA has lost, because they must be posted again.
         let lost = self.reader.da_notes(Lane::Data).lost.into_iter().find(|(_, to)| *to > pruned);
         let included = lost.map_or(progress.included, |(from, _)| progress.included.min(from));
-        let now = Situation { tip, executed, included, snapshot, pruned };
-        // The engine removes a part of them at a time.
+        let now = Watermarks { tip, executed, included, snapshot, pruned };
+        // Call the engine even if the store has nothing new to prune, because the engine prunes
+        // incrementally.
         let to = prune_to(links.keep, &now).unwrap_or(pruned);
         if to == Height(0) {
             return;
@@ -100,7 +102,7 @@ impl Syncer {
 mod tests {
     use super::*;
 
-    const NOW: Situation = Situation {
+    const NOW: Watermarks = Watermarks {
         tip: Height(1_000),
         executed: Height(1_000),
         included: Height(990),
@@ -110,23 +112,23 @@ mod tests {
 
     #[test]
     fn the_last_blocks_stay_and_so_does_whatever_is_still_needed() {
-        let to = |keep, now: Situation| prune_to(keep, &now).map(|height| height.0);
+        let to = |keep, now: Watermarks| prune_to(keep, &now).map(|height| height.0);
         assert_eq!(to(200, NOW), Some(800));
         assert_eq!(to(2_000, NOW), None, "the chain is shorter than that");
-        assert_eq!(to(200, Situation { included: Height(700), ..NOW }), Some(699), "DA may need them again");
-        assert_eq!(to(200, Situation { executed: Height(600), ..NOW }), Some(599), "the engine replays them");
+        assert_eq!(to(200, Watermarks { included: Height(700), ..NOW }), Some(699), "DA may need them again");
+        assert_eq!(to(200, Watermarks { executed: Height(600), ..NOW }), Some(599), "the engine replays them");
         assert_eq!(
-            to(200, Situation { snapshot: Height(500), ..NOW }),
+            to(200, Watermarks { snapshot: Height(500), ..NOW }),
             Some(499),
             "new members execute them"
         );
         assert_eq!(
-            to(200, Situation { snapshot: Height(0), ..NOW }),
+            to(200, Watermarks { snapshot: Height(0), ..NOW }),
             None,
             "without a snapshot nobody could join"
         );
         assert_eq!(
-            to(200, Situation { pruned: Height(795), ..NOW }),
+            to(200, Watermarks { pruned: Height(795), ..NOW }),
             None,
             "a few blocks are not worth a write"
         );

@@ -1,51 +1,53 @@
-//! What a piece must be before it may wait, and a block before it may enter the store.
+//! Validation rules for a piece (a header or block data) before it is buffered, and for a block before it is
+//! stored.
 
 use baton_messages::chain::{Data, Header, SignedHeader, State};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tip};
 use baton_messages::wire::validate::{Invalid, NotNext, Payload};
 
-/// Why a piece is not kept.
+/// The reason why a piece is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wrong {
-    /// It is not even a piece of a block.
+    /// The piece fails basic validation of its format, timestamp or signature.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// It belongs to another chain.
+    /// The piece belongs to another chain.
     #[error("it belongs to chain {0}")]
     Chain(String),
-    /// Somebody else proposes this chain's blocks.
+    /// The header names a different proposer than the genesis does.
     #[error("its proposer is {0}, not the chain's")]
     Proposer(String),
-    /// The chain begins further up.
+    /// The height is below the chain's initial height.
     #[error("height {0} is below the chain's first")]
     Height(Height),
 }
 
 impl Wrong {
-    /// Time may cure it.
+    /// Returns whether the piece may become valid later, because its only fault is a future timestamp.
     #[must_use]
     pub const fn may_pass(&self) -> bool {
         matches!(self, Self::Invalid(Invalid::FromTheFuture { .. }))
     }
 }
 
-/// Checks everything about a header that does not depend on the block before it: chain, proposer,
-/// time, signer and signature. Returns what the signature is over.
+/// Checks the parts of a header that do not depend on its parent: chain, proposer, time, signer and
+/// signature. Returns the kind of payload that was signed.
 ///
 /// # Errors
 ///
-/// The first rule that is broken.
+/// Returns an error for the first check that fails.
 pub fn header(genesis: &Genesis, signed: &SignedHeader, now: Timestamp) -> Result<Payload, Wrong> {
     of_chain(genesis, &signed.header)?;
     Ok(signed.validate(now)?)
 }
 
-/// Checks that a header is of this chain and names its proposer.
+/// Checks that a header belongs to this chain and names the chain's proposer.
 ///
 /// # Errors
 ///
-/// The first rule that is broken.
+/// Returns an error if the chain ID or the proposer differs from the genesis, or if the height is below the
+/// initial height.
 pub fn of_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> {
     if header.chain_id != genesis.chain_id {
         return Err(Wrong::Chain(header.chain_id.clone()));
@@ -59,11 +61,12 @@ pub fn of_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// Checks what can be checked of data without their header. Returns their height.
+/// Checks block data as far as possible without its header. Returns the data's height.
 ///
 /// # Errors
 ///
-/// The first rule that is broken.
+/// Returns an error if the data is invalid, has no metadata, belongs to another chain, or is below the
+/// initial height.
 pub fn data(genesis: &Genesis, data: &Data, now: Timestamp) -> Result<Height, Wrong> {
     data.validate(now)?;
     let metadata = data.metadata.as_ref().ok_or(Invalid::NoMetadata)?;
@@ -76,13 +79,15 @@ pub fn data(genesis: &Genesis, data: &Data, now: Timestamp) -> Result<Height, Wr
     Ok(metadata.height)
 }
 
-/// Checks that a header is the one after the tip, and that its state root is the one that this
-/// node's engine has computed. The first block has no parent to forgive it anything either: it
-/// stands at the initial height, at the time of the genesis, on the engine's first root.
+/// Checks that a header extends the tip and carries the state root computed by this node's engine.
+///
+/// The first block is checked too. It must have the initial height, the genesis time, no parent, and the
+/// engine's initial state root.
 ///
 /// # Errors
 ///
-/// `NotNext`; of it, only `Parent` and `StateRoot` say that something is broken for good.
+/// Returns an error if the header does not extend the tip. Only `NotNext::Parent` and `NotNext::StateRoot`
+/// indicate a permanent failure.
 pub fn next(genesis: &Genesis, tip: &Tip, root: &StateRoot, header: &Header) -> Result<(), NotNext> {
     let mut state = State::before_first(genesis, root);
     if tip.height > Height(0) {
@@ -107,12 +112,12 @@ pub fn next(genesis: &Genesis, tip: &Tip, root: &StateRoot, header: &Header) -> 
     Ok(())
 }
 
-/// As [`next`], without an engine: nothing is said about the state root, which only those who
-/// execute can know.
+/// Like [`next`], but for a node without an engine. The state root is not checked.
 ///
 /// # Errors
 ///
-/// `NotNext`; of it, only `Parent` says that something is broken for good.
+/// Returns an error if the header does not extend the tip. Only `NotNext::Parent` indicates a permanent
+/// failure.
 pub fn next_header(genesis: &Genesis, tip: &Tip, header: &Header) -> Result<(), NotNext> {
     next(genesis, tip, &StateRoot(header.app_hash.clone()), header)
 }

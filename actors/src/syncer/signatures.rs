@@ -1,10 +1,12 @@
-//! Signatures that a snapshot has passed over.
+//! Repair of header signatures that a snapshot skipped.
 //!
-//! A signature comes in the log: in the entry of a block above, or as a record of its own. Who goes
-//! on from a snapshot gets the earlier ones with the blocks it fetches. One that the giving member
-//! had not applied yet comes neither way: DA would wait for it on this member for ever (P7), and nobody
-//! who follows peers would get past its block (L1). It is asked of the other members; where the disks that
-//! had it are lost, the key signs the header again.
+//! A signature is replicated through the Raft log, either in the entry of a later block or as a separate
+//! record. A member that resumes from a snapshot receives earlier signatures with the blocks that it
+//! backfills. If the serving member had not applied a signature yet, that signature arrives by neither route.
+//!
+//! Without the signature, this member could never post the block to DA (P7), and its peers could not sync
+//! past the block (L1). The syncer therefore requests the signature from other members. If no member has it,
+//! the signer signs the header again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,11 +25,12 @@ use tracing::{debug, info};
 use super::Syncer;
 use super::backfill::Source;
 
-/// A signature this far above says that one was passed over.
+/// Number of blocks above an unsigned block that are searched for a later signature.
 const DEPTH: u64 = 64;
 
-/// A height for which DA waits although its signature is in the log: signatures are recorded in
-/// order, and one above it is here.
+/// Returns a block whose skipped signature holds up DA submission.
+///
+/// Signatures are recorded in order, so a signature on a later block proves that this one was skipped.
 pub(super) fn passed_over(reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
     let (done, initial, tip) = (reader.da_progress(), reader.initial_height(), reader.tip().height);
     for done in [done.headers, done.data] {
@@ -46,8 +49,8 @@ pub(super) fn passed_over(reader: &Reader) -> Result<Option<(Height, Hash)>, Sto
     Ok(None)
 }
 
-/// Whether it is the signature of the chain's signer over a header. A witness knows the signer's
-/// address only, and cannot tell.
+/// Returns whether `signature` is the chain signer's signature of `header`. A witness knows only the signer's
+/// address and cannot verify signatures, so it accepts any signature.
 pub(super) fn fits(source: &Source, header: &Header, signature: &Bytes) -> bool {
     if source.signer.pub_key.is_empty() {
         return true;
@@ -57,19 +60,19 @@ pub(super) fn fits(source: &Source, header: &Header, signature: &Bytes) -> bool 
     signed.verify_signature().is_ok()
 }
 
-/// Heights that are looked at in one go.
-const LOOK: u64 = 512;
+/// Maximum number of heights per scan.
+const SCAN_BATCH: u64 = 512;
 
-/// So many members are asked for one.
+/// Maximum number of members queried for one signature.
 const MEMBERS: u32 = 3;
 
-/// Most signatures that are asked for again.
-const MOST_LEFT: usize = 64;
+/// Maximum number of signatures waiting for a retry.
+const MAX_RETRIES_PENDING: usize = 64;
 
-/// The longest pause is the first one doubled so often.
-const DOUBLED: u32 = 7;
+/// Maximum number of times that the retry delay doubles.
+const MAX_DOUBLINGS: u32 = 7;
 
-/// Why a signature is still missing.
+/// The reason why a signature could not be obtained.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply: {0}")]
@@ -88,58 +91,58 @@ enum Error {
     Store(#[from] StoreError),
 }
 
-/// A signature that was asked for in vain.
+/// A missing signature that waits for a retry.
 #[derive(Clone, Copy, Debug)]
-struct Left {
+struct Retry {
     height: Height,
     hash: Hash,
     tries: u32,
     due: Instant,
 }
 
-/// The search for signatures that are missing below what DA holds: first in what is new there, then
-/// downwards.
+/// The search for missing signatures among the headers already posted to DA. It scans newly posted heights
+/// first, then older heights in descending order.
 #[derive(Debug, Default)]
-pub(super) struct Mending {
+pub(super) struct SignatureRepair {
     busy: bool,
-    /// The first and the last height that were looked at; `None` before the first look.
+    /// The inclusive range of scanned heights. `None` before the first scan.
     seen: Option<(Height, Height)>,
-    /// What is asked for again, each after longer and longer pauses.
-    left: Vec<Left>,
+    /// Signatures waiting for a retry, each with exponential backoff.
+    retries: Vec<Retry>,
 }
 
-impl Mending {
-    /// Blocks came, each with the signature that its giver had.
+impl SignatureRepair {
+    /// Restarts the search, because newly backfilled blocks may lack signatures.
     pub(super) fn begin_again(&mut self) {
         self.seen = None;
-        self.left.clear();
+        self.retries.clear();
     }
 
-    /// The next missing one, and how often it was asked for.
+    /// Returns the next block without a signature, and the number of earlier attempts for it.
     fn next(&mut self, reader: &Reader) -> Result<Option<(Height, Hash, u32)>, StoreError> {
         if let Some((height, hash)) = passed_over(reader)?
-            && self.left.iter().all(|left| left.height != height)
+            && self.retries.iter().all(|retry| retry.height != height)
         {
             return Ok(Some((height, hash, 0)));
         }
         let now = Instant::now();
-        if let Some(due) = self.left.iter().position(|left| left.due <= now) {
-            let Left { height, hash, tries, .. } = self.left.swap_remove(due);
+        if let Some(due) = self.retries.iter().position(|retry| retry.due <= now) {
+            let Retry { height, hash, tries, .. } = self.retries.swap_remove(due);
             return Ok(Some((height, hash, tries)));
         }
-        if self.left.len() >= MOST_LEFT {
+        if self.retries.len() >= MAX_RETRIES_PENDING {
             return Ok(None);
         }
         let found =
-            self.look(reader)?.filter(|(height, _)| self.left.iter().all(|left| left.height != *height));
+            self.scan(reader)?.filter(|(height, _)| self.retries.iter().all(|retry| retry.height != *height));
         Ok(found.map(|(height, hash)| (height, hash, 0)))
     }
 
-    /// The next missing one among those that are looked at in one go.
-    fn look(&mut self, reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
+    /// Scans the next batch of heights and returns the first block without a signature.
+    fn scan(&mut self, reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
         let (initial, on_da) = (reader.initial_height(), reader.da_progress().headers);
         let (mut first, mut last) = self.seen.unwrap_or((on_da.next(), on_da));
-        for _ in 0..LOOK {
+        for _ in 0..SCAN_BATCH {
             let height = if last < on_da {
                 last = last.next();
                 last
@@ -160,8 +163,8 @@ impl Mending {
     }
 }
 
-/// What is asked for, and of whom.
-struct Wanted {
+/// A task that obtains and stores one missing signature.
+struct RepairTask {
     source: Source,
     reader: Reader,
     height: Height,
@@ -169,9 +172,9 @@ struct Wanted {
     within: Duration,
 }
 
-impl Wanted {
+impl RepairTask {
     async fn get(self) -> Result<(), Error> {
-        let signature = match self.ask_members().await {
+        let signature = match self.fetch_from_members().await {
             Ok(signature) => signature,
             Err(error) => {
                 debug!(%error, height = self.height.0, "no member has sent a missing signature: retrying");
@@ -182,12 +185,12 @@ impl Wanted {
         Ok(self.source.filler.sign(&signature).await?)
     }
 
-    /// The first that answers may lack it, too.
-    async fn ask_members(&self) -> Result<Bytes, Error> {
+    /// Requests the signature from several members, because the first to reply may lack it too.
+    async fn fetch_from_members(&self) -> Result<Bytes, Error> {
         let Self { height, hash, .. } = *self;
         for attempt in 0..MEMBERS {
-            let asked = FetchBlocks { from: height, hash, max_bytes: 1, down_to: height, attempt };
-            let blocks = self.source.fetch.send(asked).timeout(self.within).await??;
+            let request = FetchBlocks { from: height, hash, max_bytes: 1, down_to: height, attempt };
+            let blocks = self.source.fetch.send(request).timeout(self.within).await??;
             let given = blocks.into_iter().find(|given| given.block.hash() == hash);
             let signature = given
                 .and_then(|given| given.signature.filter(|it| fits(&self.source, given.block.header(), it)));
@@ -198,19 +201,21 @@ impl Wanted {
         Err(Error::Unsigned(height))
     }
 
-    /// The key signs it again. What it has signed above is the proof, so it goes down from there when several in a
-    /// row are missing.
+    /// Requests a new signature from the signer.
+    ///
+    /// The signer requires a signed child header as proof. If several consecutive signatures are missing,
+    /// they are therefore restored from the top down.
     async fn sign_again(&self) -> Result<Bytes, Error> {
         let Self { source, reader, height, .. } = self;
         let nothing_above = || Error::NothingAbove(*height);
         let signed = |at: u64| reader.signed_header(Height(at), &source.signer).transpose();
-        let top = height.0.saturating_add(LOOK).min(reader.tip().height.0);
+        let top = height.0.saturating_add(SCAN_BATCH).min(reader.tip().height.0);
         let mut child = (height.0 + 1..=top).find_map(signed).ok_or_else(nothing_above)??;
         loop {
             let below = child.header.height.previous();
             let header = reader.header(below)?.ok_or_else(nothing_above)?;
-            let (asked, above) = (Arc::new(header.clone()), Arc::new(child));
-            let again = source.sign_again.send(SignAgain { header: asked, child: above });
+            let (unsigned, above) = (Arc::new(header.clone()), Arc::new(child));
+            let again = source.sign_again.send(SignAgain { header: unsigned, child: above });
             let signature = again.timeout(self.within).await??;
             if below == *height {
                 return Ok(signature);
@@ -226,31 +231,31 @@ impl Wanted {
 }
 
 impl Syncer {
-    /// Gets the next signature that was passed over, one at a time.
-    pub(super) fn begin_mending(&mut self, ctx: &mut Context<Self>) {
+    /// Starts to repair the next missing signature, unless a repair is already running.
+    pub(super) fn begin_signature_repair(&mut self, ctx: &mut Context<Self>) {
         let Some(source) = self.links.source.clone() else { return };
-        if self.mending.busy || !self.config.executes {
+        if self.signature_repair.busy || !self.config.executes {
             return;
         }
-        let (height, hash, tries) = match self.mending.next(&self.reader) {
+        let (height, hash, tries) = match self.signature_repair.next(&self.reader) {
             Ok(Some(missing)) => missing,
             Ok(None) => return,
             Err(error) => return debug!(%error, "cannot check for missing signatures"),
         };
-        self.mending.busy = true;
+        self.signature_repair.busy = true;
         let (reader, within) = (self.reader.clone(), self.config.backfill.reply_within);
-        let pause = self.config.backfill.longest_pause * 2u32.pow(tries.min(DOUBLED));
-        let wanted = Wanted { source, reader, height, hash, within };
+        let pause = self.config.backfill.longest_pause * 2u32.pow(tries.min(MAX_DOUBLINGS));
+        let wanted = RepairTask { source, reader, height, hash, within };
         ctx.spawn(wanted.get().into_actor(self).map(move |got, this, ctx| {
-            this.mending.busy = false;
+            this.signature_repair.busy = false;
             match got {
                 Ok(()) => {
                     info!(height = height.0, "fetched a signature that was missing after a snapshot");
-                    this.begin_mending(ctx);
+                    this.begin_signature_repair(ctx);
                 }
                 Err(error) => {
                     debug!(%error, height = height.0, "failed to fetch a missing signature: retrying");
-                    this.mending.left.push(Left {
+                    this.signature_repair.retries.push(Retry {
                         height,
                         hash,
                         tries: tries + 1,

@@ -1,11 +1,14 @@
-//! A node that is far behind takes the engine's state from a snapshot instead of executing every block.
+//! Snapshot import. A node that is far behind loads the engine's state from a snapshot instead of executing
+//! every block.
 //!
-//! Other nodes offer snapshots. One is fetched in chunks, which are kept on the disk: a restart continues where it
-//! was, also with another source. The engine compares the state's root with the manifest's, and this node compares
-//! that one with the chain's own header. What does not agree is thrown away; the engine keeps its state then.
+//! The snapshot is fetched from other nodes in chunks. Chunks are saved to disk, so the download resumes
+//! after a restart, even from another source. The engine verifies the state root against the manifest, and
+//! the syncer verifies the manifest against the header of the next block. On a mismatch, the snapshot is
+//! discarded and the engine keeps its old state.
 //!
-//! A member has that header from the log. A node that follows has it from the peer that offers the snapshot, signed by
-//! the proposer, and continues the chain from the snapshot's block instead of reading every block before it.
+//! A member reads that header from its own chain. A full node receives it, signed by the proposer, from the
+//! peer that offers the snapshot. The full node then continues the chain from the snapshot's block and skips
+//! all earlier blocks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,18 +33,18 @@ use super::Syncer;
 use crate::blocking::blocking;
 use crate::engine::SnapshotPlan;
 
-/// When snapshots are taken, and how long things may take.
+/// Thresholds and timeouts for snapshot imports.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
-    /// A snapshot is taken when it is at least so many blocks ahead of the engine.
+    /// Minimum number of blocks by which a snapshot must be ahead of the engine.
     pub min_gain: u64,
-    /// How long an answer may take.
+    /// Timeout for each request.
     pub reply_within: Duration,
-    /// The longest pause before other nodes are asked again when none has a snapshot.
+    /// Maximum delay between searches while no node offers a snapshot.
     pub look_every: Duration,
-    /// After so many attempts a chunk is given up, and its snapshot.
+    /// Number of attempts per chunk before the snapshot is abandoned.
     pub attempts: u32,
-    /// Chunks that are fetched at a time.
+    /// Number of chunks fetched concurrently.
     pub together: usize,
 }
 
@@ -57,27 +60,26 @@ impl Default for Config {
     }
 }
 
-/// Where snapshots come from, and where they go.
+/// Dependencies of a snapshot import.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// When they are taken.
     pub config: Config,
-    /// Names those of other nodes: Raft, or the peer-to-peer actor.
+    /// Lists the snapshots of other nodes. Implemented by the Raft actor or the p2p actor.
     pub find: Recipient<FindSnapshots>,
-    /// Gives their chunks.
+    /// Fetches a chunk from another node.
     pub fetch: Recipient<FetchChunk>,
-    /// Takes them: the engine.
+    /// Imports the snapshot into the engine.
     pub import: Recipient<ImportState>,
-    /// Hears which ones were wrong; `None` where members gave them.
+    /// Receives reports of invalid snapshots. `None` if snapshots come from cluster members.
     pub report: Option<Recipient<SnapshotRefused>>,
-    /// Those on this node's disk.
+    /// The snapshots on this node's disk.
     pub snapshots: Snapshots,
-    /// Whether work on the disk has threads of its own.
+    /// Whether disk operations run on separate threads.
     pub completion: Completion,
 }
 
 impl Source {
-    /// Snapshots that others hold, for the engine of this plan.
+    /// Creates a source that imports snapshots from other nodes into the engine described by `plan`.
     #[must_use]
     pub fn of(
         config: Config,
@@ -91,7 +93,7 @@ impl Source {
         Self { config, find, fetch, import, report: None, snapshots, completion }
     }
 
-    /// They come from peers, which are not trusted: a peer that offered a wrong one is reported.
+    /// Enables reports of invalid snapshots. Use this when snapshots come from untrusted peers.
     #[must_use]
     pub fn reporting(mut self, report: Recipient<SnapshotRefused>) -> Self {
         self.report = Some(report);
@@ -99,19 +101,19 @@ impl Source {
     }
 }
 
-/// What is counted.
+/// Snapshot import metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Chunks that the snapshot being taken still lacks.
+    /// Chunks still missing from the current import.
     pub left: Gauge,
-    /// Snapshots that became the engine's state.
+    /// Imported snapshots.
     pub taken: Counter,
-    /// Snapshots that were refused: their content is not what the chain says.
+    /// Snapshots rejected because their content does not match the chain.
     pub refused: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("snapshot");
         registry.register(
@@ -128,7 +130,7 @@ impl Metrics {
     }
 }
 
-/// Why a snapshot is not taken now.
+/// The reason why an import step failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
     #[error("no reply: {0}")]
@@ -144,107 +146,110 @@ pub(super) enum Error {
 }
 
 impl Error {
-    /// Another attempt with the same snapshot would end the same way.
+    /// Returns whether the snapshot itself is invalid, so that a retry would fail too.
     const fn is_refusal(&self) -> bool {
         matches!(self, Self::Import(ImportError::Refused(_)) | Self::Files(SnapshotError::Wrong { .. }))
     }
 
-    /// The engine did not take a part, or nobody knows whether it did.
+    /// Returns whether the engine failed to import a part, or whether the outcome is unknown.
     const fn is_of_engine(&self) -> bool {
         matches!(self, Self::Import(ImportError::Engine(_)) | Self::NoReply(_))
     }
 }
 
-/// A snapshot on its way.
+/// A snapshot import in progress.
 #[derive(Clone, Debug)]
-pub(super) struct Taking {
+pub(super) struct Download {
     offer: Offer,
     began: Instant,
     begun: bool,
     next: u32,
     attempts: u32,
-    /// The store knows from which block it will continue.
+    /// Whether the store has recorded the block from which the chain will continue.
     expected: bool,
 }
 
-/// What one step came to.
+/// The outcome of one import step.
 #[derive(Debug)]
-pub(super) enum Taken {
-    /// Nobody has one that is of use.
+pub(super) enum StepOutcome {
+    /// No node offers a usable snapshot.
     Nothing,
-    /// More is to be done.
-    More(Box<Taking>),
-    /// The header that commits to its state is not here yet.
-    Waits(Box<Taking>),
-    /// This attempt failed.
-    Failed(Box<Taking>, Error),
-    /// The engine continues from it.
-    Done(Box<Taking>, EnginePosition),
+    /// The import needs more steps.
+    More(Box<Download>),
+    /// The header that commits to the snapshot's state is not stored yet.
+    Waits(Box<Download>),
+    /// The step failed.
+    Failed(Box<Download>, Error),
+    /// The import is complete, and the engine is at this position.
+    Done(Box<Download>, EnginePosition),
 }
 
-/// Where the syncer is with snapshots.
+/// The syncer's snapshot import state.
 #[derive(Debug, Default)]
 pub(super) struct State {
-    taking: Option<Box<Taking>>,
-    /// Nobody had one: not asked again before this.
-    look_at: Option<Instant>,
-    /// How often nobody had one.
-    looks: u32,
-    /// Those that were wrong.
+    download: Option<Box<Download>>,
+    /// Earliest time for the next search after an unsuccessful one.
+    next_search: Option<Instant>,
+    /// Number of searches that found no snapshot.
+    empty_searches: u32,
+    /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
-    /// When this process first could have taken one, and the tip of its store then.
+    /// The time and the tip when this process first considered an import.
     began: Option<(Instant, Height)>,
 }
 
 impl State {
-    /// A snapshot is being taken.
+    /// Returns whether an import is in progress.
     pub(super) const fn is_on(&self) -> bool {
-        self.taking.is_some()
+        self.download.is_some()
     }
 
-    /// The tip up to which the blocks of this node are a history to keep. What a new node has read from DA before it
-    /// found its peers is none.
+    /// Returns the height up to which the stored blocks count as history worth keeping. Blocks stored during
+    /// `NEW_NODE_PERIOD` do not count, because a new node may read DA before it finds its peers.
     fn history(&mut self, tip: Height) -> Height {
         let now = Instant::now();
         let (since, began) = *self.began.get_or_insert((now, tip));
-        if now.duration_since(since) < NEW_FOR { began } else { tip }
+        if now.duration_since(since) < NEW_NODE_PERIOD { began } else { tip }
     }
 
-    /// After a start others may not be connected yet: the first pauses are short.
-    fn rest(&mut self, longest: Duration) {
-        let pause = FIRST_PAUSE * 2u32.pow(self.looks.min(16));
-        self.looks += 1;
-        self.look_at = Some(Instant::now() + pause.min(longest));
+    /// Delays the next search with exponential backoff. The first delays are short, because other nodes may
+    /// still be connecting after startup.
+    fn back_off(&mut self, longest: Duration) {
+        let pause = FIRST_PAUSE * 2u32.pow(self.empty_searches.min(16));
+        self.empty_searches += 1;
+        self.next_search = Some(Instant::now() + pause.min(longest));
     }
 }
 
-/// Before other nodes are asked a second time.
+/// Delay before the second search.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// So long a node that began without blocks may still prefer a snapshot to those it has read since.
-const NEW_FOR: Duration = Duration::from_secs(60);
+/// Period after startup in which a node without earlier blocks may still replace newly synced blocks with a
+/// snapshot.
+const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
 
-/// Most refused snapshots that are remembered.
-const MOST_REFUSED: usize = 64;
+/// Maximum number of remembered rejected snapshots.
+const MAX_REFUSED: usize = 64;
 
-/// One step towards the state of a snapshot: it ends soon, so that the node can stop.
+/// One step of an import. Steps are short so that they do not delay a shutdown.
 pub(super) struct Step {
     source: Source,
     reader: Reader,
     at: Height,
-    taking: Option<Box<Taking>>,
+    download: Option<Box<Download>>,
     refused: BTreeSet<Hash>,
-    /// Lets the store continue from the snapshot's block; on a node that follows.
+    /// The store's writer, used to continue the chain from the snapshot's block. Only set on a node outside a
+    /// cluster.
     writer: Option<Writer>,
 }
 
 impl Step {
-    pub(super) async fn run(mut self) -> Taken {
-        let Some(mut taking) = self.taking.take() else {
+    pub(super) async fn run(mut self) -> StepOutcome {
+        let Some(mut download) = self.download.take() else {
             return match self.find().await {
                 Some(offer) => {
                     let began = Instant::now();
-                    Taken::More(Box::new(Taking {
+                    StepOutcome::More(Box::new(Download {
                         offer,
                         began,
                         begun: false,
@@ -253,18 +258,18 @@ impl Step {
                         expected: false,
                     }))
                 }
-                None => Taken::Nothing,
+                None => StepOutcome::Nothing,
             };
         };
-        match self.advance(&mut taking).await {
-            Ok(Some(position)) => Taken::Done(taking, position),
-            Ok(None) if self.lacks_header(&taking) => Taken::Waits(taking),
-            Ok(None) => Taken::More(taking),
-            Err(error) => Taken::Failed(taking, error),
+        match self.advance(&mut download).await {
+            Ok(Some(position)) => StepOutcome::Done(download, position),
+            Ok(None) if self.lacks_header(&download) => StepOutcome::Waits(download),
+            Ok(None) => StepOutcome::More(download),
+            Err(error) => StepOutcome::Failed(download, error),
         }
     }
 
-    /// The newest snapshot that is worth it, from this node's own disk if there is one.
+    /// Finds the best snapshot that is far enough ahead. Prefers snapshots on this node's disk.
     async fn find(&self) -> Option<Offer> {
         let from = Height(self.at.0.saturating_add(self.source.config.min_gain));
         let snapshots = self.source.snapshots.clone();
@@ -279,15 +284,15 @@ impl Step {
     }
 
     async fn others(&self, from: Height) -> Vec<Offer> {
-        let asked = self.source.find.send(FindSnapshots { from }).timeout(self.source.config.reply_within);
-        asked.await.unwrap_or_else(|error| {
+        let request = self.source.find.send(FindSnapshots { from }).timeout(self.source.config.reply_within);
+        request.await.unwrap_or_else(|error| {
             debug!(%error, "no peer has listed its snapshots");
             vec![]
         })
     }
 
-    /// Of the usable ones, one whose chunks are partly here, or else the newest. Of several that differ at one height,
-    /// the one that most nodes offer.
+    /// Selects a usable offer. Prefers a partly downloaded snapshot, then the newest, then the one that most
+    /// nodes offer.
     fn best(&self, offers: Vec<Offer>, begun: &[Height]) -> Option<Offer> {
         let (genesis, tip) = (self.reader.genesis().hash(), self.reader.tip().height);
         let fits = |offer: &Offer| {
@@ -308,44 +313,47 @@ impl Step {
         offers.iter().max_by_key(rank).cloned()
     }
 
-    fn lacks_header(&self, taking: &Taking) -> bool {
-        taking.is_here() && matches!(self.next_header(&taking.offer), Ok(None))
+    fn lacks_header(&self, download: &Download) -> bool {
+        download.has_all_chunks() && matches!(self.next_header(&download.offer), Ok(None))
     }
 
-    /// The header that commits to the snapshot's state: the chain's own, or on a node that follows the one that came
-    /// with the offer. Its signature was checked.
+    /// Returns the header that commits to the snapshot's state.
+    ///
+    /// If that header is not stored, a node outside a cluster uses the header from the offer. Its signature
+    /// was verified when the offer was selected.
     fn next_header(&self, offer: &Offer) -> Result<Option<Header>, baton_storage::StoreError> {
         let own = self.reader.header(offer.manifest.height.next())?;
         Ok(own.or_else(|| self.writer.is_some().then(|| offer.next.header.clone())))
     }
 
-    /// Does one thing, whichever is next.
-    async fn advance(&self, taking: &mut Taking) -> Result<Option<EnginePosition>, Error> {
-        let manifest = &taking.offer.manifest;
-        if !taking.begun {
+    /// Performs the next action: begins the import, imports one chunk, or finishes the import.
+    async fn advance(&self, download: &mut Download) -> Result<Option<EnginePosition>, Error> {
+        let manifest = &download.offer.manifest;
+        if !download.begun {
             self.import(ImportState::Begin(Box::new(manifest.clone()))).await?;
-            taking.begun = true;
+            download.begun = true;
             return Ok(None);
         }
-        if (taking.next as usize) < manifest.chunks.len() {
-            let chunk = self.chunk(manifest, taking.next, taking.attempts).await?;
+        if (download.next as usize) < manifest.chunks.len() {
+            let chunk = self.chunk(manifest, download.next, download.attempts).await?;
             self.import(ImportState::Chunk(chunk)).await?;
-            taking.next += 1;
-            taking.attempts = 0;
+            download.next += 1;
+            download.attempts = 0;
             return Ok(None);
         }
-        let Some(next) = self.next_header(&taking.offer)? else { return Ok(None) };
+        let Some(next) = self.next_header(&download.offer)? else { return Ok(None) };
         if !manifest.precedes(&next) {
             let reason = format!("the chain commits to another state root after height {}", manifest.height);
             return Err(ImportError::Refused(reason).into());
         }
-        if let Some(writer) = self.writer.as_ref().filter(|_| !taking.expected) {
-            // Before the engine's state is replaced: a crash must not leave an engine that is ahead of the chain.
+        if let Some(writer) = self.writer.as_ref().filter(|_| !download.expected) {
+            // Record the base block before the engine's state is replaced. Otherwise a crash could leave the
+            // engine ahead of the chain.
             writer.expect_base(Base { height: manifest.height, hash: manifest.hash }).await?;
-            taking.expected = true;
+            download.expected = true;
         }
         let Some(position) = self.import(ImportState::Finish).await? else { return Ok(None) };
-        let (snapshots, offer) = (self.source.snapshots.clone(), taking.offer.clone());
+        let (snapshots, offer) = (self.source.snapshots.clone(), download.offer.clone());
         if let Err(error) = blocking(self.source.completion, move || snapshots.adopt(&offer)).await {
             warn!(%error, "cannot offer the snapshot to other nodes");
         }
@@ -356,7 +364,7 @@ impl Step {
         Ok(self.source.import.send(part).timeout(self.source.config.reply_within).await??)
     }
 
-    /// A chunk from the disk, or from another node and onto the disk, together with the next few.
+    /// Returns a chunk from disk. If it is missing, downloads and saves it together with the next few chunks.
     async fn chunk(&self, manifest: &Manifest, index: u32, attempt: u32) -> Result<bytes::Bytes, Error> {
         let height = manifest.height;
         let wanted = (index..).zip(manifest.chunks.iter().copied().skip(index as usize));
@@ -369,7 +377,7 @@ impl Step {
             }
         }
         let fetched = wanted.into_iter().map(|(index, hash)| self.fetch(height, index, hash, attempt));
-        // Those behind the first one are asked for again in their turn.
+        // Ignore failures of the prefetched chunks. They are requested again when they are needed.
         let first = join_all(fetched).await.into_iter().next();
         first.unwrap_or(Err(NoChunk { height, index }.into()))
     }
@@ -390,9 +398,9 @@ impl Step {
     }
 }
 
-impl Taking {
-    /// Every chunk has been taken.
-    fn is_here(&self) -> bool {
+impl Download {
+    /// Returns whether all chunks have been imported.
+    fn has_all_chunks(&self) -> bool {
         self.begun && self.next as usize == self.offer.manifest.chunks.len()
     }
 
@@ -402,68 +410,70 @@ impl Taking {
 }
 
 impl Syncer {
-    /// The next step towards a snapshot's state; `None` when the engine had better execute.
+    /// Returns the next import step, or `None` if the engine should execute blocks instead.
     pub(super) fn snapshot_step(&mut self, at: Height, tip: Height) -> Option<Step> {
         let mut source = self.links.snapshots.clone()?;
-        // A node that follows takes blocks one after the other: the headers it has seen show how far the chain is.
+        // A full node stores a block only after executing its parent, so its tip is not the chain's height.
+        // Use the highest header received instead.
         let (writer, tip) = match &self.follow {
             Some(follow) => (Some(follow.writer()), follow.highest().max(tip)),
             None => (None, tip),
         };
         let (own_tip, pruned) = (self.reader.tip().height, self.reader.pruned());
-        // Blocks below a snapshot count as removed. A node with a history of its own keeps that complete.
+        // Blocks below a snapshot count as pruned. A full node that has a complete history therefore skips
+        // the import.
         let history = self.snapshot.history(own_tip);
         let has_history =
             history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();
-        if writer.is_some() && has_history && self.snapshot.taking.is_none() {
+        if writer.is_some() && has_history && self.snapshot.download.is_none() {
             return None;
         }
         let lacks_blocks = writer.is_some() && pruned > at;
         if self.fill.lacks_source() || lacks_blocks {
-            // The blocks after the engine's are removed everywhere: any snapshot gains.
+            // The engine's next blocks have been pruned and cannot be fetched, so any newer snapshot helps.
             source.config.min_gain = 1;
         }
         let state = &mut self.snapshot;
         let is_far = tip.0.saturating_sub(at.0) > source.config.min_gain;
-        let may_look = state.look_at.is_none_or(|look_at| look_at <= Instant::now());
-        if state.taking.is_none() && !(is_far && may_look) {
+        let may_search = state.next_search.is_none_or(|next_search| next_search <= Instant::now());
+        if state.download.is_none() && !(is_far && may_search) {
             return None;
         }
-        let (taking, refused) = (state.taking.take(), state.refused.clone());
+        let (download, refused) = (state.download.take(), state.refused.clone());
         if let Some(follow) =
-            self.follow.as_mut().filter(|_| taking.as_ref().is_some_and(|taking| taking.is_here()))
+            self.follow.as_mut().filter(|_| download.as_ref().is_some_and(|download| download.has_all_chunks()))
         {
             follow.hold_cursor();
         }
-        Some(Step { source, reader: self.reader.clone(), at, taking, refused, writer })
+        Some(Step { source, reader: self.reader.clone(), at, download, refused, writer })
     }
 
-    /// Takes over what a step came to. Returns the engine's new position at the end.
+    /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
     pub(super) fn end_snapshot_step(
         &mut self,
-        taken: Taken,
+        taken: StepOutcome,
         ctx: &mut Context<Self>,
     ) -> Option<EnginePosition> {
         let Some(source) = &self.links.snapshots else { return None };
         let (config, now) = (source.config, Instant::now());
         match taken {
-            Taken::Nothing => self.snapshot.rest(config.look_every),
-            Taken::More(taking) => {
-                if !taking.begun {
+            StepOutcome::Nothing => self.snapshot.back_off(config.look_every),
+            StepOutcome::More(download) => {
+                if !download.begun {
                     let (height, chunks) =
-                        (taking.offer.manifest.height.0, taking.offer.manifest.chunks.len());
+                        (download.offer.manifest.height.0, download.offer.manifest.chunks.len());
                     info!(height, chunks, "far behind: importing a snapshot of the engine's state");
                 }
-                self.metrics.snapshot.left.set(i64::try_from(taking.left()).unwrap_or(i64::MAX));
-                self.snapshot.taking = Some(taking);
+                self.metrics.snapshot.left.set(i64::try_from(download.left()).unwrap_or(i64::MAX));
+                self.snapshot.download = Some(download);
             }
-            Taken::Waits(taking) => {
-                self.snapshot.taking = Some(taking);
+            StepOutcome::Waits(download) => {
+                self.snapshot.download = Some(download);
                 self.retry_later(ctx);
             }
-            Taken::Failed(taking, error) => self.end_in_failure(taking, &error, ctx),
-            Taken::Done(taking, position) => {
-                let (height, took) = (position.height.0, now.duration_since(taking.began));
+            StepOutcome::Failed(download, error) => self.end_in_failure(download, &error, ctx),
+            StepOutcome::Done(download, position) => {
+                let (height, took) = (position.height.0, now.duration_since(download.began));
                 info!(height, ?took, "imported a snapshot");
                 if let Some(follow) = &mut self.follow {
                     follow.release_cursor(false);
@@ -476,33 +486,33 @@ impl Syncer {
         None
     }
 
-    fn end_in_failure(&mut self, mut taking: Box<Taking>, error: &Error, ctx: &mut Context<Self>) {
+    fn end_in_failure(&mut self, mut download: Box<Download>, error: &Error, ctx: &mut Context<Self>) {
         let Some(source) = self.links.snapshots.clone() else { return };
-        let height = taking.offer.manifest.height;
-        taking.attempts += 1;
+        let height = download.offer.manifest.height;
+        download.attempts += 1;
         if error.is_refusal() {
             warn!(height = height.0, %error, "rejected a snapshot: trying another one");
             self.metrics.snapshot.refused.inc();
-            if self.snapshot.refused.len() >= MOST_REFUSED {
+            if self.snapshot.refused.len() >= MAX_REFUSED {
                 self.snapshot.refused.pop_first();
             }
-            let id = taking.offer.manifest.id();
+            let id = download.offer.manifest.id();
             self.snapshot.refused.insert(id);
             if let Some(report) = &source.report {
                 report.do_send(SnapshotRefused { id, reason: error.to_string() });
             }
-        } else if error.is_of_engine() || taking.attempts < source.config.attempts {
-            debug!(height = height.0, %error, attempts = taking.attempts, "no progress with a snapshot");
-            // The engine may have been opened again, without what it had taken. Only with a new beginning it is certain
-            // to have its own state.
+        } else if error.is_of_engine() || download.attempts < source.config.attempts {
+            debug!(height = height.0, %error, attempts = download.attempts, "no progress with a snapshot");
+            // The engine may have been reopened and lost the imported chunks. Restart the import, because
+            // that is the only way to return the engine to a known state.
             if error.is_of_engine() {
-                (taking.begun, taking.next) = (false, 0);
+                (download.begun, download.next) = (false, 0);
             }
-            self.snapshot.taking = Some(taking);
+            self.snapshot.download = Some(download);
             return self.retry_later(ctx);
         } else {
             warn!(height = height.0, %error, "giving up a snapshot: executing blocks instead, and trying again later");
-            self.snapshot.look_at = Some(Instant::now() + source.config.look_every);
+            self.snapshot.next_search = Some(Instant::now() + source.config.look_every);
         }
         self.metrics.snapshot.left.set(0);
         if let Some(follow) = &mut self.follow {
@@ -510,7 +520,7 @@ impl Syncer {
         }
         let writer = self.follow.as_ref().map(super::follow::Following::writer);
         let engine = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
-        // Its files may be what is wrong.
+        // Remove the snapshot's files, because they may have caused the failure.
         let removed = async move {
             if let Some(writer) = writer
                 && let Err(error) = writer.settle_base(engine).await
@@ -534,9 +544,9 @@ mod tests {
     async fn blocks_read_in_the_first_minute_are_no_history() {
         let mut state = State::default();
         assert_eq!(state.history(Height(0)), Height(0));
-        tokio::time::advance(NEW_FOR / 2).await;
+        tokio::time::advance(NEW_NODE_PERIOD / 2).await;
         assert_eq!(state.history(Height(5_000)), Height(0));
-        tokio::time::advance(NEW_FOR / 2).await;
+        tokio::time::advance(NEW_NODE_PERIOD / 2).await;
         assert_eq!(state.history(Height(5_000)), Height(5_000));
     }
 

@@ -1,3 +1,5 @@
+//! Tests for the buffer of headers and data: matching, limits, twins and DA rereads.
+
 use baton_messages::types::{Timestamp, Tx};
 
 use super::*;

@@ -1,7 +1,7 @@
-//! Two headers of the proposer that cannot both be in one chain.
+//! Handling of forks: two headers signed by the proposer that cannot belong to the same chain.
 //!
-//! Both are kept. A node that executes goes on with the first and makes nothing final from there on;
-//! a light node, which has nothing but the proposer's word, takes no further header.
+//! Both headers are stored as evidence. A full node continues with the first header but finalizes nothing
+//! from the fork on. A light node cannot verify either branch, so it accepts no further headers.
 
 use actix::{AsyncContext, Context, WrapFuture};
 use baton_messages::chain::SignedHeader;
@@ -11,9 +11,9 @@ use baton_storage::Evidence;
 use tracing::error;
 
 use super::super::{Error, Syncer};
-use super::keep_for_good;
+use super::persist_evidence;
 
-/// What is said of a fork, and what to do.
+/// Returns the operator-facing description of a fork, including the recommended action.
 #[must_use]
 pub fn said(evidence: &Evidence, headers_only: bool) -> String {
     let height = evidence.height;
@@ -34,7 +34,7 @@ pub fn said(evidence: &Evidence, headers_only: bool) -> String {
 }
 
 impl Syncer {
-    /// The proposer went on from another block than the one that stands here.
+    /// Handles a signed header whose parent is not the stored tip.
     pub(super) fn end_at_fork(
         &mut self,
         second: &SignedHeader,
@@ -54,15 +54,16 @@ impl Syncer {
             second_from: from.to_string(),
             found: follow.world.wall(),
         };
-        let goes_on_without = follow.is_headers_only();
+        let is_light_node = follow.is_headers_only();
         self.keep(evidence, ctx);
-        // Where only headers are kept, following stops at any fork and the node stays up.
-        if !goes_on_without {
+        // A light node stops following at any fork but keeps running.
+        if !is_light_node {
             self.end_in_trouble(&Error::OtherParent { height: second.header.height, reason });
         }
     }
 
-    /// Keeps evidence, stops finality below it, or following where only headers are kept, and tells.
+    /// Stores the evidence and notifies subscribers. A full node stops finalizing at the fork, and a light
+    /// node stops following.
     pub(super) fn keep(&mut self, evidence: Evidence, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let height = evidence.height;
@@ -70,13 +71,13 @@ impl Syncer {
         let reason = said(&evidence, follow.is_headers_only());
         error!(%reason, "fork found");
         let (writer, reader, metrics) = (follow.writer.clone(), self.reader.clone(), follow.metrics.clone());
-        let (forks, told) = (follow.links.forks.clone(), ForkFound { height, reason });
+        let (forks, event) = (follow.links.forks.clone(), ForkFound { height, reason });
         let keep = async move || {
             let kept = writer.keep_evidence(evidence.clone()).await;
             metrics.forks.set(i64::try_from(reader.evidence().len()).unwrap_or(i64::MAX));
             kept
         };
-        let tell = move || forks.iter().for_each(|fork| fork.do_send(told.clone()));
-        ctx.spawn(keep_for_good(keep, tell, follow.reopen_after()).into_actor(self));
+        let notify = move || forks.iter().for_each(|fork| fork.do_send(event.clone()));
+        ctx.spawn(persist_evidence(keep, notify, follow.reopen_after()).into_actor(self));
     }
 }

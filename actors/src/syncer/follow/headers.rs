@@ -1,7 +1,7 @@
-//! A light node's chain: headers enter one after the other, without bodies and without an engine.
+//! Header sync for a light node, which has no block bodies and no engine.
 //!
-//! A header stands on the one before, is the proposer's, and time does not go back. Whether its
-//! state root is right only those know who execute.
+//! Each header must extend its parent, be signed by the proposer, and not be older than its parent. The state
+//! root is not verified, because that requires execution.
 
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use tracing::{debug, warn};
 use super::super::{Syncer, rules};
 use super::{Following, Source, Stop};
 
-/// Headers that are written together.
-const TOGETHER: usize = 256;
+/// Maximum number of headers per write.
+const HEADER_BATCH: usize = 256;
 
-/// Headers that follow each other, and the tip, with where each came from.
+/// Consecutive headers, their origins, and the resulting tip.
 struct Run {
     headers: Vec<(Arc<SignedHeader>, Hash)>,
     from: Vec<Origin>,
@@ -26,29 +26,29 @@ struct Run {
 }
 
 impl Following {
-    /// Headers are kept and no data.
+    /// Returns whether this node stores only headers.
     pub(super) const fn is_headers_only(&self) -> bool {
         self.record.headers_only
     }
 
-    /// The proposer has signed two chains, and nothing here tells which one is right.
+    /// Returns whether a fork has halted this light node. A light node cannot determine the correct branch.
     const fn is_halted(&self) -> bool {
         self.is_headers_only() && self.forked_at.is_some()
     }
 
-    /// The headers after the tip that are here and right.
+    /// Collects the buffered, valid headers that extend the tip.
     fn run(&mut self) -> Result<Run, Stop> {
         let reader = self.store.reader();
         let mut run = Run { headers: vec![], from: vec![], tip: reader.tip() };
         let mut next = self.next_height();
-        while run.headers.len() < TOGETHER
+        while run.headers.len() < HEADER_BATCH
             && self.candidates.settle(next)
             && let Some((signed, hash, from)) = self.candidates.header_of(next)
         {
             let header = &signed.header;
             match rules::next_header(reader.genesis(), &run.tip, header) {
                 Ok(()) => {}
-                // What stands on the tip goes first.
+                // Store the headers collected so far. The next call reports the fork.
                 Err(NotNext::Parent { .. }) if !run.headers.is_empty() => break,
                 Err(not_next @ NotNext::Parent { .. }) => {
                     let (tip, reason) = (run.tip, not_next.to_string());
@@ -78,7 +78,7 @@ impl Following {
         }
     }
 
-    /// Lets headers that follow the tip into the store, as many as belong together.
+    /// Stores one batch of headers that extend the tip.
     fn take_headers(&mut self) -> Result<Option<Tip>, Stop> {
         let run = self.run()?;
         let Some((first, _)) = run.headers.first() else { return Ok(None) };
@@ -86,7 +86,7 @@ impl Following {
             self.record.signer = first.signer.clone();
         }
         self.candidates.passed(run.tip.height);
-        let record = self.note();
+        let record = self.update_record();
         let tip = self.writer.follow_headers(&run.headers, &record)?;
         self.count(&run);
         Ok(Some(tip))
@@ -94,7 +94,7 @@ impl Following {
 }
 
 impl Syncer {
-    /// Lets in every header that can enter now; on a node without an engine.
+    /// Stores all buffered headers that extend the chain. Used on nodes without an engine.
     pub(in crate::syncer) fn enter_headers(&mut self, ctx: &mut Context<Self>) {
         loop {
             let Some(follow) = &mut self.follow else { return };

@@ -1,4 +1,5 @@
-//! What becomes of a header or of data that somebody offers.
+//! Validation of offered pieces (headers and block data). Each piece is buffered, ignored, rejected, or kept
+//! as evidence of a fork.
 
 use std::sync::Arc;
 
@@ -14,11 +15,11 @@ use super::super::candidates::{Kept, is_empty, links};
 use super::super::{Error, Syncer, rules};
 use super::{Following, UNLINKED};
 
-/// What is said of data that are not those of their height.
+/// Rejection reason for data that does not match the header at its height.
 const FOREIGN: &str = "the header at its height commits to other data";
 
 impl Following {
-    /// Judges one piece.
+    /// Validates one piece, and returns the verdict and any evidence of a fork.
     fn judge_one(
         &mut self,
         candidate: Candidate,
@@ -28,7 +29,7 @@ impl Following {
         match piece {
             Piece::Header(signed) => self.judge_header(signed, false, origin, now),
             Piece::Checked(signed) => self.judge_header(signed, true, origin, now),
-            // Where only headers are kept, nobody asks for data.
+            // A light node has no use for data.
             Piece::Data(_) if self.is_headers_only() => Ok((Judged::Ignored, None)),
             Piece::Data(data) => Ok((self.judge_data(data, origin, now)?, None)),
         }
@@ -44,13 +45,13 @@ impl Following {
         let (height, hash) = (signed.header.height, signed.header.hash());
         let reader = self.store.reader();
         let tip = reader.tip().height;
-        let standing = if height <= tip { reader.hash(height)? } else { None };
-        if standing.is_none() && height >= reader.initial_height() && height <= self.floor() {
-            // It is below the snapshot from which the chain continues here.
+        let stored_hash = if height <= tip { reader.hash(height)? } else { None };
+        if stored_hash.is_none() && height >= reader.initial_height() && height <= self.floor() {
+            // The header is below the snapshot from which this node's chain continues.
             return Ok((Judged::Ignored, None));
         }
-        let known = standing == Some(hash) || self.candidates.knows(height, hash);
-        // Anybody may write a true header with a signature that is none: that is not on DA.
+        let known = stored_hash == Some(hash) || self.candidates.knows(height, hash);
+        // Anyone can post a known header with an invalid signature. Such a blob must not count as included.
         if known
             && origin.da().is_some()
             && let Err(wrong) = signed.verify_signer()
@@ -58,7 +59,7 @@ impl Following {
             self.metrics.refuse("invalid");
             return Ok((Judged::Invalid(wrong.to_string()), None));
         }
-        if standing == Some(hash) {
+        if stored_hash == Some(hash) {
             if let Some(da) = origin.da() {
                 self.included(Lane::Header, height, da, is_empty(&signed.header.data_hash));
             }
@@ -71,11 +72,11 @@ impl Following {
         };
         let payload = match payload {
             Ok(payload) => payload,
-            // Of another header than that of the chain no time will make the right one.
-            Err(wrong) if wrong.may_pass() && standing.is_some() => Payload::Wire,
+            // A conflicting header cannot become valid later, so treat it as a fork now.
+            Err(wrong) if wrong.may_pass() && stored_hash.is_some() => Payload::Wire,
             Err(wrong) if wrong.may_pass() => {
                 self.metrics.refuse("future");
-                // The proposer has signed it: the chain is that far.
+                // The signature is valid, so the chain has reached this height.
                 self.future = self.future.max(height);
                 self.candidates.not_yet(height, signed.header.time, &origin);
                 return Ok((Judged::Ignored, None));
@@ -93,7 +94,7 @@ impl Following {
             second_from: origin.to_string(),
             found: now,
         };
-        if standing.is_some() {
+        if stored_hash.is_some() {
             let first = reader.signed_header(height, &self.record.signer)?;
             let first =
                 first.ok_or_else(|| StoreError::Corrupt(format!("block {height} has no signature")))?;
@@ -122,9 +123,11 @@ impl Following {
         })
     }
 
-    /// One signature, two hashes: the same payload in two encodings, which anybody can make of a header
-    /// that carries, or could carry, legacy fields (wire section 2.2). Nobody signed twice, so it is no fork.
-    /// Which of the two is the chain's, the next header says.
+    /// Ignores a twin: a second encoding of a known header, with the same signature but a different hash.
+    ///
+    /// Anyone can build the twin of a header that has, or could have, legacy fields. The proposer signed only
+    /// once, so a twin is not a fork. The parent hash in the next header determines which encoding belongs to
+    /// the chain.
     fn twin(&self) -> Judged {
         self.metrics.refuse("twin");
         Judged::Ignored
@@ -138,7 +141,8 @@ impl Following {
                 let metadata = data.metadata.as_ref();
                 let ours = metadata.filter(|metadata| metadata.chain_id == reader.genesis().chain_id);
                 match ours.map(|metadata| (metadata.height, metadata.time)) {
-                    // The block is in the chain, by the clock of before: whose data they are is seen below.
+                    // The block is already stored, so its timestamp passed an earlier clock check. The code
+                    // below compares the data with the stored header.
                     Some((height, _)) if height <= reader.tip().height => height,
                     early => {
                         self.metrics.refuse("future");
@@ -156,7 +160,7 @@ impl Following {
         };
         let commitment = data.commitment();
         if height <= self.floor() {
-            // Below the snapshot from which the chain continues here there are no headers.
+            // No headers are stored below the snapshot from which this node's chain continues.
             let Some(header) = reader.header(height)? else { return Ok(Judged::Ignored) };
             let ours = header.data_hash == commitment.0[..];
             return Ok(match (ours, origin) {
@@ -173,7 +177,7 @@ impl Following {
                 (false, origin) => {
                     self.metrics.refuse("foreign");
                     match origin {
-                        // Anybody may write there.
+                        // Anyone can post to DA, so there is no sender to penalize.
                         Origin::Da(_) => Judged::Ignored,
                         Origin::Peer(_) => Judged::Invalid(FOREIGN.to_owned()),
                     }
@@ -189,7 +193,7 @@ impl Following {
         {
             self.metrics.refuse("foreign");
             return Ok(match data.txs.is_empty() {
-                // Nodes of ev-node make such data up from the header.
+                // Honest ev-node peers derive empty data from the header, without the correct link.
                 true => Judged::Ignored,
                 false => Judged::Invalid(UNLINKED.to_owned()),
             });
@@ -209,8 +213,8 @@ impl Following {
         })
     }
 
-    /// A half of a block in the chain was seen on DA. Where only headers are kept, nobody sees the
-    /// other half, and nothing is said to be included.
+    /// Records that the header or data of a stored block was seen on DA. A light node never sees the data, so
+    /// it records no inclusion.
     fn included(&mut self, lane: Lane, height: Height, at: DaHeight, empty: bool) {
         if self.is_headers_only() {
             return;
@@ -223,7 +227,7 @@ impl Following {
 }
 
 impl Syncer {
-    /// Judges pieces, in order.
+    /// Validates pieces in order and returns their verdicts.
     pub(in crate::syncer) fn judge(
         &mut self,
         candidates: Vec<Candidate>,

@@ -1,4 +1,4 @@
-//! What is counted while a chain is followed.
+//! Sync metrics of full and light nodes. A *piece* is a block's header or its data.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -6,50 +6,49 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// Where a block came from.
+/// Label for the origin of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Source {
     /// `da` or `p2p`.
     pub source: &'static str,
 }
 
-/// Why a piece was not kept.
+/// Label for the reason why a piece was discarded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Refused {
-    /// `invalid`, `no_room`, `future`, `foreign`.
+    /// `invalid`, `no_room`, `future`, `foreign` or `twin`.
     pub reason: &'static str,
 }
 
-/// What is counted.
+/// Sync metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Blocks that entered the store, by where their header came from.
+    /// Stored blocks, by the origin of their header.
     pub blocks: Family<Source, Counter>,
-    /// Pieces that were not kept.
+    /// Discarded pieces, by reason.
     pub refused: Family<Refused, Counter>,
-    /// Pieces that wait.
+    /// Number of buffered pieces.
     pub pending: Gauge,
-    /// Bytes of the data that wait.
+    /// Size of the buffered pieces, in bytes.
     pub pending_bytes: Gauge,
-    /// The highest header of the proposer that was seen.
+    /// Height of the highest header received from the proposer.
     pub highest: Gauge,
-    /// From here DA would be read after a restart.
+    /// DA height at which reading would resume after a restart.
     pub cursor: Gauge,
-    /// Blocks that are known to be missing.
+    /// Number of blocks known to be missing.
     pub blocks_left: Gauge,
-    /// DA blocks that are not read.
+    /// Number of unread DA blocks.
     pub da_left: Gauge,
-    /// Seconds until the node is level, at the rate of late; -1 when that is not known.
+    /// Estimated seconds until the node has caught up, at the recent rate. -1 if unknown.
     pub seconds_left: Gauge,
-    /// Pairs of headers that cannot both be in one chain. Anything but zero needs a person.
+    /// Pairs of conflicting headers. A nonzero value requires manual intervention.
     pub forks: Gauge,
-    /// Transactions that the proposer left out though they were forced. Anything but zero needs a
-    /// person.
+    /// Forced transactions that the proposer omitted. A nonzero value requires manual intervention.
     pub left_out: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         let evnode = registry.sub_registry_with_prefix("sequencer");
         evnode.register(
