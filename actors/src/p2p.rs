@@ -1,8 +1,13 @@
-//! The peer-to-peer actor: gossip and exchange of headers and data with nodes that are no members.
+//! The peer-to-peer actor: gossip and exchange (request and reply) of headers and block data with other
+//! nodes.
 //!
-//! It tells the network what this node made, judges what peers tell (or lets the syncer judge),
-//! fetches ranges from several peers at once, serves the history, and keeps the book of peers.
-//! Bytes and connections are the network adapter's, behind [`network::Network`].
+//! The actor publishes this node's blocks, validates incoming gossip, fetches ranges from several peers in
+//! parallel, serves stored blocks, and scores peers. On full and light nodes, the syncer makes the final
+//! decision on gossip.
+//!
+//! The inputs are network events and requests from other actors (`handlers`). The outputs are network
+//! commands, `Gossiped` and `PeerChanged`. Connections and I/O belong to the network adapter behind
+//! [`network::Network`].
 
 pub mod answers;
 pub mod dialling;
@@ -45,44 +50,45 @@ use judge::{Judge, Judgement};
 use library::Library;
 pub use metrics::Metrics;
 use network::{AskId, Command, Event, Network, Token};
-use notify::{ENVELOPE, Telling};
+use notify::{ENVELOPE, Announcer};
 use peers::{Consequence, Deed, Peers};
 
-/// How the actor behaves.
+/// Settings of the p2p actor.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node's peer id.
     pub id: PeerId,
-    /// Peers that are dialled, each with one of its multiaddrs.
+    /// Peers to dial, each with one of its multiaddrs.
     pub seeds: Vec<(PeerId, String)>,
-    /// Peers with which nothing is ever exchanged.
+    /// Peers that are never allowed to connect.
     pub blocked: BTreeSet<PeerId>,
-    /// Who signs this chain's headers; with an empty key until one is seen where it is unknown.
+    /// The signer of this chain's headers. If its public key is unknown, the key is empty until a valid
+    /// header supplies it.
     pub signer: Signer,
-    /// How peers are treated.
+    /// Rate limits and ban settings.
     pub peers: peers::Config,
-    /// How ranges are fetched.
+    /// Settings for range requests.
     pub range: range::Config,
-    /// Requests of other actors that may be on their way.
+    /// Maximum number of concurrent fetch requests from other actors.
     pub max_fetches: usize,
-    /// Blocks that a new leader tells again.
+    /// Number of recent blocks that a new leader gossips again.
     pub tail: u64,
-    /// How long the syncer may take for a verdict.
+    /// Timeout for the verdict on a gossiped item.
     pub judge_within: Duration,
-    /// Gossiped items that are remembered, to know copies.
+    /// Number of gossiped items remembered for duplicate detection.
     pub remember: NonZeroUsize,
-    /// Others are looked for and dialled while fewer are connected.
+    /// Target number of peers. Discovery runs while fewer are connected.
     pub wanted_peers: usize,
-    /// Time between two searches for others.
+    /// Interval between peer discovery rounds.
     pub discover_every: Duration,
-    /// Time between two looks where the other members of the cluster are.
+    /// Interval between lookups of the other cluster members' addresses.
     pub meet_every: Duration,
-    /// How snapshots are served and requested.
+    /// Settings for serving and requesting snapshots.
     pub snapshots: snapshots::Config,
 }
 
 impl Config {
-    /// The usual behaviour of a node with this id on a chain with this signer.
+    /// Returns the default settings for this peer id and chain signer.
     #[must_use]
     pub fn new(id: PeerId, signer: Signer) -> Self {
         Self {
@@ -104,22 +110,22 @@ impl Config {
     }
 }
 
-/// Everything the actor says, and to whom.
+/// Recipients of the actor's outgoing messages.
 #[derive(Clone, Debug, Default)]
 pub struct Links {
-    /// Judges what is gossiped; `None` on members, which take blocks from the log only.
+    /// Validates gossiped items. `None` on members, which take blocks only from the Raft log.
     pub gossiped: Option<Recipient<Gossiped>>,
-    /// Hear who comes and goes.
+    /// Notified when a peer that serves this chain connects or disconnects.
     pub peers: Vec<Recipient<PeerChanged>>,
-    /// Knows where the other members of the cluster are; `None` on nodes that follow.
+    /// Provides the addresses of the other cluster members. `None` on full and light nodes.
     pub members: Option<Recipient<MeetMembers>>,
 }
 
-/// What is outside of the actor.
+/// The actor's connection to the network adapter.
 pub struct Parts {
-    /// Takes commands.
+    /// The handle for sending commands.
     pub network: Box<dyn Network>,
-    /// What the network tells; bounded by the adapter.
+    /// Events from the network. The adapter bounds this channel.
     pub events: mpsc::Receiver<Event>,
 }
 
@@ -129,16 +135,16 @@ impl std::fmt::Debug for Parts {
     }
 }
 
-/// What data that overtook their header may take in memory together.
-const MAX_EARLY: usize = 16 << 20;
-/// What items that the syncer judges may take in memory together; one is always let through.
-const MAX_JUDGING: usize = 64 << 20;
-/// How often what takes too long is looked for.
+/// Maximum memory for data that arrived before its header, in bytes.
+const MAX_EARLY_BYTES: usize = 16 << 20;
+/// Maximum memory for items that wait for the syncer's verdict, in bytes. A single item may exceed it.
+const MAX_JUDGING_BYTES: usize = 64 << 20;
+/// Interval of the periodic check for timeouts and due dials.
 const TICK: Duration = Duration::from_millis(250);
-/// How often scores move towards zero.
-const AGE_EVERY: Duration = Duration::from_secs(10);
-/// Who has said nothing of this chain for so long has nothing to do with it.
-const IDLE_FOR: Duration = Duration::from_secs(60);
+/// Interval at which peer scores decay towards zero.
+const SCORE_DECAY_INTERVAL: Duration = Duration::from_secs(10);
+/// Time after which a peer is disconnected if it neither serves this chain nor subscribes to it.
+const IDLE_PEER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The peer-to-peer actor.
 pub struct P2p {
@@ -153,36 +159,36 @@ pub struct P2p {
     intake: Intake,
     judge: Judge,
     library: Library,
-    telling: Telling,
+    announcer: Announcer,
     fetches: Fetches,
     snapshots: snapshots::Exchange,
-    /// The newest term known.
+    /// The highest known Raft term.
     term: Term,
-    /// Gossiped items that wait for a verdict of the syncer.
+    /// Number of gossiped items that wait for the syncer's verdict.
     judging: usize,
-    /// What they take in memory.
+    /// Memory used by the items that wait for a verdict, in bytes.
     judging_bytes: usize,
-    /// Data that overtook its header, on a member.
+    /// Data that arrived before its header. Only used on members.
     early: Vec<Early>,
     listening: BTreeSet<String>,
     aged: Instant,
     discovered: Option<Instant>,
     met: Option<Instant>,
     began: Instant,
-    /// The other members of the cluster, as far as they are met.
+    /// The other cluster members whose addresses are known.
     members: BTreeSet<PeerId>,
     /// Whether this node subscribes to gossip.
     subscribed: bool,
-    /// Forks that were told already, so that gossip cannot fill the log.
+    /// Heights of the forks already logged, so that gossip cannot flood the log.
     forks: BTreeSet<baton_messages::types::Height>,
 }
 
-/// Whom a message came from.
+/// The origin of a gossip message.
 #[derive(Clone)]
 struct Sender {
-    /// Who handed it to this node.
+    /// The peer that delivered the message to this node.
     forwarder: PeerId,
-    /// Who made it, and signed that.
+    /// The peer that created and signed the message.
     publisher: PeerId,
 }
 
@@ -202,7 +208,7 @@ impl std::fmt::Debug for P2p {
 }
 
 impl P2p {
-    /// An actor over this network.
+    /// Creates the actor on top of the given network adapter.
     #[must_use]
     pub fn new(
         config: Config,
@@ -221,7 +227,7 @@ impl P2p {
             intake: Intake::new(reader.chain_id(), reader.initial_height(), config.remember),
             judge: Judge::new(reader.clone(), reader.genesis().proposer_address.clone()),
             library: Library::new(reader.clone(), config.signer.clone()),
-            telling: Telling::new(reader.clone(), config.tail),
+            announcer: Announcer::new(reader.clone(), config.tail),
             fetches: Fetches::new(config.range, config.max_fetches, reader.chain_id()),
             snapshots: snapshots::Exchange::new(config.snapshots, reader),
             term: Term(0),
@@ -243,46 +249,47 @@ impl P2p {
         }
     }
 
-    /// Hands a command to the network. What it has no room for is lost, which every protocol
-    /// here survives.
-    fn tell(&mut self, command: Command) -> bool {
-        let told = self.network.tell(command).is_ok();
-        if !told {
+    /// Sends a command to the network adapter. Returns `false` if the adapter is overloaded and drops the
+    /// command. All protocols in this actor tolerate lost commands.
+    fn send_command(&mut self, command: Command) -> bool {
+        let sent = self.network.tell(command).is_ok();
+        if !sent {
             self.metrics.overloaded.inc();
         }
-        told
+        sent
     }
 
-    /// Takes a deed into account, and bans who went too far.
-    fn note(&mut self, peer: &PeerId, deed: Deed) {
+    /// Updates a peer's score, and bans the peer if the score reaches the minimum.
+    fn score_peer(&mut self, peer: &PeerId, deed: Deed) {
         match self.peers.did(peer, deed, Instant::now()) {
             Consequence::None => {}
             Consequence::Banned { length, freed } => {
                 info!(%peer, seconds = length.as_secs(), "banned a peer");
                 self.metrics.bans.inc();
-                self.tell(Command::Ban(peer.clone()));
+                self.send_command(Command::Ban(peer.clone()));
                 if let Some(freed) = freed.filter(|freed| !self.config.blocked.contains(freed)) {
-                    self.tell(Command::Unban(freed));
+                    self.send_command(Command::Unban(freed));
                 }
             }
         }
         self.metrics.banned.set(gauge(self.peers.banned(Instant::now())));
     }
 
-    /// Keeps connected to the other members of the cluster: what the leader tells gets over them to
-    /// whoever is not connected to the leader.
-    fn meet_members(&mut self, now: Instant, ctx: &mut Context<Self>) {
+    /// Refreshes the addresses of the other cluster members, so that this node stays connected to them.
+    /// Members relay the leader's gossip to peers that are not connected to the leader.
+    fn refresh_members(&mut self, now: Instant, ctx: &mut Context<Self>) {
         let Some(members) = &self.links.members else { return };
-        // Members that start together learn of each other one after the other.
-        let is_young = now.duration_since(self.began) < self.config.meet_every * 6;
-        let every = if is_young { self.config.meet_every / 5 } else { self.config.meet_every };
+        // Refresh more often after startup, because members that start together publish their addresses at
+        // different times.
+        let just_started = now.duration_since(self.began) < self.config.meet_every * 6;
+        let every = if just_started { self.config.meet_every / 5 } else { self.config.meet_every };
         if self.met.is_some_and(|at| now.duration_since(at) < every) {
             return;
         }
-        // Until something listens there is nothing to tell, and it is asked again soon.
+        // This node has no address to share until it is listening, so retry on the next tick.
         self.met = (!self.listening.is_empty()).then_some(now);
-        let asked = members.send(MeetMembers { own: self.listening.iter().cloned().collect() });
-        ctx.spawn(asked.timeout(self.config.meet_every).into_actor(self).map(|answer, this, _| {
+        let lookup = members.send(MeetMembers { own: self.listening.iter().cloned().collect() });
+        ctx.spawn(lookup.timeout(self.config.meet_every).into_actor(self).map(|answer, this, _| {
             let Ok(addresses) = answer else { return };
             let peers = addresses.into_iter().filter_map(|address| {
                 let peer = PeerId::from(address.rsplit_once("/p2p/")?.1);
@@ -299,13 +306,15 @@ impl P2p {
         }));
     }
 
-    /// A member gets the blocks from the log. It needs gossip to forward it to peers outside its cluster, and a witness
-    /// also to learn the signer's key; otherwise the leader need not send any.
+    /// Subscribes to gossip only while it is needed, which saves the leader from sending it.
+    ///
+    /// A member receives blocks through the Raft log and needs gossip only to forward it to peers outside the
+    /// cluster. A witness also needs gossip to learn the signer's key.
     fn subscribe_as_needed(&mut self) {
         let is_needed = self.links.members.is_none()
             || self.peers.has_other_than(&self.members)
             || !self.library.knows_signer();
-        if is_needed != self.subscribed && self.tell(Command::Subscribe(is_needed)) {
+        if is_needed != self.subscribed && self.send_command(Command::Subscribe(is_needed)) {
             self.subscribed = is_needed;
         }
     }
@@ -313,35 +322,35 @@ impl P2p {
     fn tick(&mut self, ctx: &mut Context<Self>) {
         let now = Instant::now();
         self.subscribe_as_needed();
-        self.meet_members(now, ctx);
+        self.refresh_members(now, ctx);
         for (peer, addresses) in self.dialling.due(now) {
             if !self.peers.is_banned(&peer, now) {
-                self.tell(Command::Dial { peer, addresses });
+                self.send_command(Command::Dial { peer, addresses });
             }
         }
-        if now.duration_since(self.aged) >= AGE_EVERY {
+        if now.duration_since(self.aged) >= SCORE_DECAY_INTERVAL {
             self.aged = now;
-            let mut idlers = self.peers.idlers(IDLE_FOR, now);
+            let mut idlers = self.peers.idlers(IDLE_PEER_TIMEOUT, now);
             idlers.retain(|peer| !self.dialling.knows(peer));
             for peer in idlers {
                 debug!(%peer, "peer does not serve this chain");
-                self.tell(Command::Close(peer));
+                self.send_command(Command::Close(peer));
             }
             for peer in self.peers.age(now) {
                 if !self.config.blocked.contains(&peer) {
-                    self.tell(Command::Unban(peer));
+                    self.send_command(Command::Unban(peer));
                 }
             }
         }
         let due = self.discovered.is_none_or(|at| now.duration_since(at) >= self.config.discover_every);
         if due && self.peers.len() < self.config.wanted_peers {
             self.discovered = Some(now);
-            self.tell(Command::Discover);
+            self.send_command(Command::Discover);
         }
         let within = self.config.judge_within;
         self.judge_early(|early| now.duration_since(early.since) >= within);
-        self.expire_questions(now);
-        self.ask_on();
+        self.expire_requests(now);
+        self.drive_fetches();
     }
 
     fn on_event(&mut self, event: Event, ctx: &mut Context<Self>) {
@@ -359,7 +368,7 @@ impl P2p {
                 debug!(%peer, agent, serves, "identified a peer");
                 if self.peers.identified(&peer, agent, addresses, serves) {
                     self.peer_changed(peer, true);
-                    self.ask_on();
+                    self.drive_fetches();
                 }
             }
             Event::Subscribed { peer, service, on } => self.peers.subscribed(&peer, service, on),
@@ -378,22 +387,22 @@ impl P2p {
                 let from = Sender { forwarder: peer, publisher };
                 self.on_gossip(token, from, service, &data, ctx);
             }
-            Event::Asked { token, peer, service, request } => self.on_asked(token, &peer, service, &request),
+            Event::Asked { token, peer, service, request } => self.on_request(token, &peer, service, &request),
             Event::Answered { id, outcome, took } => {
-                self.on_answered(id, outcome, took);
-                self.ask_on();
+                self.on_reply(id, outcome, took);
+                self.drive_fetches();
             }
             Event::SnapshotAsked { token, peer, request } => {
-                self.on_snapshot_asked(token, peer, request, ctx);
+                self.on_snapshot_request(token, peer, request, ctx);
             }
-            Event::SnapshotAnswered { id, outcome } => self.on_snapshot_answered(id, outcome),
+            Event::SnapshotAnswered { id, outcome } => self.on_snapshot_reply(id, outcome),
         }
     }
 
     fn on_connected(&mut self, peer: PeerId, address: String, outbound: bool) {
         let now = Instant::now();
         if self.config.blocked.contains(&peer) || self.peers.is_banned(&peer, now) {
-            self.tell(Command::Ban(peer));
+            self.send_command(Command::Ban(peer));
             return;
         }
         self.dialling.connected(&peer);
@@ -424,15 +433,15 @@ impl P2p {
             || self.config.blocked.contains(&peer)
             || self.peers.is_banned(&peer, now);
         if !unfit && self.peers.len() < self.config.wanted_peers {
-            self.tell(Command::Dial { peer, addresses: vec![] });
+            self.send_command(Command::Dial { peer, addresses: vec![] });
         }
     }
 
     fn peer_changed(&self, peer: PeerId, connected: bool) {
         let serving = self.peers.serving();
         self.metrics.serving.set(gauge(serving));
-        for hears in &self.links.peers {
-            hears.do_send(PeerChanged { peer: peer.clone(), connected, serving });
+        for subscriber in &self.links.peers {
+            subscriber.do_send(PeerChanged { peer: peer.clone(), connected, serving });
         }
     }
 
@@ -447,18 +456,18 @@ impl P2p {
         let peer = &from.forwarder;
         if !self.peers.may_gossip(peer, Instant::now()) {
             self.metrics.gossiped(service, "flood");
-            self.note(peer, Deed::TooMuch);
-            self.tell(Command::Judge { token, verdict: Verdict::Ignore });
+            self.score_peer(peer, Deed::TooMuch);
+            self.send_command(Command::Judge { token, verdict: Verdict::Ignore });
             return;
         }
         if !self.peers.is_worth_a_look(peer, Instant::now()) {
             self.metrics.gossiped(service, "unseen");
-            self.tell(Command::Judge { token, verdict: Verdict::Ignore });
+            self.send_command(Command::Judge { token, verdict: Verdict::Ignore });
             return;
         }
         if data.len() + ENVELOPE > MAX_PUBSUB_RPC {
-            // ev-node's nodes would reset the stream if it were forwarded. Those that publish look
-            // at no size, so nobody is to blame.
+            // Forwarding this message would make ev-node peers reset the stream. Do not penalize the sender,
+            // because publishers do not check the size.
             debug!(%peer, bytes = data.len(), "dropping a message: too large to forward");
             return self.settle(token, peer, service, Verdict::Ignore);
         }
@@ -469,7 +478,7 @@ impl P2p {
                 return match stopped {
                     Stopped::Refused(_) => self.settle(token, peer, service, Verdict::Reject),
                     Stopped::Copy | Stopped::Early | Stopped::Forged(_) => {
-                        self.settle_unseen(token, &from, service, stopped.verdict());
+                        self.settle_blaming_publisher(token, &from, service, stopped.verdict());
                     }
                 };
             }
@@ -481,9 +490,9 @@ impl P2p {
             Some(judge) => self.begin_judging(judge, token, from, item, key, ctx),
             None => {
                 let since = Instant::now();
-                let came = (item.service() == Service::Headers).then(|| item.height());
+                let header_height = (item.service() == Service::Headers).then(|| item.height());
                 self.judge(Early { token, from, item, key, since });
-                if let Some(height) = came {
+                if let Some(height) = header_height {
                     self.judge_early(|early| early.item.height() == height);
                 }
             }
@@ -500,9 +509,9 @@ impl P2p {
         ctx: &mut Context<Self>,
     ) {
         let weight = item.weight();
-        if self.judging >= MAX_JUDGED || (self.judging > 0 && self.judging_bytes + weight > MAX_JUDGING) {
+        if self.judging >= MAX_JUDGED || (self.judging > 0 && self.judging_bytes + weight > MAX_JUDGING_BYTES) {
             self.intake.settled(key, Verdict::Ignore);
-            return self.settle_unseen(token, &from, key.0, Verdict::Ignore);
+            return self.settle_blaming_publisher(token, &from, key.0, Verdict::Ignore);
         }
         self.judging += 1;
         self.judging_bytes += weight;
@@ -523,33 +532,36 @@ impl P2p {
             Verdict::Ignore
         });
         self.intake.settled(key, verdict);
-        self.settle_unseen(token, from, key.0, verdict);
+        self.settle_blaming_publisher(token, from, key.0, verdict);
     }
 
-    /// What ev-node's nodes forward without looking is held against who published it, not against
-    /// who forwarded it. Publishers cost nothing, though: what comes that way is bounded.
-    fn settle_unseen(&mut self, token: Token, from: &Sender, service: Service, verdict: Verdict) {
-        let mut whose = &from.forwarder;
+    /// Applies a verdict from a check that ev-node peers skip before they forward a message.
+    ///
+    /// A rejection penalizes the publisher instead of the forwarder. Publisher identities are free to create,
+    /// so the forwarder is also rate-limited.
+    fn settle_blaming_publisher(&mut self, token: Token, from: &Sender, service: Service, verdict: Verdict) {
+        let mut responsible = &from.forwarder;
         if verdict == Verdict::Reject {
             self.peers.forwarded_forged(&from.forwarder, Instant::now());
-            whose = &from.publisher;
+            responsible = &from.publisher;
         }
-        self.settle(token, whose, service, verdict);
+        self.settle(token, responsible, service, verdict);
     }
 
     fn settle(&mut self, token: Token, peer: &PeerId, service: Service, verdict: Verdict) {
         self.metrics.gossiped(service, metrics::verdict(verdict));
-        self.note(peer, Deed::Gossiped(verdict));
-        self.tell(Command::Judge { token, verdict });
+        self.score_peer(peer, Deed::Gossiped(verdict));
+        self.send_command(Command::Judge { token, verdict });
     }
 
-    /// A member judges by its own store. Data may overtake its header, and then waits for it.
+    /// Validates an item against a member's own store. Data that arrives before its header is held until the
+    /// header arrives.
     fn judge(&mut self, early: Early) {
         let verdict = match self.judge.judge(&early.item) {
             Ok(Judgement::Verdict(verdict)) => verdict,
             Ok(Judgement::TooEarly) => {
                 let held: usize = self.early.iter().map(|early| early.item.weight()).sum();
-                let room = self.early.len() < MAX_JUDGED && held + early.item.weight() <= MAX_EARLY;
+                let room = self.early.len() < MAX_JUDGED && held + early.item.weight() <= MAX_EARLY_BYTES;
                 if room && early.since.elapsed() < self.config.judge_within {
                     return self.early.push(early);
                 }
@@ -570,10 +582,10 @@ impl P2p {
             }
         };
         self.intake.settled(early.key, verdict);
-        self.settle_unseen(early.token, &early.from, early.key.0, verdict);
+        self.settle_blaming_publisher(early.token, &early.from, early.key.0, verdict);
     }
 
-    /// Looks again at the data that waits.
+    /// Validates the held data selected by `which` again.
     fn judge_early(&mut self, which: impl Fn(&Early) -> bool) {
         let (again, still) = std::mem::take(&mut self.early).into_iter().partition(which);
         self.early = still;
@@ -582,14 +594,14 @@ impl P2p {
         }
     }
 
-    fn on_asked(&mut self, token: Token, peer: &PeerId, service: Service, request: &HeaderRequest) {
+    fn on_request(&mut self, token: Token, peer: &PeerId, service: Service, request: &HeaderRequest) {
         let answer = match self.peers.may_ask(peer, Instant::now()) {
             true => self.library.answer(service, request).unwrap_or_else(|error| {
                 warn!(%error, "cannot read stored blocks for a peer");
                 None
             }),
             false => {
-                self.note(peer, Deed::TooMuch);
+                self.score_peer(peer, Deed::TooMuch);
                 None
             }
         };
@@ -604,7 +616,7 @@ impl P2p {
             }
         }
         debug!(%peer, ?request, items = answer.as_ref().map(Vec::len), "received a request from a peer");
-        self.tell(Command::Answer { token, answer });
+        self.send_command(Command::Answer { token, answer });
     }
 
     fn view(&self) -> NetView {
@@ -626,7 +638,7 @@ impl Actor for P2p {
             stream::unfold(events, async |mut events| events.recv().await.map(|event| (event, events)));
         ctx.add_stream(events);
         for peer in self.config.blocked.clone() {
-            self.tell(Command::Ban(peer));
+            self.send_command(Command::Ban(peer));
         }
         self.tick(ctx);
         ctx.run_interval(TICK, Self::tick);
@@ -638,7 +650,8 @@ impl StreamHandler<Event> for P2p {
         self.on_event(event, ctx);
     }
 
-    /// Without a network the actor still answers: it has no peers.
+    /// Keeps the actor running after the adapter ends. The actor continues to reply to requests, but has no
+    /// peers.
     fn finished(&mut self, _: &mut Context<Self>) {
         warn!("the network adapter has ended: this node has no peers");
     }
@@ -648,11 +661,11 @@ fn gauge(value: usize) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// Names questions.
+/// Generator of request IDs.
 #[derive(Debug, Default)]
-struct Names(u64);
+struct RequestIds(u64);
 
-impl Names {
+impl RequestIds {
     const fn next(&mut self) -> AskId {
         self.0 += 1;
         AskId(self.0)

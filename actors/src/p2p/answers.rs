@@ -1,8 +1,11 @@
-//! What makes a peer's answer acceptable.
+//! Validation of replies from peers.
 //!
-//! An answer is a gapless run of items from the first height that was asked for, of this chain and
-//! linked to each other. Whoever gives anything else is lying, or is on another chain, which is
-//! as useless. Signatures and what the chain's state says are checked later, where the state is.
+//! A valid reply is a contiguous run of items that starts at the requested height. The items must belong to
+//! this chain and link to each other. Any other reply comes from a dishonest peer or from a peer on another
+//! chain, and both cases are treated alike.
+//!
+//! The signatures in a range, and all rules that need the chain's state, are checked later by the checker and
+//! the syncer.
 
 use std::sync::Arc;
 
@@ -15,42 +18,43 @@ use baton_messages::wire::validate::{Invalid, MAX_DRIFT};
 
 use super::network::MAX_ANSWER;
 
-/// Something that gossip and exchange carry.
+/// An item that peers gossip and serve: a header or block data.
 pub trait Carried: Sized {
-    /// Decodes it.
+    /// Decodes an item.
     ///
     /// # Errors
     ///
-    /// `WireError` on malformed input.
+    /// Returns an error if the input is malformed.
     fn decode_item(bytes: &[u8]) -> Result<Self, WireError>;
 
-    /// What ev-node sees of it before it forwards it; `None` when it cannot decode it.
+    /// Extracts the fields that ev-node checks before it forwards an item. Returns `None` if ev-node could
+    /// not decode it.
     fn glance(bytes: &[u8]) -> Option<Glance>;
 
-    /// The height it says it belongs to; zero when it says none.
+    /// Returns the item's height, or zero if it has none.
     fn height(&self) -> Height;
 
-    /// The chain it says it belongs to.
+    /// Returns the item's chain ID.
     fn chain_id(&self) -> &str;
 
-    /// Its hash, by which it can be asked for.
+    /// Returns the hash by which the item can be requested.
     fn item_hash(&self) -> Hash;
 
-    /// What it takes in memory, about.
+    /// Returns the approximate in-memory size, in bytes.
     fn weight(&self) -> usize;
 
-    /// Checks it alone; of a header not the signature.
+    /// Validates the item in isolation. A header's signature is not verified.
     ///
     /// # Errors
     ///
-    /// The first rule that is broken.
+    /// Returns an error for the first check that fails.
     fn check(&self, now: Timestamp) -> Result<(), Invalid>;
 
-    /// Checks that it comes after another one.
+    /// Checks that the item follows `before`.
     ///
     /// # Errors
     ///
-    /// The first rule that is broken.
+    /// Returns an error for the first check that fails.
     fn check_after(&self, before: &Self, now: Timestamp) -> Result<(), Invalid>;
 }
 
@@ -122,72 +126,74 @@ impl Carried for P2pData {
     }
 }
 
-/// Why an answer is refused.
+/// The reason why a reply is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wrong {
-    /// More items than were asked for.
+    /// The reply has more items than were requested.
     #[error("{found} items, but {asked} were requested")]
     TooMany {
-        /// So many came.
+        /// The number of received items.
         found: usize,
-        /// So many were asked for.
+        /// The number of requested items.
         asked: u64,
     },
-    /// A status that nobody sends, or items after the end.
+    /// The reply has an invalid status, or continues after a `NotFound` status.
     #[error("a response that no honest peer sends: wrong status or position")]
     Status,
-    /// An item that cannot be decoded.
+    /// An item cannot be decoded.
     #[error(transparent)]
     Malformed(#[from] WireError),
-    /// An item of another height than was asked for.
+    /// An item has the wrong height.
     #[error("an item of height {found}, but {expected} was requested")]
     Height {
-        /// What came.
+        /// The received height.
         found: Height,
-        /// What was asked for.
+        /// The requested height.
         expected: Height,
     },
-    /// An item of another chain.
+    /// An item belongs to another chain.
     #[error("an item of the chain {0:?}")]
     Chain(String),
-    /// An item with another hash than was asked for.
+    /// An item has the wrong hash.
     #[error("an item with hash {found}, but {expected} was requested")]
     Hash {
-        /// What came.
+        /// The hash of the received item.
         found: Hash,
-        /// What was asked for.
+        /// The requested hash.
         expected: String,
     },
-    /// An item that breaks a rule.
+    /// An item fails validation.
     #[error(transparent)]
     Invalid(#[from] Invalid),
 }
 
 impl Wrong {
-    /// Clocks may differ without anybody lying.
+    /// Returns whether clock skew can explain the error, in which case the peer may be honest.
     #[must_use]
     pub const fn is_excusable(&self) -> bool {
         matches!(self, Self::Invalid(Invalid::FromTheFuture { .. }))
     }
 }
 
-/// What was asked for, as far as it decides about the answer.
+/// The context in which a reply is validated.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected<'a> {
     pub chain_id: &'a str,
-    /// This node's clock.
+    /// The current time on this node.
     pub now: Timestamp,
 }
 
 impl Expected<'_> {
-    /// Checks a range: at most `amount` items from a height upwards. None when the peer has none;
-    /// fewer than came when they would take more memory than [`MAX_ANSWER`], or when the time of
-    /// those above has not come by the clock here: a leader's clock may have been ahead, or this one
-    /// may be behind, and what is below is wanted all the same (hazard H22).
+    /// Validates a reply of at most `amount` items starting at `from`. The result is empty if the peer has
+    /// none of them.
+    ///
+    /// The result is truncated when its in-memory size would exceed [`MAX_ANSWER`]. It is also truncated at
+    /// the first item with a future timestamp. The leader's clock or the local clock may be wrong, but the
+    /// earlier items are still needed (hazard H22).
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns an error for the first check that fails.
     pub fn range<T: Carried>(
         &self,
         from: Height,
@@ -206,7 +212,7 @@ impl Expected<'_> {
                 item => item?,
             };
             let Some(item) = item else {
-                // Where there is nothing, nothing follows.
+                // `NotFound` must be the last response.
                 return if items.len() + 1 == found { Ok(items) } else { Err(Wrong::Status) };
             };
             let expected = Height(height);
@@ -214,10 +220,10 @@ impl Expected<'_> {
                 return Err(Wrong::Height { found: item.height(), expected });
             }
             if let Some(before) = items.last() {
-                // How far ahead it may be was looked at already, with the limit that blocks have:
-                // that of gossip is a tighter one, and peers keep what others took by the wider.
+                // The timestamp has already passed the drift limit for blocks. Do not apply the tighter
+                // gossip limit, because peers store blocks that were accepted under the wider one.
                 item.check_after(before, self.now.plus(MAX_DRIFT))?;
-                // Many small transactions are more here than on the wire: a short answer, then.
+                // Many small transactions take more space in memory than on the wire, so truncate the reply.
                 if weight + item.weight() > MAX_ANSWER {
                     return Ok(items);
                 }
@@ -228,13 +234,14 @@ impl Expected<'_> {
         Ok(items)
     }
 
-    /// Checks what a peer takes for the end of the chain, with its signature; `None` when it has no
-    /// header. One whose time has not come by the clock here is taken too: it says how far the chain
-    /// is, and is looked at again as a block (hazard H22).
+    /// Validates a peer's newest header, including its signature. Returns `None` if the peer has no header.
+    ///
+    /// A header with a future timestamp is accepted, because it only indicates the chain's height. It is
+    /// validated again when its block is fetched (hazard H22).
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns an error if the reply is not a single valid header of this chain.
     pub fn head(&self, responses: &[HeaderResponse]) -> Result<Option<P2pSignedHeader>, Wrong> {
         let Some(head) = alone(responses)?.map(|response| self.decode::<P2pSignedHeader>(response)) else {
             return Ok(None);
@@ -246,21 +253,21 @@ impl Expected<'_> {
         }
     }
 
-    /// Checks a single item of any height; `None` when the peer has none.
+    /// Validates a single item of any height. Returns `None` if the peer does not have the item.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns an error if the reply is not a single valid item of this chain.
     pub fn single<T: Carried>(&self, responses: &[HeaderResponse]) -> Result<Option<T>, Wrong> {
         let Some(response) = alone(responses)? else { return Ok(None) };
         self.one(response)
     }
 
-    /// Checks a single item with a known hash; `None` when the peer has none.
+    /// Validates a single item requested by hash. Returns `None` if the peer does not have the item.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns an error if the reply is not a single valid item of this chain, or if the hash differs.
     pub fn with_hash<T: Carried>(
         &self,
         hash: &[u8],
@@ -287,7 +294,7 @@ impl Expected<'_> {
             Status::Invalid => return Err(Wrong::Status),
         }
         let item = T::decode_item(&response.body)?;
-        // As in go-header: case makes no difference to the chain.
+        // Chain IDs are case-insensitive, as in go-header.
         if !item.chain_id().eq_ignore_ascii_case(self.chain_id) {
             return Err(Wrong::Chain(item.chain_id().chars().take(64).collect()));
         }
@@ -397,7 +404,7 @@ mod tests {
     fn what_is_below_a_header_of_the_future_is_taken() {
         let mut chain = headers(5);
         let drift = u64::try_from(MAX_DRIFT.as_nanos()).expect("a minute");
-        // The limit is that of blocks: peers took the third by it.
+        // The third header is exactly at the drift limit for blocks, so peers have accepted it.
         for (header, ahead) in chain.iter_mut().skip(2).zip([drift, drift + 1, drift + 2]) {
             header.signed.header.time = Timestamp(NOW.0 + ahead);
         }

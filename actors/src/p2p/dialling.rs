@@ -1,6 +1,6 @@
-//! When configured peers are dialled again.
+//! Redial schedule for configured peers and cluster members.
 //!
-//! The pause doubles from one to thirty seconds while a peer cannot be reached, as in ev-node.
+//! While a peer is unreachable, the backoff doubles from 1 s to 30 s, as in ev-node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use std::time::Duration;
 use baton_messages::p2p::PeerId;
 use tokio::time::Instant;
 
-/// The first pause.
-const FIRST: Duration = Duration::from_secs(1);
-/// The longest pause.
-const LONGEST: Duration = Duration::from_secs(30);
-/// How long a peer is away before it is reported as unreachable: a planned restart is over by then.
+/// The initial backoff.
+const FIRST_BACKOFF: Duration = Duration::from_secs(1);
+/// The maximum backoff.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Time before a peer is reported as unreachable. It is long enough for a planned restart.
 const REPORTED_AFTER: Duration = Duration::from_secs(30);
-/// A dial that is not heard of again is over.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Time after which a dial without a result is repeated.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 enum State {
@@ -28,22 +28,22 @@ enum State {
 struct Seed {
     addresses: Vec<String>,
     failures: u32,
-    /// Since when it cannot be reached, until that is reported.
-    away_since: Option<Instant>,
+    /// The time at which the peer became unreachable. Cleared once the outage has been reported.
+    unreachable_since: Option<Instant>,
     state: State,
-    /// A member of this node's cluster, and in no configuration.
+    /// Whether the peer was added as a cluster member rather than from the configuration.
     met: bool,
 }
 
-/// The configured peers.
+/// The peers to which this node stays connected.
 #[derive(Clone, Debug, Default)]
 pub struct Dialling {
     seeds: BTreeMap<PeerId, Seed>,
 }
 
 impl Dialling {
-    /// Peers that are to be dialled at once, each with one of its addresses; a peer may have
-    /// several.
+    /// Creates a schedule in which all given peers are due immediately. A peer may be listed several times
+    /// with different addresses.
     #[must_use]
     pub fn new(peers: &[(PeerId, String)], now: Instant) -> Self {
         let mut seeds: BTreeMap<PeerId, Seed> = BTreeMap::new();
@@ -51,7 +51,7 @@ impl Dialling {
             let fresh = || Seed {
                 addresses: vec![],
                 failures: 0,
-                away_since: None,
+                unreachable_since: None,
                 state: State::Waiting { until: now },
                 met: false,
             };
@@ -60,8 +60,7 @@ impl Dialling {
         Self { seeds }
     }
 
-    /// Also keeps connected to these, each with its one address, and no more to those of an earlier
-    /// time that are not among them. Who was configured stays as it was.
+    /// Replaces the set of cluster members to stay connected to. Configured peers are not affected.
     pub fn meet(&mut self, peers: &[(PeerId, String)], now: Instant) {
         self.seeds.retain(|peer, seed| !seed.met || peers.iter().any(|(met, _)| met == peer));
         for (peer, address) in peers {
@@ -73,20 +72,20 @@ impl Dialling {
                     let state = State::Waiting { until: now };
                     self.seeds.insert(
                         peer.clone(),
-                        Seed { addresses, failures: 0, away_since: None, state, met: true },
+                        Seed { addresses, failures: 0, unreachable_since: None, state, met: true },
                     );
                 }
             }
         }
     }
 
-    /// Whom to dial now, and where. They count as being dialled then.
+    /// Returns the peers to dial now with their addresses, and marks them as being dialled.
     pub fn due(&mut self, now: Instant) -> Vec<(PeerId, Vec<String>)> {
         let mut due = vec![];
         for (peer, seed) in &mut self.seeds {
             let is_due = match seed.state {
                 State::Connected => false,
-                State::Dialling { since } => since + PATIENCE <= now,
+                State::Dialling { since } => since + DIAL_TIMEOUT <= now,
                 State::Waiting { until } => until <= now,
             };
             if is_due {
@@ -97,40 +96,43 @@ impl Dialling {
         due
     }
 
-    /// A peer is connected.
+    /// Records a connection and resets the peer's backoff.
     pub fn connected(&mut self, peer: &PeerId) {
         if let Some(seed) = self.seeds.get_mut(peer) {
-            (seed.failures, seed.away_since) = (0, None);
+            (seed.failures, seed.unreachable_since) = (0, None);
             seed.state = State::Connected;
         }
     }
 
-    /// A peer disconnected, or cannot be reached. Returns the pause for a configured one.
+    /// Records a disconnect or a failed dial. Returns the backoff, or `None` if the peer is not in the
+    /// schedule.
     pub fn failed(&mut self, peer: &PeerId, now: Instant) -> Option<Duration> {
         let seed = self.seeds.get_mut(peer)?;
-        let pause = (FIRST * 2u32.pow(seed.failures.min(5))).min(LONGEST);
+        let pause = (FIRST_BACKOFF * 2u32.pow(seed.failures.min(5))).min(MAX_BACKOFF);
         if seed.failures == 0 {
-            seed.away_since = Some(now);
+            seed.unreachable_since = Some(now);
         }
         seed.failures = seed.failures.saturating_add(1);
         seed.state = State::Waiting { until: now + pause };
         Some(pause)
     }
 
-    /// Whether a peer is to be reported as unreachable: once for as long as it is away. Other parts of the network dial
-    /// it too, so the number of failures says nothing about the time.
+    /// Returns whether to report a peer as unreachable. Returns `true` at most once per outage.
+    ///
+    /// The decision uses elapsed time instead of the failure count, because other network components dial the
+    /// peer too.
     pub fn is_worth_reporting(&mut self, peer: &PeerId, now: Instant) -> bool {
         let seed = self.seeds.get_mut(peer);
-        seed.is_some_and(|seed| seed.away_since.take_if(|since| *since + REPORTED_AFTER <= now).is_some())
+        seed.is_some_and(|seed| seed.unreachable_since.take_if(|since| *since + REPORTED_AFTER <= now).is_some())
     }
 
-    /// Whether it is a configured peer.
+    /// Returns whether the peer is a configured peer or a cluster member.
     #[must_use]
     pub fn knows(&self, peer: &PeerId) -> bool {
         self.seeds.contains_key(peer)
     }
 
-    /// Those that are not connected.
+    /// Returns the addresses of the scheduled peers that are not connected.
     #[must_use]
     pub fn missing(&self) -> Vec<String> {
         let missing = self.seeds.iter().filter(|(_, seed)| !matches!(seed.state, State::Connected));
@@ -185,7 +187,7 @@ mod tests {
         assert_eq!(reported, [31], "once, and not during a restart");
         dialling.connected(&a);
         assert_eq!(dialling.missing(), Vec::<String>::new());
-        assert_eq!(dialling.failed(&a, at), Some(FIRST));
+        assert_eq!(dialling.failed(&a, at), Some(FIRST_BACKOFF));
         assert_eq!(dialling.missing().len(), 1);
     }
 
@@ -195,7 +197,7 @@ mod tests {
         let a = PeerId::from("a");
         let mut dialling = Dialling::new(&[(a, "/ip4/1.2.3.4/tcp/1/p2p/a".to_owned())], now);
         assert_eq!(dialling.due(now).len(), 1);
-        assert_eq!(dialling.due(now + PATIENCE).len(), 1);
+        assert_eq!(dialling.due(now + DIAL_TIMEOUT).len(), 1);
         assert_eq!(dialling.failed(&PeerId::from("b"), now), None);
     }
 }

@@ -1,4 +1,7 @@
-//! What other actors asked for and what becomes of it: ranges, heads, single items.
+//! Fetch jobs run on behalf of other actors: ranges, heads (the peers' newest headers), and single items by
+//! hash.
+//!
+//! A job sends one or more requests to peers, validates the replies, and updates the peers' scores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,11 +21,11 @@ use super::answers::{Carried, Expected, Wrong};
 use super::network::{AskFailure, AskId, Command};
 use super::peers::Deed;
 use super::range::{self, Range};
-use super::{Names, P2p, gauge, metrics};
+use super::{RequestIds, P2p, gauge, metrics};
 
-/// A head may take so long; whoever is slower is left out.
-const HEAD_WITHIN: Duration = Duration::from_secs(2);
-/// Peers that are asked for an item by its hash.
+/// Timeout for a head request. Slower peers are omitted from the result.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of peers tried for a request by hash.
 const HASH_TRIES: usize = 4;
 
 type Reply<T> = oneshot::Sender<Result<T, FetchError>>;
@@ -55,37 +58,37 @@ enum Job {
     Hash(HashJob),
 }
 
-/// Names a request.
+/// Identifies a fetch job.
 type JobId = u64;
 
-/// The requests that are on their way.
+/// The running fetch jobs and their requests to peers.
 pub(super) struct Fetches {
     config: range::Config,
     limit: usize,
     chain_id: String,
-    names: Names,
+    ids: RequestIds,
     next: JobId,
     jobs: BTreeMap<JobId, Job>,
-    asks: BTreeMap<AskId, Ask>,
-    /// How often heads were asked for.
+    in_flight: BTreeMap<AskId, PendingRequest>,
+    /// Number of head jobs started so far, used to rotate the queried peers.
     heads: usize,
 }
 
-/// A question that the network has not come back on. It may outlive its request.
-struct Ask {
+/// A request whose outcome the network adapter has not reported yet. It may outlive its job.
+struct PendingRequest {
     job: JobId,
     peer: PeerId,
 }
 
-/// What is to be asked.
-struct Asking {
+/// A request to send to a peer.
+struct OutgoingRequest {
     id: AskId,
     peer: PeerId,
     service: Service,
     request: HeaderRequest,
 }
 
-/// What an answer says about the peer that gave it.
+/// The outcome of a request, used for peer scoring and metrics.
 struct Report {
     peer: PeerId,
     service: Service,
@@ -101,10 +104,10 @@ impl Fetches {
             config,
             limit,
             chain_id: chain_id.to_owned(),
-            names: Names::default(),
+            ids: RequestIds::default(),
             next: 0,
             jobs: BTreeMap::new(),
-            asks: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             heads: 0,
         }
     }
@@ -137,33 +140,33 @@ impl Fetches {
         self.add(reply, |reply| Job::Data(RangeJob { range, reply }));
     }
 
-    /// What to ask for one request, given who can be asked.
-    fn questions(&mut self, job: JobId, peers: &[(PeerId, usize)], now: Instant) -> Vec<Asking> {
+    /// Returns the requests to send for a job, given the available peers.
+    fn questions(&mut self, job: JobId, peers: &[(PeerId, usize)], now: Instant) -> Vec<OutgoingRequest> {
         let Some(found) = self.jobs.get_mut(&job) else { return vec![] };
-        let names = &mut self.names;
-        let asking = match found {
+        let ids = &mut self.ids;
+        let outgoing = match found {
             Job::Headers(RangeJob { range, .. }) => {
-                ranges(Service::Headers, range.questions(peers, now, || names.next()))
+                ranges(Service::Headers, range.questions(peers, now, || ids.next()))
             }
             Job::Data(RangeJob { range, .. }) => {
-                ranges(Service::Data, range.questions(peers, now, || names.next()))
+                ranges(Service::Data, range.questions(peers, now, || ids.next()))
             }
             Job::Hash(hash) if hash.open.is_none() && hash.tried.len() < HASH_TRIES => {
                 let fit = peers.iter().find(|(peer, room)| *room > 0 && !hash.tried.contains(peer));
-                fit.map(|(peer, _)| hash.ask(names.next(), peer, now)).into_iter().collect()
+                fit.map(|(peer, _)| hash.ask(ids.next(), peer, now)).into_iter().collect()
             }
             Job::Head(_) | Job::Hash(_) => vec![],
         };
-        for Asking { id, peer, .. } in &asking {
-            self.asks.insert(*id, Ask { job, peer: peer.clone() });
+        for OutgoingRequest { id, peer, .. } in &outgoing {
+            self.in_flight.insert(*id, PendingRequest { job, peer: peer.clone() });
         }
-        asking
+        outgoing
     }
 
-    /// Ends the requests from which nothing more is to be expected.
+    /// Completes the jobs that can make no more progress.
     fn end(&mut self, now: Instant, peers: &[(PeerId, usize)]) {
         let over = |job: &Job| match job {
-            // Nobody waits for the answer any more.
+            // A closed reply channel means that the caller has stopped waiting.
             Job::Headers(job) => job.reply.is_closed() || job.range.is_over(now),
             Job::Data(job) => job.reply.is_closed() || job.range.is_over(now),
             Job::Head(job) => job.reply.is_closed() || job.open.is_empty() || job.until <= now,
@@ -191,7 +194,8 @@ impl Fetches {
         }
     }
 
-    /// Takes an answer. What it says about the peer, where somebody still waits for it.
+    /// Passes a reply to its job. Returns a report on the peer, or `None` if the job no longer waits for this
+    /// reply.
     fn answered(
         &mut self,
         job_id: JobId,
@@ -222,7 +226,7 @@ impl Fetches {
         }
     }
 
-    /// Gives up the questions that take too long. Whose they were.
+    /// Abandons timed-out requests and returns their services and peers.
     fn expire(&mut self, now: Instant) -> Vec<(Service, PeerId)> {
         let mut silent = vec![];
         let within = self.config.answer_within;
@@ -245,23 +249,25 @@ impl Fetches {
     }
 }
 
-fn ranges(service: Service, questions: Vec<range::Question>) -> Vec<Asking> {
-    let asking = |question: range::Question| Asking {
+fn ranges(service: Service, questions: Vec<range::Question>) -> Vec<OutgoingRequest> {
+    let outgoing = |question: range::Question| OutgoingRequest {
         id: question.id,
         peer: question.peer,
         service,
         request: HeaderRequest::Range { from: question.from, amount: question.amount },
     };
-    questions.into_iter().map(asking).collect()
+    questions.into_iter().map(outgoing).collect()
 }
 
-/// Whom to ask for heads of these, the best first: half of them are the best, which may be those
-/// who answer fast and know little; the others are a few of the rest in turn.
+/// Selects the peers for a head request from a list sorted best first.
+///
+/// Half of the slots go to the best peers. Those peers may be fast but behind the chain, so the other half
+/// rotates through the remaining peers.
 fn heads_of(mut peers: Vec<PeerId>, round: usize) -> Vec<PeerId> {
     const BEST: usize = MAX_HEADS / 2;
     if peers.len() > MAX_HEADS {
         let mut rest = peers.split_off(BEST);
-        // By name: their ranks change with every answer.
+        // Sort by peer ID for a stable rotation, because ranks change with every reply.
         rest.sort();
         let turn = (round % rest.len()) * BEST % rest.len();
         rest.rotate_left(turn);
@@ -274,7 +280,7 @@ fn bytes_of(responses: &[HeaderResponse]) -> usize {
     responses.iter().map(|response| response.body.len()).sum()
 }
 
-/// What a failed question says about the peer.
+/// Maps a request failure to its effect on the peer's score.
 const fn deed_of(failure: &AskFailure) -> Deed {
     match failure {
         AskFailure::Unsupported => Deed::HadNothing,
@@ -313,7 +319,7 @@ fn answered_range<T: Carried>(
             range.answered(id, items, weight);
             report(Deed::Served { bytes, took }, count, "items", None)
         }
-        // It has nothing whose time has come.
+        // The first item has a future timestamp, so treat the reply as empty.
         Err(early) if early.is_excusable() => {
             range.answered(id, vec![], 0);
             report(Deed::HadNothing, 0, "early", Some(early))
@@ -355,11 +361,11 @@ impl HeadJob {
 }
 
 impl HashJob {
-    fn ask(&mut self, id: AskId, peer: &PeerId, now: Instant) -> Asking {
+    fn ask(&mut self, id: AskId, peer: &PeerId, now: Instant) -> OutgoingRequest {
         self.open = Some((id, peer.clone(), now));
         self.tried.push(peer.clone());
         let request = HeaderRequest::ByHash(self.hash.clone());
-        Asking { id, peer: peer.clone(), service: self.service, request }
+        OutgoingRequest { id, peer: peer.clone(), service: self.service, request }
     }
 
     fn answered(
@@ -412,26 +418,26 @@ fn single<T>(
 }
 
 impl P2p {
-    /// Asks what can be asked now, and ends what is over.
-    pub(super) fn ask_on(&mut self) {
+    /// Sends all requests that can be sent now, and completes finished jobs.
+    pub(super) fn drive_fetches(&mut self) {
         let now = Instant::now();
         let jobs: Vec<JobId> = self.fetches.jobs.keys().copied().collect();
         for job in jobs {
             let peers = self.peers.to_ask();
-            for asking in self.fetches.questions(job, &peers, now) {
-                self.ask(asking);
+            for outgoing in self.fetches.questions(job, &peers, now) {
+                self.ask(outgoing);
             }
         }
         self.fetches.end(now, &self.peers.to_ask());
         self.metrics.fetches.set(gauge(self.fetches.len()));
     }
 
-    fn ask(&mut self, asking: Asking) {
-        let Asking { id, peer, service, request } = asking;
+    fn ask(&mut self, outgoing: OutgoingRequest) {
+        let OutgoingRequest { id, peer, service, request } = outgoing;
         self.peers.asked(&peer);
-        let told = self.tell(Command::Ask { id, peer: peer.clone(), service, request });
-        if !told && let Some(Ask { job, .. }) = self.fetches.asks.remove(&id) {
-            // As if the peer had not answered, without blaming it.
+        let sent = self.send_command(Command::Ask { id, peer: peer.clone(), service, request });
+        if !sent && let Some(PendingRequest { job, .. }) = self.fetches.in_flight.remove(&id) {
+            // Fail the request without penalizing the peer.
             self.peers.answered(&peer);
             self.fetches.answered(job, id, &Err(AskFailure::Closed), Duration::ZERO, self.world.wall());
         }
@@ -443,36 +449,36 @@ impl P2p {
         let fit = heads_of(fit.map(|(peer, _)| peer).collect(), self.fetches.heads);
         self.fetches.heads = self.fetches.heads.wrapping_add(1);
         let open: BTreeMap<AskId, PeerId> =
-            fit.into_iter().map(|peer| (self.fetches.names.next(), peer)).collect();
+            fit.into_iter().map(|peer| (self.fetches.ids.next(), peer)).collect();
         let questions = open.clone();
         let job = |reply| {
-            Job::Head(HeadJob { asked: open.len(), open, found: vec![], until: now + HEAD_WITHIN, reply })
+            Job::Head(HeadJob { asked: open.len(), open, found: vec![], until: now + HEAD_TIMEOUT, reply })
         };
         let Some(job) = self.fetches.add(reply, job) else { return };
         for (id, peer) in questions {
-            self.fetches.asks.insert(id, Ask { job, peer: peer.clone() });
+            self.fetches.in_flight.insert(id, PendingRequest { job, peer: peer.clone() });
             let request = HeaderRequest::Head;
-            self.ask(Asking { id, peer, service: Service::Headers, request });
+            self.ask(OutgoingRequest { id, peer, service: Service::Headers, request });
         }
-        self.ask_on();
+        self.drive_fetches();
     }
 
     pub(super) fn begin_hash(&mut self, service: Service, hash: Bytes, reply: Reply<(PeerId, Item)>) {
         let job = |reply| Job::Hash(HashJob { service, hash, open: None, tried: vec![], reply });
         self.fetches.add(reply, job);
-        self.ask_on();
+        self.drive_fetches();
     }
 
-    pub(super) fn on_answered(
+    pub(super) fn on_reply(
         &mut self,
         id: AskId,
         outcome: Result<Vec<HeaderResponse>, AskFailure>,
         took: Duration,
     ) {
-        let Some(Ask { job, peer }) = self.fetches.asks.remove(&id) else { return };
+        let Some(PendingRequest { job, peer }) = self.fetches.in_flight.remove(&id) else { return };
         self.peers.answered(&peer);
         let report = self.fetches.answered(job, id, &outcome, took, self.world.wall());
-        // Of a question that was given up nothing more is said.
+        // Ignore the reply to an abandoned request.
         let Some(Report { peer, service, deed, items, outcome: name, wrong }) = report else { return };
         self.metrics.asked(service, name);
         let of = metrics::Of { service: metrics::name(service) };
@@ -487,15 +493,15 @@ impl P2p {
             Some(wrong) => debug!(%peer, reason = %wrong, "ignoring a useless response"),
             None => {}
         }
-        self.note(&peer, deed);
+        self.score_peer(&peer, deed);
     }
 
-    pub(super) fn expire_questions(&mut self, now: Instant) {
+    pub(super) fn expire_requests(&mut self, now: Instant) {
         for (service, peer) in self.fetches.expire(now) {
-            // It counts as busy until the network comes back on it.
+            // The request keeps its slot at the peer until the network adapter reports an outcome.
             debug!(%peer, "a peer has not responded in time");
             self.metrics.asked(service, "failed");
-            self.note(&peer, Deed::Silent);
+            self.score_peer(&peer, Deed::Silent);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the actor hears from other actors.
+//! Handlers for the messages that other actors send to the p2p actor.
 
 use actix::{ActorContext, Context, Handler, MessageResult, ResponseFuture};
 use baton_messages::chain::{P2pData, P2pSignedHeader};
@@ -15,14 +15,14 @@ use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
 use super::network::Command;
-use super::notify::{Messages, Telling};
+use super::notify::{Messages, Announcer};
 use super::peers::Deed;
 use super::{P2p, gauge};
 
 impl P2p {
     fn publish(&mut self, messages: Messages) -> Result<(), NotPublished> {
         let Messages { messages, too_large } = messages;
-        if !messages.is_empty() && !self.tell(Command::Publish(messages)) {
+        if !messages.is_empty() && !self.send_command(Command::Publish(messages)) {
             return Err(NotPublished::Network("the network adapter is overloaded".to_owned()));
         }
         match too_large {
@@ -35,7 +35,7 @@ impl P2p {
     }
 
     fn publish_tail(&mut self, below: Option<Height>) -> Result<(), NotPublished> {
-        let tail = self.telling.tail(&self.library, below);
+        let tail = self.announcer.tail(&self.library, below);
         let (messages, newest) = tail.map_err(|error| NotPublished::Network(error.to_string()))?;
         if !messages.messages.is_empty() {
             info!(
@@ -48,7 +48,7 @@ impl P2p {
     }
 
     fn check(&mut self, grant: Grant) -> Result<(), NotPublished> {
-        Telling::check_grant(grant, self.term)?;
+        Announcer::check_grant(grant, self.term)?;
         self.term = grant.term;
         Ok(())
     }
@@ -56,29 +56,29 @@ impl P2p {
     fn publish_block(&mut self, message: &PublishBlock) -> Result<(), NotPublished> {
         let PublishBlock { grant, signed, block } = message;
         self.check(*grant)?;
-        self.telling.check_block(signed, block)?;
+        self.announcer.check_block(signed, block)?;
         let height = block.height();
-        // Whoever says so has executed it.
+        // The executor publishes a block only after executing it.
         self.library.executed(height);
         self.library.learn(signed);
-        // Without a subscriber there is nothing to encode. A later subscriber requests what it lacks.
+        // Skip encoding if no peer subscribes. A later subscriber requests the blocks that it missed.
         let has_subscriber = self.peers.has_subscriber();
         if has_subscriber
-            && self.telling.is_tail_due(*grant)
+            && self.announcer.is_tail_due(*grant)
             && let Err(error) = self.publish_tail(Some(height))
         {
             debug!(%error, "cannot gossip the newest blocks again");
         }
-        let told = match has_subscriber {
-            true => self.publish(Telling::block(signed, block)),
+        let result = match has_subscriber {
+            true => self.publish(Announcer::block(signed, block)),
             false => Ok(()),
         };
-        if told.is_ok() {
+        if result.is_ok() {
             debug!(%height, "gossiped a block");
             self.metrics.published.inc();
             self.metrics.published_height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
         }
-        told
+        result
     }
 }
 
@@ -95,7 +95,7 @@ impl Handler<PublishTail> for P2p {
 
     fn handle(&mut self, message: PublishTail, _: &mut Context<Self>) -> Self::Result {
         self.check(message.grant)?;
-        match self.peers.has_subscriber() && self.telling.is_tail_due(message.grant) {
+        match self.peers.has_subscriber() && self.announcer.is_tail_due(message.grant) {
             true => self.publish_tail(None),
             false => Ok(()),
         }
@@ -108,7 +108,7 @@ impl Handler<FetchHeaders> for P2p {
     fn handle(&mut self, message: FetchHeaders, _: &mut Context<Self>) -> Self::Result {
         let (reply, answer) = oneshot::channel();
         self.fetches.headers(message.from, message.count, reply);
-        self.ask_on();
+        self.drive_fetches();
         self.metrics.fetches.set(gauge(self.fetches.len()));
         Box::pin(answered(answer))
     }
@@ -120,7 +120,7 @@ impl Handler<FetchData> for P2p {
     fn handle(&mut self, message: FetchData, _: &mut Context<Self>) -> Self::Result {
         let (reply, answer) = oneshot::channel();
         self.fetches.data(message.from, message.count, reply);
-        self.ask_on();
+        self.drive_fetches();
         self.metrics.fetches.set(gauge(self.fetches.len()));
         Box::pin(answered(answer))
     }
@@ -165,7 +165,7 @@ impl Handler<ReportPeer> for P2p {
                 Deed::HadNothing
             }
         };
-        self.note(&peer, deed);
+        self.score_peer(&peer, deed);
     }
 }
 
@@ -193,7 +193,7 @@ impl Handler<ExecutionFollowed> for P2p {
     }
 }
 
-/// Leaves the network: the adapter ends with the handle on it that is dropped here.
+/// Leaves the network. Stopping the actor drops its network handle, which ends the adapter.
 impl Handler<Shutdown> for P2p {
     type Result = ();
 

@@ -1,7 +1,8 @@
-//! The first look at gossip: what can be said of a message by itself.
+//! First-stage validation of gossip: the checks that need no chain state.
 //!
-//! What passes is decoded, of this chain, new, not from the future, and a header is signed by the
-//! key that it names. Copies are settled without another look.
+//! A message passes if it decodes, belongs to this chain, is new, and has no future timestamp. A header must
+//! also be signed by the key that it names. Duplicates are resolved from a cache without being validated
+//! again.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -17,35 +18,35 @@ use lru::LruCache;
 
 use super::answers::Carried;
 
-/// Names what a message carries, whatever its hint says.
+/// Identifies a gossiped item by its content, ignoring its DA height hint.
 pub type Key = (Service, Hash);
 
-/// What is known of an item that was seen before.
+/// The cached state of a previously received item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Seen {
     BeingJudged,
     Settled(Verdict),
-    /// Refused by what every node sees.
+    /// The item failed a basic check that every node runs before forwarding.
     Refused,
 }
 
-/// Why a message goes no further.
+/// The reason why a message is not processed further.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stopped {
-    /// It was settled or is being judged; nobody is to blame for a copy.
+    /// The message is a duplicate of an item that was accepted or is being validated. No peer is penalized.
     Copy,
-    /// A clock is wrong, perhaps this node's.
+    /// The timestamp is in the future. The local clock may be the wrong one.
     Early,
-    /// It is refused, by what every node looks at before it forwards anything: whoever forwarded
-    /// it saw it too.
+    /// The message failed a basic check that every node runs before forwarding, so the forwarder is
+    /// penalized.
     Refused(String),
-    /// It is refused, by what nodes of ev-node forward unseen, such as a signature that does not
-    /// verify: only who published it is to blame.
+    /// The message failed a check that ev-node peers skip before forwarding, such as signature verification.
+    /// Only the publisher is penalized.
     Forged(String),
 }
 
 impl Stopped {
-    /// What becomes of the message.
+    /// Returns the verdict for the message.
     #[must_use]
     pub const fn verdict(&self) -> Verdict {
         match self {
@@ -55,7 +56,7 @@ impl Stopped {
     }
 }
 
-/// Looks at messages.
+/// The first-stage gossip validator, with its cache of received items.
 #[derive(Debug)]
 pub struct Intake {
     chain_id: String,
@@ -64,17 +65,17 @@ pub struct Intake {
 }
 
 impl Intake {
-    /// For a chain that begins at a height, remembering so many items.
+    /// Creates a validator for a chain that starts at `initial`, with a cache of `remember` items.
     #[must_use]
     pub fn new(chain_id: &str, initial: Height, remember: NonZeroUsize) -> Self {
         Self { chain_id: chain_id.to_owned(), initial, seen: LruCache::new(remember) }
     }
 
-    /// Looks at a message. What passes counts as being judged until it is settled.
+    /// Decodes and validates a message. An item that passes stays pending until `settled` is called.
     ///
     /// # Errors
     ///
-    /// Why it goes no further.
+    /// Returns an error if the message is a duplicate, has a future timestamp, or is invalid.
     pub fn look(&mut self, service: Service, bytes: &[u8], now: Timestamp) -> Result<(Item, Key), Stopped> {
         match service {
             Service::Headers => {
@@ -103,7 +104,7 @@ impl Intake {
             }
             error => Stopped::Forged(error.to_string()),
         })?;
-        // As in go-header: case makes no difference to the chain.
+        // Chain IDs are case-insensitive, as in go-header.
         if !item.chain_id().eq_ignore_ascii_case(&self.chain_id) {
             let shown: String = item.chain_id().chars().take(64).collect();
             return Err(Stopped::Refused(format!("it belongs to chain {shown:?}")));
@@ -117,7 +118,8 @@ impl Intake {
         Ok(item)
     }
 
-    /// Whether ev-node's nodes forward a message that cannot be decoded here: they saw this of it.
+    /// Returns whether ev-node peers would forward a message that this node cannot decode. `glance` holds the
+    /// fields that ev-node would read from it.
     fn is_forwarded(&self, glance: Option<Glance>) -> bool {
         glance.is_some_and(|glance| {
             glance.chain_id.eq_ignore_ascii_case(&self.chain_id)
@@ -160,7 +162,8 @@ impl Intake {
         Ok(())
     }
 
-    /// An item was judged. What could not be judged yet is looked at again when it comes again.
+    /// Records the verdict on an item. An ignored item is removed from the cache, so it is validated again if
+    /// it arrives again.
     pub fn settled(&mut self, key: Key, verdict: Verdict) {
         match verdict {
             Verdict::Accept | Verdict::Reject => self.seen.put(key, Seen::Settled(verdict)),
@@ -169,8 +172,8 @@ impl Intake {
     }
 }
 
-/// Whether ev-node looks for it before it forwards a message (wire section 6.3): not for the
-/// signer and the signature.
+/// Returns whether ev-node detects this error before it forwards a message. At that stage, ev-node checks
+/// neither the signer nor the signature.
 const fn is_basic(invalid: &Invalid) -> bool {
     matches!(
         invalid,
@@ -255,11 +258,11 @@ mod tests {
     fn messages_that_go_nodes_accept_are_not_blamed_on_forwarders() {
         let mut intake = intake();
         let whole = header("chain", NOW, 0).encode();
-        // The hint as bytes, which Go skips.
+        // Append the hint field with the wrong wire type (bytes), which Go's decoder skips.
         let odd = [&whole[..], &[0x22, 2, 1, 1]].concat();
         let refused = intake.look(Service::Headers, &odd, NOW);
         assert!(matches!(refused, Err(Stopped::Forged(_))), "{refused:?}");
-        // Of another chain, or cut off, Go would not have let it through either.
+        // ev-node would also reject a message that belongs to another chain or is truncated.
         let foreign = [&header("other", NOW, 0).encode()[..], &[0x22, 2, 1, 1]].concat();
         for garbage in [&foreign[..], &odd[..odd.len() - 1]] {
             let refused = intake.look(Service::Headers, garbage, NOW);

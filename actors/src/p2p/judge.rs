@@ -1,8 +1,10 @@
-//! What a member of a cluster makes of gossip about its own chain.
+//! Gossip validation on a cluster member.
 //!
-//! It takes blocks from the log only; gossip is forwarded for others. Its own store tells what is
-//! right up to its tip, beyond it the sequencer's key does: two headers of one height by that key
-//! are a fork, which nothing here ever makes and a person must hear of.
+//! A member takes blocks only from the Raft log, and validates gossip only to forward it. Items up to the tip
+//! are compared with the store. Headers above the tip must be signed with the sequencer's key.
+//!
+//! Two different headers at one height, both signed with that key, are a fork. The cluster never signs such a
+//! pair, so the operator must be alerted.
 
 use std::collections::BTreeMap;
 
@@ -12,70 +14,70 @@ use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, StoreError};
 use bytes::Bytes;
 
-/// What came of looking at an item.
+/// The result of validating an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judgement {
-    /// What becomes of it.
+    /// The verdict on the item.
     Verdict(Verdict),
-    /// Data whose header has not come yet.
+    /// The item is data whose header has not arrived yet.
     TooEarly,
-    /// The sequencer's key signed two headers of one height.
+    /// The sequencer's key signed two different headers at one height.
     Fork {
         height: Height,
-        /// The header that stands here, or came first.
+        /// The hash of the header that is stored or arrived first.
         one: Hash,
         other: Hash,
     },
 }
 
-/// Old items are forwarded no more: so many heights below the tip.
-const OLD: u64 = 64;
-/// So far above the tip an item is taken: the member may be behind.
-const AHEAD: u64 = 100_000;
-/// Headers above the tip that are remembered, and heights of which something was forwarded.
-const REMEMBERED: usize = 4096;
-/// Different data of one height that are forwarded: while only their header is known, not their
-/// whole metadata are.
+/// Maximum distance below the tip at which items are still forwarded, in blocks.
+const MAX_BELOW_TIP: u64 = 64;
+/// Maximum distance above the tip at which items are accepted, in blocks. The member may be far behind.
+const MAX_ABOVE_TIP: u64 = 100_000;
+/// Maximum number of entries in each of the maps `ahead` and `forwarded`.
+const MAX_REMEMBERED: usize = 4096;
+/// Maximum number of data items forwarded per height. Several variants can match one header, because a header
+/// does not commit to all of the metadata.
 const DATA_VARIANTS: u8 = 4;
 
-/// What was forwarded of a height.
+/// The items forwarded at one height.
 #[derive(Clone, Copy, Debug, Default)]
 struct Forwarded {
     header: bool,
     data: u8,
 }
 
-/// The judge of a member.
+/// The gossip validator of a member.
 #[derive(Debug)]
 pub struct Judge {
     reader: Reader,
-    /// Whose blocks they must be.
+    /// The address of the chain's proposer.
     proposer: Bytes,
-    /// Headers above the tip by the sequencer's key: their hashes, and what their data must be.
+    /// Hash and data commitment of each signed header above the tip.
     ahead: BTreeMap<Height, (Hash, Bytes)>,
-    /// One message in is one message out to every peer: what came once is not forwarded in other
-    /// words again.
+    /// The items already forwarded, by height. Each forwarded message goes to every peer, so re-encoded
+    /// copies must not be forwarded again.
     forwarded: BTreeMap<Height, Forwarded>,
 }
 
 impl Judge {
-    /// A judge over a store whose chain this address proposes.
+    /// Creates a validator for a store and its chain's proposer.
     #[must_use]
     pub const fn new(reader: Reader, proposer: Bytes) -> Self {
         Self { reader, proposer, ahead: BTreeMap::new(), forwarded: BTreeMap::new() }
     }
 
-    /// Judges an item that was looked at by itself already.
+    /// Validates an item that has already passed the checks in `Intake`.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read; nothing is known of the item then.
+    /// Returns an error if the store cannot be read. The item's validity is then unknown.
     pub fn judge(&mut self, item: &Item) -> Result<Judgement, StoreError> {
         let (height, tip) = (item.height(), self.reader.tip().height);
         if height < self.reader.initial_height() {
             return Ok(Judgement::Verdict(Verdict::Reject));
         }
-        if height.0.saturating_add(OLD) < tip.0 || height.0 > tip.0.saturating_add(AHEAD) {
+        if height.0.saturating_add(MAX_BELOW_TIP) < tip.0 || height.0 > tip.0.saturating_add(MAX_ABOVE_TIP) {
             return Ok(Judgement::Verdict(Verdict::Ignore));
         }
         match item {
@@ -108,21 +110,22 @@ impl Judge {
         Ok(Judgement::Verdict(verdict))
     }
 
-    /// What was forwarded of a height that is neither old nor far ahead.
+    /// Returns the forwarding record for a height near the tip, and evicts old and excess records.
     fn forwarded(&mut self, height: Height) -> &mut Forwarded {
-        let oldest = Height(self.reader.tip().height.0.saturating_sub(OLD));
+        let oldest = Height(self.reader.tip().height.0.saturating_sub(MAX_BELOW_TIP));
         self.forwarded = self.forwarded.split_off(&oldest);
-        while self.forwarded.len() >= REMEMBERED && !self.forwarded.contains_key(&height) {
+        while self.forwarded.len() >= MAX_REMEMBERED && !self.forwarded.contains_key(&height) {
             self.forwarded.pop_last();
         }
         self.forwarded.entry(height).or_default()
     }
 
-    /// What the tip has reached is in the store; of the rest the lowest are of use first.
+    /// Removes the headers that the tip has reached. If too many remain, keeps the lowest, which are needed
+    /// first.
     fn forget(&mut self) {
         let tip = self.reader.tip().height;
         self.ahead = self.ahead.split_off(&tip.next());
-        while self.ahead.len() > REMEMBERED {
+        while self.ahead.len() > MAX_REMEMBERED {
             self.ahead.pop_last();
         }
     }

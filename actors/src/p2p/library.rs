@@ -1,9 +1,10 @@
-//! The server of the exchange: what peers ask for, out of the store.
+//! Serves stored headers and block data to peers.
 //!
-//! Only what is signed and known to be executed is given away (P10): up to what this node has
-//! executed itself, or to the block before the tip, since whoever made the tip had executed it. A
-//! light node has nothing but what the proposer gave away itself, and gives all of it.
-//! Answers are gapless and bounded; a peer continues a short one.
+//! Only signed and executed blocks are served (P10). A block counts as executed if this node has executed it,
+//! or if it is below the tip, because the proposer executed it before building the tip. Full and light nodes
+//! serve all their blocks, because the proposer has already published them.
+//!
+//! Replies are contiguous and bounded in size. After a short reply, the peer requests the rest.
 
 use std::collections::HashMap;
 
@@ -15,63 +16,64 @@ use baton_messages::wire::p2p::Service;
 use baton_storage::{Reader, StoreError};
 use bytes::Bytes;
 
-/// Bytes of one answer; one item is always given if a message can hold it.
+/// Maximum size of a reply, in bytes. A single larger item is still served if it fits in a message.
 const MAX_ANSWER: usize = 4 << 20;
-/// A response around its body.
+/// Framing overhead of one response, in bytes.
 const RESPONSE_FRAME: usize = 16;
-/// So far below the tip the newest signed block is looked for: the unsigned tail is short.
+/// Number of blocks searched for the newest signed block. Only a few recent blocks are ever unsigned.
 const UNSIGNED_TAIL: u64 = 64;
-/// Data is found by its hash among so many of the newest blocks.
-const FOUND_BY_HASH: u64 = 512;
-/// Bodies that are read to look for data by its hash, for one question.
-const READ_FOR_A_HASH: usize = 4;
+/// Number of recent blocks whose data can be requested by hash.
+const HASH_INDEX_DEPTH: u64 = 512;
+/// Maximum number of block bodies read for one request by hash.
+const MAX_READS_PER_HASH: usize = 4;
 
-/// The history that this node can give.
+/// The blocks that this node can serve.
 #[derive(Debug)]
 pub struct Library {
     reader: Reader,
-    /// Who signs; without a key until it is known.
+    /// The chain's signer. Its public key is empty until it is known.
     signer: Signer,
-    /// What this node has executed.
+    /// The highest block that this node has executed.
     executed: Height,
     hashes: Hashes,
 }
 
-/// The hashes of the data of a run of the newest blocks. Each body is read for it once, and a few
-/// for a question: a peer that asks for what nobody has costs no more than one that asks for what
-/// is there.
+/// Index from data hash to height for a range of recent blocks.
+///
+/// Each body is read only once, and only a few are read per request. A request for an unknown hash therefore
+/// costs no more than a request for a known one.
 #[derive(Debug, Default)]
 struct Hashes {
     heights: HashMap<Hash, Height>,
-    /// The blocks whose bodies were read, from the first to the last of them.
+    /// The inclusive range of indexed blocks.
     read: Option<(Height, Height)>,
 }
 
 impl Hashes {
-    /// The next body to read: new blocks first, then further down.
+    /// Returns the next block to index: new blocks first, then older ones in descending order.
     fn next(&self, newest: Height, lowest: Height) -> Option<Height> {
         match self.read {
-            Some((_, last)) if last < newest && newest.0 - last.0 <= FOUND_BY_HASH => Some(last.next()),
+            Some((_, last)) if last < newest && newest.0 - last.0 <= HASH_INDEX_DEPTH => Some(last.next()),
             Some((first, last)) if last >= newest => (first > lowest).then(|| first.previous()),
             _ => Some(newest),
         }
     }
 
-    /// The data of a block have this hash.
-    fn is(&mut self, hash: Hash, height: Height) {
+    /// Records the data hash of a block.
+    fn insert_hash(&mut self, hash: Hash, height: Height) {
         self.heights.insert(hash, height);
     }
 
-    /// The body of a block was read.
+    /// Extends the indexed range to include this block.
     fn was_read(&mut self, height: Height) {
         self.read = match self.read {
             Some((first, last)) if height == last.next() => Some((first, height)),
             Some((first, last)) if height.next() == first => Some((height, last)),
-            // The chain has gone on far from what was read.
+            // The chain has advanced far beyond the indexed range, so start a new range.
             _ => Some((height, height)),
         };
-        if self.heights.len() as u64 > 2 * FOUND_BY_HASH {
-            let lowest = Height(height.0.saturating_sub(FOUND_BY_HASH));
+        if self.heights.len() as u64 > 2 * HASH_INDEX_DEPTH {
+            let lowest = Height(height.0.saturating_sub(HASH_INDEX_DEPTH));
             self.heights.retain(|_, known| *known >= lowest);
             self.read = self.read.map(|(first, last)| (first.max(lowest), last));
         }
@@ -79,19 +81,20 @@ impl Hashes {
 }
 
 impl Library {
-    /// A library over a store. The signer's key may be unknown.
+    /// Creates a library over a store. The signer's public key may still be unknown.
     #[must_use]
     pub fn new(reader: Reader, signer: Signer) -> Self {
         Self { reader, signer, executed: Height(0), hashes: Hashes::default() }
     }
 
-    /// This node has executed up to a height.
+    /// Records that this node has executed up to `height`.
     pub fn executed(&mut self, height: Height) {
-        // The engine may have been taken back; what was given away cannot be.
+        // Never lower this height, even after an engine rollback, because the blocks may already have been
+        // served.
         self.executed = self.executed.max(height);
     }
 
-    /// A valid header names the signer: where its key was unknown, it is known then.
+    /// Takes the signer's public key from a valid header, if the key is still unknown.
     pub fn learn(&mut self, signed: &SignedHeader) {
         if self.signer.pub_key.is_empty()
             && signed.signer.address == self.reader.genesis().proposer_address
@@ -101,13 +104,15 @@ impl Library {
         }
     }
 
-    /// Whether headers can be given away: each names its signer's key.
+    /// Returns whether the signer's public key is known. Headers contain the key and cannot be served without
+    /// it.
     #[must_use]
     pub fn knows_signer(&self) -> bool {
         !self.signer.pub_key.is_empty()
     }
 
-    /// A node that follows has noted who signs, also when no gossip has said so in this life.
+    /// Loads the signer that a full or light node has stored, in case no header has been gossiped since
+    /// startup.
     fn learn_from_store(&mut self) {
         if self.signer.pub_key.is_empty()
             && let Some(follow) = self.reader.follow().filter(|follow| !follow.signer.pub_key.is_empty())
@@ -116,15 +121,15 @@ impl Library {
         }
     }
 
-    /// The newest height that can be given; `None` when there is none.
+    /// Returns the highest block that can be served, if any.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn newest(&self) -> Result<Option<Height>, StoreError> {
         let (tip, headers_only) = (self.reader.tip().height, self.reader.is_headers_only());
-        // What a node has followed was given away by the proposer (P10): who asks how far the chain is
-        // may be about to sign the next height.
+        // A full or light node serves its tip, which the proposer has already published (P10). The requester
+        // may be a sequencer about to sign the next height, so it must learn the true height.
         let given = if self.reader.follow().is_some() { tip } else { self.executed };
         let mut height = given.max(tip.previous()).min(tip);
         let lowest = Height(height.0.saturating_sub(UNSIGNED_TAIL)).max(self.reader.initial_height());
@@ -142,21 +147,21 @@ impl Library {
         Ok(None)
     }
 
-    /// The signed header at a height, and where it is on DA.
+    /// Returns the signed header at a height, with its DA height hint.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn header(&self, height: Height) -> Result<Option<P2pSignedHeader>, StoreError> {
         let Some(signed) = self.reader.signed_header(height, &self.signer)? else { return Ok(None) };
         Ok(Some(P2pSignedHeader { signed, da_height_hint: self.hint(Lane::Header, height)? }))
     }
 
-    /// The data at a height, and where it is on DA.
+    /// Returns the block data at a height, with its DA height hint.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn data(&self, height: Height) -> Result<Option<P2pData>, StoreError> {
         let Some(block) = self.reader.block(height)? else { return Ok(None) };
         let data = block.data().clone();
@@ -167,11 +172,11 @@ impl Library {
         Ok(self.reader.da_height(lane, height)?.map_or(0, |height| height.0))
     }
 
-    /// Answers a question; `None` resets the stream, as ev-node does it.
+    /// Returns the reply to a request. `None` means that the stream is reset, as ev-node does.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn answer(
         &mut self,
         service: Service,
@@ -205,15 +210,16 @@ impl Library {
 
     fn range(&self, service: Service, from: Height, last: Height) -> Result<Vec<HeaderResponse>, StoreError> {
         let (mut responses, mut bytes, mut height) = (vec![], 0, from);
-        // After a snapshot a node that follows may have data whose link to the data before is not the chain's.
-        let looks_at_links = self.reader.pruned() > Height(0) && self.reader.follow().is_some();
+        // After a snapshot, a full node may hold data with a wrong link to the previous data. End the reply
+        // at such a link.
+        let checks_links = self.reader.pruned() > Height(0) && self.reader.follow().is_some();
         let mut before = None;
         while height <= last {
             let item = match service {
                 Service::Headers => self.header(height)?.map(|header| header.encode()),
                 Service::Data => {
                     let data = self.data(height)?;
-                    if looks_at_links && let Some(P2pData { data, .. }) = &data {
+                    if checks_links && let Some(P2pData { data, .. }) = &data {
                         let link = data.metadata.as_ref().map(|metadata| &metadata.last_data_hash[..]);
                         if before.is_some_and(|before: Hash| link != Some(&before.0[..])) {
                             break;
@@ -246,8 +252,8 @@ impl Library {
         if service == Service::Headers {
             return self.reader.height_of(&hash);
         }
-        let lowest = Height(newest.0.saturating_sub(FOUND_BY_HASH)).max(self.reader.initial_height());
-        let mut left = READ_FOR_A_HASH;
+        let lowest = Height(newest.0.saturating_sub(HASH_INDEX_DEPTH)).max(self.reader.initial_height());
+        let mut left = MAX_READS_PER_HASH;
         loop {
             if let Some(height) = self.hashes.heights.get(&hash) {
                 return Ok(Some(*height));
@@ -255,12 +261,12 @@ impl Library {
             let Some(next) = self.hashes.next(newest, lowest).filter(|_| left > 0) else { return Ok(None) };
             left -= 1;
             let Some(block) = self.reader.block(next)? else { return Ok(None) };
-            self.hashes.is(block.data().hash(), next);
-            // The hash of a block's data stands in the data of the block after it, too.
+            self.hashes.insert_hash(block.data().hash(), next);
+            // The data also contains the previous block's data hash, so index that too.
             if let Some(metadata) = &block.data().metadata
                 && let Ok(before) = <[u8; 32]>::try_from(&metadata.last_data_hash[..])
             {
-                self.hashes.is(Hash(before), next.previous());
+                self.hashes.insert_hash(Hash(before), next.previous());
             }
             self.hashes.was_read(next);
         }
@@ -277,7 +283,7 @@ mod tests {
         let read = |hashes: &mut Hashes, newest, times| {
             let read = |_| {
                 let next = hashes.next(Height(newest), Height(1))?;
-                hashes.is(Hash::of(&next.0.to_be_bytes()), next);
+                hashes.insert_hash(Hash::of(&next.0.to_be_bytes()), next);
                 hashes.was_read(next);
                 Some(next.0)
             };
@@ -291,6 +297,6 @@ mod tests {
         for newest in 10_001..20_000 {
             read(&mut hashes, newest, 1);
         }
-        assert!(hashes.heights.len() as u64 <= 2 * FOUND_BY_HASH + 1, "{}", hashes.heights.len());
+        assert!(hashes.heights.len() as u64 <= 2 * HASH_INDEX_DEPTH + 1, "{}", hashes.heights.len());
     }
 }

@@ -1,4 +1,4 @@
-//! What the peer-to-peer actor counts.
+//! Metrics of the p2p actor.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -9,70 +9,72 @@ use prometheus_client::registry::Registry;
 use baton_messages::p2p::Verdict;
 use baton_messages::wire::p2p::Service;
 
-/// Headers or data, and what became of them.
+/// Labels for received gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Gossip {
     /// `headers` or `data`.
     pub service: &'static str,
-    /// `accept`, `ignore`, `reject`, `flood`, or `unseen` of a peer that forwards much that is forged.
+    /// `accept`, `ignore`, `reject`, `flood` (over the rate limit), or `unseen` (not validated, because the
+    /// peer forwarded too many forged messages).
     pub verdict: &'static str,
 }
 
-/// Headers or data.
+/// Label for the service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Of {
     /// `headers`, `data` or `snapshots`.
     pub service: &'static str,
 }
 
-/// Questions and what became of them.
+/// Labels for requests to peers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Question {
     /// `headers`, `data` or `snapshots`.
     pub service: &'static str,
-    /// `items`, `nothing`, `early` (its time has not come), `wrong`, `failed` or `refused`.
+    /// `items`, `nothing`, `early` (future timestamp), `wrong`, `failed` or `refused`.
     pub outcome: &'static str,
 }
 
-/// What the actor counts.
+/// Metrics of the p2p actor.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     /// Connected peers.
     pub peers: Gauge,
     /// Connected peers that serve this chain.
     pub serving: Gauge,
-    /// Peers that are banned now.
+    /// Currently banned peers.
     pub banned: Gauge,
-    /// Bans so far.
+    /// Total number of bans.
     pub bans: Counter,
-    /// Gossiped messages that came in.
+    /// Received gossip messages.
     pub gossip: Family<Gossip, Counter>,
     /// Gossiped items that wait for their verdict.
     pub judging: Gauge,
-    /// Blocks that were told.
+    /// Gossiped blocks.
     pub published: Counter,
-    /// Messages that were too large to be told.
+    /// Messages that were too large to gossip.
     pub too_large: Counter,
-    /// The last height that was told.
+    /// The last gossiped height.
     pub published_height: Gauge,
-    /// Items given to peers.
+    /// Items served to peers.
     pub served: Family<Of, Counter>,
-    /// Questions of peers that were not answered.
+    /// Refused requests from peers.
     pub refused: Family<Of, Counter>,
-    /// Questions to peers.
+    /// Requests to peers, by outcome.
     pub asked: Family<Question, Counter>,
-    /// Items that came from peers on request.
+    /// Items received from peers on request.
     pub fetched: Family<Of, Counter>,
-    /// Requests of other actors that are on their way.
+    /// Fetch requests from other actors that are in progress.
     pub fetches: Gauge,
-    /// Commands that the network adapter had no room for.
+    /// Commands dropped because the network adapter was overloaded.
     pub overloaded: Counter,
-    /// Two headers of one height by the sequencer's key. Anything but zero needs a person.
+    /// Pairs of conflicting headers signed with the sequencer's key. A nonzero value requires manual
+    /// intervention.
     pub forks: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         let p2p = registry.sub_registry_with_prefix("p2p");
         p2p.register("peers", "Connected peers", self.peers.clone());
@@ -114,10 +116,10 @@ impl Metrics {
     }
 }
 
-/// The protocol for snapshots, in labels.
+/// The service label of the snapshot protocol.
 pub(super) const SNAPSHOTS: &str = "snapshots";
 
-/// The name of a service in labels and logs.
+/// Returns the name of a service for labels and logs.
 pub(super) const fn name(service: Service) -> &'static str {
     match service {
         Service::Headers => "headers",
@@ -125,7 +127,7 @@ pub(super) const fn name(service: Service) -> &'static str {
     }
 }
 
-/// The name of a verdict in labels and logs.
+/// Returns the name of a verdict for labels and logs.
 pub(super) const fn verdict(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Accept => "accept",

@@ -1,7 +1,7 @@
-//! The seam to the network: what the actor tells the adapter, and what it hears from it.
+//! The interface between the p2p actor and the network adapter: commands to the adapter and events from it.
 //!
-//! The adapter moves bytes and keeps connections; it decides nothing that depends on the chain.
-//! The node's is a libp2p swarm, the simulation's is a network in virtual time.
+//! The adapter manages connections and transfers bytes. It makes no decisions that depend on the chain. A
+//! real node uses a libp2p swarm, and the simulation uses a network in virtual time.
 
 use std::time::Duration;
 
@@ -11,134 +11,134 @@ use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
 use bytes::Bytes;
 
-/// Bytes of a whole answer, at the most; what is over it is cut at an item, and one item is
-/// always let through.
+/// Maximum size of a whole reply, in bytes. A longer reply is truncated at an item boundary, but always keeps
+/// at least one item.
 pub const MAX_ANSWER: usize = 16 << 20;
 
-/// Names a question of this node while it is open.
+/// Identifies an outgoing request while it is in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AskId(pub u64);
 
-/// Names a message or a question of a peer until it is answered. The adapter keeps a bounded
-/// number of them; a token that it has let go is ignored.
+/// Identifies an incoming gossip message or request until the actor responds. The adapter keeps a bounded
+/// number of tokens and ignores responses to evicted ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// Takes what the actor wants done. It never waits.
+/// A non-blocking handle for sending commands to the network adapter.
 pub trait Network: Send + 'static {
-    /// Hands a command over.
+    /// Submits a command.
     ///
     /// # Errors
     ///
-    /// `Overloaded` when the adapter has too much to do; nothing of the command was done.
+    /// Returns an error if the adapter is overloaded. The command then has no effect.
     fn tell(&mut self, command: Command) -> Result<(), Overloaded>;
 }
 
-/// The adapter has too many commands waiting.
+/// The adapter's command queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the network adapter is overloaded")]
 pub struct Overloaded;
 
-/// What the actor wants done.
+/// A command from the actor to the network adapter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Gossip these encoded messages in this order, each of a size that peers take.
+    /// Gossips these encoded messages in order. Each must be within the size limit of peers.
     Publish(Vec<(Service, Bytes)>),
-    /// Subscribe to the chain's gossip, as every node does from the beginning, or unsubscribe.
+    /// Subscribes to the chain's gossip, or unsubscribes. Every node starts subscribed.
     Subscribe(bool),
-    /// Forward a gossiped message or not; every [`Event::Gossip`] gets one.
+    /// Reports whether to forward a gossip message. Sent once for every [`Event::Gossip`].
     Judge {
         token: Token,
-        /// What becomes of it.
+        /// The validation result.
         verdict: Verdict,
     },
-    /// Ask a connected peer; an [`Event::Answered`] follows.
+    /// Sends a request to a connected peer. The result arrives as [`Event::Answered`].
     Ask {
-        /// Names the question.
+        /// The request ID.
         id: AskId,
-        /// Whom.
+        /// The peer to query.
         peer: PeerId,
-        /// For headers or data.
+        /// Headers or data.
         service: Service,
-        /// For which.
+        /// The requested items.
         request: HeaderRequest,
     },
-    /// Answer a peer; every [`Event::Asked`] gets one.
+    /// Replies to a peer. Sent once for every [`Event::Asked`].
     Answer {
-        /// Which question.
+        /// The token of the peer's request.
         token: Token,
-        /// In order; `None` resets the stream.
+        /// The responses in order. `None` resets the stream.
         answer: Option<Vec<HeaderResponse>>,
     },
-    /// Request something of a snapshot from a connected peer; an [`Event::SnapshotAnswered`] follows.
+    /// Sends a snapshot request to a connected peer. The result arrives as [`Event::SnapshotAnswered`].
     AskSnapshot {
-        /// Names the request.
+        /// The request ID.
         id: AskId,
-        /// Whom.
+        /// The peer to query.
         peer: PeerId,
         request: SnapshotRequest,
     },
-    /// Answer a peer; every [`Event::SnapshotAsked`] gets one.
+    /// Replies to a snapshot request. Sent once for every [`Event::SnapshotAsked`].
     AnswerSnapshot {
-        /// Which request.
+        /// The token of the peer's request.
         token: Token,
         answer: SnapshotAnswer,
     },
-    /// Connect to a peer, unless it is connected.
+    /// Connects to a peer, unless it is already connected.
     Dial {
-        /// Whom.
+        /// The peer to dial.
         peer: PeerId,
-        /// Where, as multiaddrs; none: where it was found.
+        /// The peer's multiaddrs. If empty, the addresses from discovery are used.
         addresses: Vec<String>,
     },
-    /// Close all connections to a peer, and refuse new ones while it is banned.
+    /// Closes all connections to a peer and refuses new ones until it is unbanned.
     Ban(PeerId),
-    /// Close all connections to a peer.
+    /// Closes all connections to a peer.
     Close(PeerId),
-    /// Let a banned peer connect again.
+    /// Allows a banned peer to connect again.
     Unban(PeerId),
-    /// Look for others on the same chain.
+    /// Searches for other peers on the same chain.
     Discover,
 }
 
-/// Why there is no answer.
+/// The reason why a request to a peer failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AskFailure {
-    /// It does not speak the protocol.
+    /// The peer does not support the protocol.
     Unsupported,
-    /// It closed or reset the stream before the answer, or the connection ended.
+    /// The stream or the connection was closed before the reply arrived.
     Closed,
-    /// It took too long.
+    /// The request timed out.
     Timeout,
-    /// What it sent is no frame, or too large a one.
+    /// The peer sent an invalid or oversized frame.
     Malformed(String),
 }
 
-/// What happened.
+/// An event from the network adapter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// This node can be reached at an address, ending in `/p2p/<id>`.
+    /// This node is listening at an address, which ends in `/p2p/<id>`.
     Listening(String),
-    /// It cannot any more.
+    /// This node stopped listening at an address.
     NotListening(String),
-    /// A peer is connected; told once however many connections there are.
+    /// A peer connected. Sent once per peer, regardless of the number of connections.
     Connected {
         peer: PeerId,
-        /// Where it is.
+        /// The peer's address.
         address: String,
-        /// This node dialled.
+        /// Whether this node initiated the connection.
         outbound: bool,
     },
-    /// No connection to a peer is left.
+    /// The last connection to a peer closed.
     Disconnected(PeerId),
-    /// A peer said what it is; may come again.
+    /// A peer identified itself. This event can repeat.
     Identified {
         peer: PeerId,
-        /// The program it says to be, at most 64 bytes.
+        /// The software name that the peer reports, at most 64 bytes.
         agent: String,
-        /// Where it says to listen, at most 16.
+        /// The listen addresses that the peer reports, at most 16.
         addresses: Vec<String>,
-        /// It speaks this chain's exchange protocols.
+        /// Whether the peer supports this chain's exchange protocols.
         serves: bool,
     },
     /// A peer subscribed to a topic of this chain, or unsubscribed.
@@ -146,55 +146,55 @@ pub enum Event {
         peer: PeerId,
         /// Headers or data.
         service: Service,
-        /// It subscribed.
+        /// `true` for a subscription, `false` for its cancellation.
         on: bool,
     },
-    /// A dial came to nothing.
+    /// A dial failed.
     DialFailed {
-        /// Whom.
+        /// The dialled peer.
         peer: PeerId,
         reason: String,
     },
-    /// A peer said in the DHT that it is on this chain.
+    /// The DHT lists a peer for this chain.
     Discovered { peer: PeerId },
-    /// A gossiped message with a valid signature of its publisher.
+    /// A gossip message with a valid publisher signature arrived.
     Gossip {
-        /// Names it.
+        /// Identifies the message.
         token: Token,
-        /// Who forwarded it.
+        /// The peer that forwarded the message.
         peer: PeerId,
-        /// Who published it: its signature is checked. Maybe nobody who is connected.
+        /// The peer that published and signed the message. It may not be connected to this node.
         publisher: PeerId,
         /// Headers or data.
         service: Service,
         /// The payload.
         data: Bytes,
     },
-    /// A peer asks for items.
+    /// A peer requested headers or data.
     Asked {
-        /// Names the question.
+        /// Identifies the request.
         token: Token,
         peer: PeerId,
         /// Headers or data.
         service: Service,
-        /// For which.
+        /// The requested items.
         request: HeaderRequest,
     },
-    /// A question of this node is answered, or will not be.
+    /// An outgoing request completed or failed.
     Answered {
         id: AskId,
-        /// The responses in order; fewer than the peer sent when [`MAX_ANSWER`] was reached.
+        /// The responses in order, truncated at [`MAX_ANSWER`].
         outcome: Result<Vec<HeaderResponse>, AskFailure>,
-        /// Time from the question to the end of the answer.
+        /// Time from sending the request to the end of the reply.
         took: Duration,
     },
-    /// A peer requests something of a snapshot.
+    /// A peer sent a snapshot request.
     SnapshotAsked {
-        /// Names the request.
+        /// Identifies the request.
         token: Token,
         peer: PeerId,
         request: SnapshotRequest,
     },
-    /// A request of this node is answered, or will not be.
+    /// An outgoing snapshot request completed or failed.
     SnapshotAnswered { id: AskId, outcome: Result<SnapshotAnswer, AskFailure> },
 }

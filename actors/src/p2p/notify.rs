@@ -1,4 +1,5 @@
-//! Telling the network about blocks.
+//! Encoding of this node's blocks for gossip, including the recent blocks (the *tail*) that a new leader
+//! gossips again.
 
 use baton_messages::chain::{Block, P2pData, P2pSignedHeader, SignedHeader};
 use baton_messages::p2p::NotPublished;
@@ -9,13 +10,13 @@ use bytes::Bytes;
 
 use super::library::Library;
 
-/// Bytes that a pubsub message adds to its payload, and more.
+/// Upper bound on the bytes that a pubsub message adds to its payload.
 pub(super) const ENVELOPE: usize = 1024;
 
-/// Bytes after which no older block is told again.
+/// Size in bytes at which no more blocks are added to the tail.
 const MAX_TAIL: usize = 8 << 20;
 
-/// Messages to publish in this order, and the size of one that is left out.
+/// Messages to publish in order, and the size of any message omitted for being too large.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Messages {
     pub(super) messages: Vec<(Service, Bytes)>,
@@ -32,22 +33,22 @@ impl Messages {
     }
 }
 
-/// Which blocks are told when.
+/// Selects and encodes the blocks to gossip.
 #[derive(Debug)]
-pub(super) struct Telling {
+pub(super) struct Announcer {
     reader: Reader,
-    /// So many blocks are told again.
+    /// Number of recent blocks to gossip again.
     tail: u64,
-    /// The tail was told in this term.
-    told_in: Option<Term>,
+    /// The term in which the tail was last gossiped.
+    announced_in: Option<Term>,
 }
 
-impl Telling {
+impl Announcer {
     pub(super) const fn new(reader: Reader, tail: u64) -> Self {
-        Self { reader, tail, told_in: None }
+        Self { reader, tail, announced_in: None }
     }
 
-    /// Whether a grant holds in a term.
+    /// Checks that the grant is not from an earlier term.
     pub(super) fn check_grant(grant: Grant, term: Term) -> Result<(), NotPublished> {
         if grant.term < term {
             return Err(NotPublished::StaleGrant { grant, term });
@@ -55,32 +56,32 @@ impl Telling {
         Ok(())
     }
 
-    /// Whether a block stands in the store, and its header is signed.
+    /// Checks that the block is stored and that the signed header belongs to it.
     pub(super) fn check_block(&self, signed: &SignedHeader, block: &Block) -> Result<(), NotPublished> {
         let (height, hash) = (block.height(), block.hash());
-        let stands = self.reader.hash(height).map_err(|error| NotPublished::Network(error.to_string()))?;
-        if stands != Some(hash) || signed.header.hash() != hash {
+        let stored = self.reader.hash(height).map_err(|error| NotPublished::Network(error.to_string()))?;
+        if stored != Some(hash) || signed.header.hash() != hash {
             return Err(NotPublished::NotCommitted { height, hash });
         }
         Ok(())
     }
 
-    /// The header and then the data of a block.
+    /// Encodes a block as a header message followed by a data message.
     pub(super) fn block(signed: &SignedHeader, block: &Block) -> Messages {
         let mut messages = Messages::default();
-        // The place on DA is not known yet.
+        // The block's DA height is not known yet.
         let header = P2pSignedHeader { signed: signed.clone(), da_height_hint: 0 };
         messages.add(Service::Headers, header.encode());
         messages.add(Service::Data, P2pData { data: block.data().clone(), da_height_hint: 0 }.encode());
         messages
     }
 
-    /// Whether the tail is to be told before anything else in this grant; it is then.
+    /// Returns whether the tail still has to be gossiped under this grant, and marks it as gossiped.
     pub(super) fn is_tail_due(&mut self, grant: Grant) -> bool {
-        self.told_in.replace(grant.term) != Some(grant.term)
+        self.announced_in.replace(grant.term) != Some(grant.term)
     }
 
-    /// The newest blocks below a height that can be given away, and the height of the last.
+    /// Encodes the newest servable blocks below the given height. Also returns the height of the newest one.
     pub(super) fn tail(
         &self,
         library: &Library,

@@ -1,8 +1,8 @@
-//! Who is connected, what became of what they gave, and whom to ask next.
+//! The peer table: connected peers, their scores, rate limits and bans.
 //!
-//! A score is between -100 and 100 and moves towards zero with time. At -100 a peer is banned for
-//! a while, longer each time. Nobody is banned for being slow or for having nothing: only for
-//! what nobody honest sends.
+//! A score ranges from -100 to 100 and decays towards zero. At -100, the peer is banned, and each further ban
+//! lasts longer. A peer is banned only for messages that no honest peer sends, never for being slow or for
+//! lacking blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,31 +11,30 @@ use baton_messages::p2p::{PeerId, PeerView, Verdict};
 use baton_messages::wire::p2p::Service;
 use tokio::time::Instant;
 
-/// The worst score; it bans.
+/// The minimum score, at which a peer is banned.
 pub const WORST: i32 = -100;
-/// The best score.
+/// The maximum score.
 pub const BEST: i32 = 100;
 
-/// How peers are treated.
+/// Rate limits and ban settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How long the first ban lasts; it doubles with each further one.
+    /// Duration of the first ban. It doubles with each further ban, up to `longest_ban`.
     pub ban_for: Duration,
     pub longest_ban: Duration,
-    /// Most bans that are remembered; the oldest is forgotten first.
+    /// Maximum number of remembered bans. The ban that expires first is evicted first.
     pub max_bans: usize,
-    /// Gossiped messages that a peer may send per second.
+    /// Gossip messages allowed per peer and second.
     pub messages_per_second: u32,
-    /// Gossiped messages that a peer may send at once.
+    /// Gossip messages allowed per peer in a burst.
     pub burst: u32,
-    /// Forged messages of others that a peer may forward per second before nothing it gossips is
-    /// looked at.
+    /// Forged messages that a peer may forward per second. Above this rate, all its gossip is ignored.
     pub forged_per_second: u32,
-    /// As many of them at once.
+    /// Forged messages that a peer may forward in a burst.
     pub forged_burst: u32,
-    /// Questions that may be open at one peer.
+    /// Maximum number of requests in flight to one peer.
     pub asks_per_peer: usize,
-    /// Questions of one peer that are answered per second.
+    /// Requests served per peer and second.
     pub questions_per_second: u32,
 }
 
@@ -45,10 +44,10 @@ impl Default for Config {
             ban_for: Duration::from_secs(600),
             longest_ban: Duration::from_secs(6 * 3600),
             max_bans: 1024,
-            // A header and data for each block, and blocks may come every millisecond.
+            // Each block needs two messages, and the block time can be as short as one millisecond.
             messages_per_second: 2000,
             burst: 4000,
-            // Each costs two signatures to check. A node of ev-node forwards as many as it is given.
+            // Each forged message costs two signature checks, and ev-node peers forward them without limit.
             forged_per_second: 20,
             forged_burst: 200,
             asks_per_peer: 4,
@@ -57,31 +56,32 @@ impl Default for Config {
     }
 }
 
-/// What a peer did, as far as its score goes.
+/// A peer behaviour that affects its score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deed {
-    /// It gossiped something.
+    /// The peer gossiped a message, which received this verdict.
     Gossiped(Verdict),
-    /// It gossiped more than it may, or asks more than it may.
+    /// The peer exceeded the rate limit for gossip or requests.
     TooMuch,
-    /// It gave items that were asked for.
+    /// The peer served the requested items.
     Served {
-        /// Bytes of them.
+        /// Size of the items, in bytes.
         bytes: usize,
-        /// From question to answer.
+        /// Time from request to reply.
         took: Duration,
     },
-    /// It said how far it is: no merit, or who only ever says that were never asked last.
+    /// The peer reported its newest header. This earns no points, because a peer that never serves blocks
+    /// could otherwise keep a good score.
     Told,
-    /// It had nothing of what was asked for.
+    /// The peer had none of the requested items.
     HadNothing,
-    /// It did not answer, or too slowly.
+    /// The peer did not reply in time.
     Silent,
-    /// It gave what nobody honest gives.
+    /// The peer sent data that no honest peer sends.
     Lied,
 }
 
-/// Allows so many per second, and some more at once.
+/// A token bucket for rate limiting.
 #[derive(Clone, Debug)]
 struct Bucket {
     left: f64,
@@ -114,9 +114,9 @@ struct Peer {
     since: Instant,
     agent: String,
     score: i32,
-    /// Questions that are open at it.
+    /// Number of requests in flight to this peer.
     open: usize,
-    /// Bytes per millisecond, smoothed; none before the first answer.
+    /// Smoothed throughput, in bytes per millisecond. `None` before the first reply.
     speed: Option<f64>,
     messages: Bucket,
     forged: Bucket,
@@ -130,24 +130,24 @@ struct Ban {
     lifted: bool,
 }
 
-/// What follows from a deed.
+/// The result of a score update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Consequence {
-    /// Nothing.
+    /// No action is needed.
     None,
-    /// Its connections are to be closed.
+    /// The peer is now banned, and its connections must be closed.
     Banned {
-        /// For so long.
+        /// Duration of the ban.
         length: Duration,
-        /// There are too many bans: this one is over before its time.
+        /// A peer whose ban was evicted because the ban table is full.
         freed: Option<PeerId>,
     },
 }
 
-/// Addresses remembered of one peer.
+/// Maximum number of addresses remembered per peer.
 const MAX_ADDRESSES: usize = 16;
 
-/// The book of peers.
+/// The table of connected and banned peers.
 #[derive(Debug)]
 pub struct Peers {
     config: Config,
@@ -156,13 +156,13 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// An empty book.
+    /// Creates an empty table.
     #[must_use]
     pub const fn new(config: Config) -> Self {
         Self { config, connected: BTreeMap::new(), bans: BTreeMap::new() }
     }
 
-    /// A peer is connected. False when it was before.
+    /// Adds a connected peer. Returns `false` if it was already connected.
     pub fn connected(&mut self, peer: &PeerId, address: String, outbound: bool, now: Instant) -> bool {
         if let Some(known) = self.connected.get_mut(peer) {
             known.add([address]);
@@ -187,12 +187,13 @@ impl Peers {
         true
     }
 
-    /// A peer is gone. True when it served this chain.
+    /// Removes a disconnected peer. Returns `true` if it served this chain.
     pub fn disconnected(&mut self, peer: &PeerId) -> bool {
         self.connected.remove(peer).is_some_and(|peer| peer.serves)
     }
 
-    /// A peer said what it is. True when it serves this chain and did not say so before.
+    /// Records a peer's identify information. Returns `true` if the peer has just started to serve this
+    /// chain.
     pub fn identified(&mut self, peer: &PeerId, agent: String, addresses: Vec<String>, serves: bool) -> bool {
         let Some(known) = self.connected.get_mut(peer) else { return false };
         known.agent = agent;
@@ -202,14 +203,14 @@ impl Peers {
         news
     }
 
-    /// A peer turned out not to speak the exchange protocols.
+    /// Records that a peer does not support the exchange protocols.
     pub fn does_not_serve(&mut self, peer: &PeerId) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.serves = false;
         }
     }
 
-    /// A peer subscribed to a topic, or unsubscribed.
+    /// Records that a peer subscribed to a topic or unsubscribed from it.
     pub fn subscribed(&mut self, peer: &PeerId, service: Service, on: bool) {
         let Some(known) = self.connected.get_mut(peer) else { return };
         if on {
@@ -219,30 +220,32 @@ impl Peers {
         }
     }
 
-    /// Who neither serves this chain nor wants to hear of it, and has been here for so long: it takes the place of
-    /// somebody who does.
+    /// Returns the peers that have been connected for longer than `after` but neither serve this chain nor
+    /// subscribe to it. Such peers waste connection slots.
     #[must_use]
     pub fn idlers(&self, after: Duration, now: Instant) -> Vec<PeerId> {
         let idles = |peer: &Peer| !peer.serves && peer.subscribed.is_empty() && now - peer.since > after;
         self.connected.iter().filter(|(_, peer)| idles(peer)).map(|(id, _)| id.clone()).collect()
     }
 
-    /// Whether a peer may gossip another message now.
+    /// Counts one gossip message against a peer's rate limit. Returns whether the message is allowed.
     pub fn may_gossip(&mut self, peer: &PeerId, now: Instant) -> bool {
         let Config { messages_per_second, burst, .. } = self.config;
         let known = self.connected.get_mut(peer);
         known.is_some_and(|peer| peer.messages.take(messages_per_second, burst, now))
     }
 
-    /// Whether what a peer gossips is worth looking at: it did not forward too much that was forged.
-    /// That is no deed of its own, since ev-node's nodes cannot see it.
+    /// Returns whether a peer is within its limit of forwarded forged messages, so that its gossip should be
+    /// validated.
+    ///
+    /// Forwarding a forged message does not lower the score, because ev-node peers cannot detect the forgery.
     pub fn is_worth_a_look(&mut self, peer: &PeerId, now: Instant) -> bool {
         let Config { forged_per_second, forged_burst, .. } = self.config;
         let known = self.connected.get_mut(peer);
         known.is_some_and(|peer| peer.forged.has(forged_per_second, forged_burst, now))
     }
 
-    /// A peer forwarded something that was forged.
+    /// Records that a peer forwarded a forged message.
     pub fn forwarded_forged(&mut self, peer: &PeerId, now: Instant) {
         let Config { forged_per_second, forged_burst, .. } = self.config;
         if let Some(known) = self.connected.get_mut(peer) {
@@ -250,32 +253,34 @@ impl Peers {
         }
     }
 
-    /// Whether another question of a peer is answered now.
+    /// Counts one request against a peer's rate limit. Returns whether the request is allowed.
     pub fn may_ask(&mut self, peer: &PeerId, now: Instant) -> bool {
         let per_second = self.config.questions_per_second;
         let known = self.connected.get_mut(peer);
         known.is_some_and(|peer| peer.questions.take(per_second, per_second, now))
     }
 
-    /// A question of a peer was answered with so many bytes: each MiB counts as one more question, since it takes as
-    /// long to read.
+    /// Charges a reply to the peer's rate limit. Each MiB counts as one more request, because it takes about
+    /// as long to read.
     pub fn was_answered(&mut self, peer: &PeerId, bytes: usize) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.questions.left -= (bytes >> 20) as f64;
         }
     }
 
-    /// Takes a deed into account. Of a peer that is banned nothing more is noted: what it did before
-    /// may be looked at after it was banned, and is paid for already.
+    /// Updates a peer's score, and bans the peer at the minimum score.
+    ///
+    /// Has no effect on a banned peer. Messages sent before the ban may be validated after it, and they must
+    /// not extend the ban.
     pub fn did(&mut self, peer: &PeerId, deed: Deed, now: Instant) -> Consequence {
         if self.is_banned(peer, now) {
             return Consequence::None;
         }
         let Some(known) = self.connected.get_mut(peer) else {
-            // A liar that was faster to leave is banned all the same.
+            // Ban a dishonest peer even if it has already disconnected.
             return if deed == Deed::Lied { self.ban(peer, now) } else { Consequence::None };
         };
-        // What may be nobody's fault makes a peer the last choice, and never bans it.
+        // Behaviour that may be innocent lowers a peer's rank but never leads to a ban.
         let harmless = |change: i32, score: i32| (score + change).max(score.min(WORST / 2));
         known.score = match deed {
             Deed::Gossiped(Verdict::Accept) => known.score + 1,
@@ -311,13 +316,13 @@ impl Peers {
         Consequence::Banned { length, freed }
     }
 
-    /// Whether a peer is banned now.
+    /// Returns whether a peer is currently banned.
     #[must_use]
     pub fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
         self.bans.get(peer).is_some_and(|ban| ban.until > now)
     }
 
-    /// Moves scores towards zero, once in a while. Returns whose bans are over.
+    /// Decays all scores towards zero and returns the peers whose bans have expired. Called periodically.
     pub fn age(&mut self, now: Instant) -> Vec<PeerId> {
         for peer in self.connected.values_mut() {
             peer.score -= peer.score.signum() * (peer.score.abs() / 16).max(1).min(peer.score.abs());
@@ -329,34 +334,36 @@ impl Peers {
                 over.push(peer.clone());
             }
         }
-        // Remembered as long again, so that the next ban is a longer one.
+        // Remember an expired ban for `longest_ban`, so that a repeat offence gets a longer ban.
         self.bans.retain(|_, ban| ban.until + self.config.longest_ban > now);
         over
     }
 
-    /// A question to a peer is on its way.
+    /// Records that a request was sent to a peer.
     pub fn asked(&mut self, peer: &PeerId) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.open += 1;
         }
     }
 
-    /// A question to a peer is over.
+    /// Records that a request to a peer has ended.
     pub fn answered(&mut self, peer: &PeerId) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.open = known.open.saturating_sub(1);
         }
     }
 
-    /// The peers that serve this chain and how many more questions each may be asked now. The
-    /// best come first: by score, then by speed with what is open there already. A peer that was
-    /// not tried yet comes before those that are slow.
+    /// Returns the peers that serve this chain, best first, each with its number of free request slots.
+    ///
+    /// Peers with a bad score come last. The rest are sorted by throughput, adjusted for their requests in
+    /// flight. An untried peer ranks above slow peers.
     #[must_use]
     pub fn to_ask(&self) -> Vec<(PeerId, usize)> {
         let mut fit: Vec<(&PeerId, &Peer)> = self.connected.iter().filter(|(_, peer)| peer.serves).collect();
         let rank = |peer: &Peer| {
             let speed = peer.speed.unwrap_or(1000.0) / (peer.open + 1) as f64;
-            // Scores differ by what they mean, not by how often.
+            // Only distinguish good from bad scores. A higher score mostly means that the peer was used more
+            // often.
             (peer.score < -20, speed)
         };
         fit.sort_by(|(_, one), (_, other)| {
@@ -367,55 +374,55 @@ impl Peers {
         fit.into_iter().map(|(id, peer)| (id.clone(), room(peer))).collect()
     }
 
-    /// How many serve this chain.
+    /// Returns the number of peers that serve this chain.
     #[must_use]
     pub fn serving(&self) -> usize {
         self.connected.values().filter(|peer| peer.serves).count()
     }
 
-    /// Whether any peer subscribes to gossip of this chain.
+    /// Returns whether any peer subscribes to this chain's gossip.
     #[must_use]
     pub fn has_subscriber(&self) -> bool {
         self.connected.values().any(|peer| !peer.subscribed.is_empty())
     }
 
-    /// Whether a peer is connected that is not among these.
+    /// Returns whether any peer outside `peers` is connected.
     #[must_use]
     pub fn has_other_than(&self, peers: &BTreeSet<PeerId>) -> bool {
         self.connected.keys().any(|peer| !peers.contains(peer))
     }
 
-    /// How many are connected.
+    /// Returns the number of connected peers.
     #[must_use]
     pub fn len(&self) -> usize {
         self.connected.len()
     }
 
-    /// Nobody is connected.
+    /// Returns whether no peer is connected.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.connected.is_empty()
     }
 
-    /// Whether a peer is connected.
+    /// Returns whether a peer is connected.
     #[must_use]
     pub fn is_connected(&self, peer: &PeerId) -> bool {
         self.connected.contains_key(peer)
     }
 
-    /// How many are banned now.
+    /// Returns the number of currently banned peers.
     #[must_use]
     pub fn banned(&self, now: Instant) -> usize {
         self.bans.values().filter(|ban| ban.until > now).count()
     }
 
-    /// The score of a connected peer.
+    /// Returns the score of a connected peer.
     #[must_use]
     pub fn score(&self, peer: &PeerId) -> Option<i32> {
         self.connected.get(peer).map(|peer| peer.score)
     }
 
-    /// Everybody that is connected, by id.
+    /// Returns a view of each connected peer, sorted by peer ID.
     #[must_use]
     pub fn views(&self) -> Vec<PeerView> {
         let view = |(id, peer): (&PeerId, &Peer)| PeerView {
@@ -445,7 +452,7 @@ impl Peer {
 mod tests {
     use super::*;
 
-    fn book(names: &[&str]) -> (Peers, Instant) {
+    fn table(names: &[&str]) -> (Peers, Instant) {
         let now = Instant::now();
         let mut peers = Peers::new(Config::default());
         for name in names {
@@ -478,7 +485,7 @@ mod tests {
 
     #[test]
     fn who_has_nothing_to_do_with_the_chain_is_named_after_a_while() {
-        let (mut peers, now) = book(&["serves"]);
+        let (mut peers, now) = table(&["serves"]);
         let after = Duration::from_secs(60);
         for peer in ["listens", "idles"] {
             peers.connected(&PeerId::from(peer), "/ip4/1.2.3.4/tcp/1".to_owned(), false, now);
@@ -490,7 +497,7 @@ mod tests {
 
     #[test]
     fn a_liar_is_banned_at_once_and_longer_each_time() {
-        let (mut peers, now) = book(&["a"]);
+        let (mut peers, now) = table(&["a"]);
         let a = PeerId::from("a");
         let first = Duration::from_secs(600);
         assert_eq!(peers.did(&a, Deed::Lied, now), banned(first));
@@ -505,7 +512,7 @@ mod tests {
 
     #[test]
     fn a_peer_forwarding_forged_messages_is_rate_limited_not_scored() {
-        let (mut peers, now) = book(&["a", "b"]);
+        let (mut peers, now) = table(&["a", "b"]);
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
         for _ in 0..200 {
             assert!(peers.is_worth_a_look(&a, now));
@@ -525,7 +532,7 @@ mod tests {
 
     #[test]
     fn what_a_peer_did_before_it_was_banned_makes_the_ban_no_longer() {
-        let (mut peers, now) = book(&["a"]);
+        let (mut peers, now) = table(&["a"]);
         let a = PeerId::from("a");
         let first = Duration::from_secs(600);
         assert_eq!(peers.did(&a, Deed::Lied, now), banned(first));
@@ -541,7 +548,7 @@ mod tests {
 
     #[test]
     fn a_few_rejected_messages_ban_and_time_forgives_fewer() {
-        let (mut peers, now) = book(&["a", "b"]);
+        let (mut peers, now) = table(&["a", "b"]);
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
         let rejected = Deed::Gossiped(Verdict::Reject);
         for _ in 0..3 {
@@ -559,7 +566,7 @@ mod tests {
 
     #[test]
     fn nobody_is_banned_for_silence_or_haste_or_for_having_nothing() {
-        let (mut peers, now) = book(&["a", "b"]);
+        let (mut peers, now) = table(&["a", "b"]);
         let a = PeerId::from("a");
         for _ in 0..1000 {
             assert_eq!(peers.did(&a, Deed::Silent, now), Consequence::None);
@@ -571,7 +578,7 @@ mod tests {
 
     #[test]
     fn a_peer_that_announces_blocks_it_lacks_is_asked_last() {
-        let (mut peers, now) = book(&["a", "b"]);
+        let (mut peers, now) = table(&["a", "b"]);
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
         let served = |millis| Deed::Served { bytes: 100_000, took: Duration::from_millis(millis) };
         peers.did(&a, served(1), now);
@@ -586,7 +593,7 @@ mod tests {
 
     #[test]
     fn the_fast_are_asked_first_and_nobody_too_much() {
-        let (mut peers, now) = book(&["fast", "slow"]);
+        let (mut peers, now) = table(&["fast", "slow"]);
         let (fast, slow) = (PeerId::from("fast"), PeerId::from("slow"));
         let served = |millis| Deed::Served { bytes: 100_000, took: Duration::from_millis(millis) };
         peers.did(&fast, served(10), now);
@@ -604,7 +611,7 @@ mod tests {
 
     #[test]
     fn a_flood_is_let_through_up_to_the_burst_and_then_at_the_rate() {
-        let (mut peers, now) = book(&["a"]);
+        let (mut peers, now) = table(&["a"]);
         let a = PeerId::from("a");
         let Config { burst, messages_per_second, .. } = Config::default();
         let passed = (0..burst * 2).filter(|_| peers.may_gossip(&a, now)).count();
@@ -617,7 +624,7 @@ mod tests {
 
     #[test]
     fn a_long_answer_counts_as_several_questions() {
-        let (mut peers, now) = book(&["a"]);
+        let (mut peers, now) = table(&["a"]);
         let (a, per_second) = (PeerId::from("a"), Config::default().questions_per_second);
         let asked = (0..per_second).take_while(|_| {
             let may = peers.may_ask(&a, now);
@@ -630,7 +637,7 @@ mod tests {
 
     #[test]
     fn the_memory_of_bans_is_bounded() {
-        let (mut peers, now) = book(&[]);
+        let (mut peers, now) = table(&[]);
         for number in 0..5000u32 {
             let peer = PeerId::from(&*format!("peer {number}"));
             peers.did(&peer, Deed::Lied, now + Duration::from_millis(u64::from(number)));

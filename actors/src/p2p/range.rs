@@ -1,9 +1,11 @@
-//! Fetching one long range from several peers at once.
+//! Scheduler that fetches one long range from several peers in parallel.
 //!
-//! The range is cut into pieces of what one question may ask for. Pieces are given to the best
-//! peers, a bounded number at a time; a piece whose peer is slow is given to a second one as well,
-//! and one whose peer had nothing to others, until a few have been tried. What is answered is the
-//! run without a gap from the first height. Decides only; who asks and checks is the actor.
+//! The range is split into pieces, each small enough for one request. Pieces are assigned to the best peers,
+//! with a limit on the requests in flight. If a peer is slow, its piece is also requested from a second peer.
+//! If a peer fails or has nothing, other peers are tried, up to a limit.
+//!
+//! The result is the contiguous run of items from the first height. This module does no I/O: the actor sends
+//! the requests and validates the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,25 +17,25 @@ use tokio::time::Instant;
 
 use super::network::AskId;
 
-/// Why a question has failed whose peer is too slow.
+/// The failure reason for a request that timed out.
 const LATE: &str = "no response in time";
 
-/// How ranges are fetched.
+/// Settings for range requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
-    /// Items in one question.
+    /// Maximum number of items per request.
     pub piece: u64,
-    /// Questions of one range that are open at a time.
+    /// Maximum number of requests in flight per range.
     pub window: usize,
-    /// A piece that takes longer is given to another peer too.
+    /// Time after which a piece is also requested from another peer.
     pub slow_after: Duration,
-    /// A question that takes longer is given up.
+    /// Timeout for one request.
     pub answer_within: Duration,
-    /// So many peers are tried for one piece.
+    /// Maximum number of peers tried for one piece.
     pub tries: usize,
-    /// The whole range ends after this with what there is.
+    /// Timeout for the whole range. When it expires, the items received so far are returned.
     pub end_after: Duration,
-    /// Bytes of the whole answer, as it is in memory.
+    /// Maximum in-memory size of the whole result, in bytes.
     pub max_bytes: usize,
 }
 
@@ -51,28 +53,28 @@ impl Default for Config {
     }
 }
 
-/// A question to be asked.
+/// A request to send to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Its name.
+    /// The request ID.
     pub id: AskId,
-    /// Whom.
+    /// The peer to query.
     pub peer: PeerId,
     /// The first height.
     pub from: Height,
-    /// How many.
+    /// The number of items.
     pub amount: u64,
 }
 
 #[derive(Debug)]
 struct Piece<T> {
     from: Height,
-    /// How many are still missing.
+    /// Number of items still missing.
     left: u64,
     items: Vec<Given<T>>,
-    /// Who had nothing, failed or lied since the last progress.
+    /// Peers that had nothing, failed or sent invalid items since this piece last made progress.
     tried: BTreeSet<PeerId>,
-    /// Nobody has more of it.
+    /// Whether the piece was abandoned because no peer supplied the remaining items.
     ended: bool,
 }
 
@@ -80,29 +82,29 @@ struct Piece<T> {
 struct Open {
     piece: usize,
     peer: PeerId,
-    /// Where the piece stood when it was asked for.
+    /// The first requested height.
     from: Height,
-    /// How many were asked for.
+    /// The number of requested items.
     amount: u64,
     since: Instant,
-    /// Another peer was asked for the same.
-    doubled: bool,
+    /// Whether the same items were also requested from another peer.
+    hedged: bool,
 }
 
-/// One range on its way.
+/// The state of one range fetch.
 #[derive(Debug)]
 pub struct Range<T> {
     config: Config,
     pieces: Vec<Piece<T>>,
     open: BTreeMap<AskId, Open>,
-    everybody: BTreeSet<PeerId>,
+    queried_peers: BTreeSet<PeerId>,
     bytes: usize,
     began: Instant,
     trouble: Option<String>,
 }
 
 impl<T> Range<T> {
-    /// A range of at least one item from a height upwards.
+    /// Creates a fetch for `count` items starting at `from`. `count` must be at least one.
     #[must_use]
     pub fn new(config: Config, from: Height, count: u64, now: Instant) -> Self {
         let mut pieces = vec![];
@@ -114,12 +116,14 @@ impl<T> Range<T> {
             pieces.push(Piece { from: Height(next), left, items, tried, ended: false });
             next += left;
         }
-        let (open, everybody) = (BTreeMap::new(), BTreeSet::new());
-        Self { config, pieces, open, everybody, bytes: 0, began: now, trouble: None }
+        let (open, queried_peers) = (BTreeMap::new(), BTreeSet::new());
+        Self { config, pieces, open, queried_peers, bytes: 0, began: now, trouble: None }
     }
 
-    /// What to ask now. `peers` are those that serve, the best first, each with how many more
-    /// questions it may be asked; `id` names a question.
+    /// Returns the requests to send now.
+    ///
+    /// `peers` lists the serving peers, best first, each with its number of free request slots. `id`
+    /// generates request IDs.
     pub fn questions(
         &mut self,
         peers: &[(PeerId, usize)],
@@ -127,10 +131,10 @@ impl<T> Range<T> {
         mut id: impl FnMut() -> AskId,
     ) -> Vec<Question> {
         let mut questions = vec![];
-        // How much each got in this round: the work is spread.
+        // Count the requests per peer in this round, to spread the load.
         let mut given: BTreeMap<PeerId, usize> = BTreeMap::new();
         while self.open.len() < self.config.window {
-            let Some((piece, doubles)) = self.next_piece(now) else { break };
+            let Some((piece, slow_request)) = self.next_piece(now) else { break };
             let busy: BTreeSet<&PeerId> =
                 self.open.values().filter(|open| open.piece == piece).map(|open| &open.peer).collect();
             let tried = &self.pieces[piece].tried;
@@ -140,39 +144,39 @@ impl<T> Range<T> {
             });
             let mut fit =
                 fit.filter(|(.., peer, _)| !tried.contains(*peer) && !busy.contains(*peer)).peekable();
-            let somebody = fit.peek().is_some();
+            let has_candidate = fit.peek().is_some();
             let best =
                 fit.filter(|(given, .., room)| given < room).min_by_key(|(given, rank, ..)| (*given, *rank));
             let Some((.., peer, _)) = best else {
-                match doubles {
-                    // Those who could be asked have enough to do.
-                    _ if somebody => break,
-                    // There is nobody else: the slow one goes on.
-                    Some(slow) => self.mark_doubled(slow),
+                match slow_request {
+                    // All suitable peers are busy.
+                    _ if has_candidate => break,
+                    // No other peer is available, so keep waiting for the slow one.
+                    Some(slow) => self.mark_hedged(slow),
                     None => self.end_piece(piece),
                 }
                 continue;
             };
             *given.entry(peer.clone()).or_default() += 1;
-            if let Some(slow) = doubles {
-                self.mark_doubled(slow);
+            if let Some(slow) = slow_request {
+                self.mark_hedged(slow);
             }
             let Piece { from, left, .. } = self.pieces[piece];
             let question = Question { id: id(), peer: peer.clone(), from, amount: left };
-            let open = Open { piece, peer: peer.clone(), from, amount: left, since: now, doubled: false };
+            let open = Open { piece, peer: peer.clone(), from, amount: left, since: now, hedged: false };
             self.open.insert(question.id, open);
-            self.everybody.insert(peer.clone());
+            self.queried_peers.insert(peer.clone());
             questions.push(question);
         }
         questions
     }
 
-    /// The next piece to ask for; with the question that is slow when it is asked for already.
+    /// Returns the next piece to request. If a slow request for that piece is in flight, also returns its ID.
     fn next_piece(&self, now: Instant) -> Option<(usize, Option<AskId>)> {
         let full = self.bytes >= self.config.max_bytes;
         for (number, piece) in self.pieces.iter().enumerate() {
             if piece.ended {
-                // What comes after a gap is of no use.
+                // Items after a gap are useless.
                 return None;
             }
             if piece.left == 0 {
@@ -182,7 +186,7 @@ impl<T> Range<T> {
             if open.peek().is_none() {
                 return (!full && self.may_fit(number)).then_some((number, None));
             }
-            let slow = open.find(|(_, open)| !open.doubled && open.since + self.config.slow_after <= now);
+            let slow = open.find(|(_, open)| !open.hedged && open.since + self.config.slow_after <= now);
             if let Some((id, _)) = slow {
                 return Some((number, Some(*id)));
             }
@@ -190,8 +194,8 @@ impl<T> Range<T> {
         None
     }
 
-    /// Whether the answer will come as far as where a piece stands, by the size of what is here: what is beyond its
-    /// limit would take the room of what counts.
+    /// Estimates from the average item size whether the result can reach this piece within `max_bytes`. Items
+    /// beyond that limit would use up the memory needed for earlier items.
     fn may_fit(&self, piece: usize) -> bool {
         let items: usize = self.pieces.iter().map(|piece| piece.items.len()).sum();
         let before =
@@ -201,9 +205,9 @@ impl<T> Range<T> {
         before <= (self.config.max_bytes / each) as u64
     }
 
-    fn mark_doubled(&mut self, id: AskId) {
+    fn mark_hedged(&mut self, id: AskId) {
         if let Some(open) = self.open.get_mut(&id) {
-            open.doubled = true;
+            open.hedged = true;
         }
     }
 
@@ -211,13 +215,13 @@ impl<T> Range<T> {
         self.pieces[piece].ended = true;
     }
 
-    /// Whom a question went to, from where on it asked, and for how many.
+    /// Returns the peer, first height and item count of a request in flight.
     #[must_use]
     pub fn asked(&self, id: AskId) -> Option<(PeerId, Height, u64)> {
         self.open.get(&id).map(|open| (open.peer.clone(), open.from, open.amount))
     }
 
-    /// A question was answered with these items, none when the peer had nothing.
+    /// Records the reply to a request. `items` is empty if the peer had nothing.
     pub fn answered(&mut self, id: AskId, items: Vec<Arc<T>>, bytes: usize) {
         let Some(Open { piece, peer, from, .. }) = self.open.remove(&id) else { return };
         let tries = self.config.tries;
@@ -227,11 +231,11 @@ impl<T> Range<T> {
             piece.ended |= piece.left > 0 && piece.tried.len() >= tries;
             return;
         }
-        // Another peer may have been faster with the first of them.
+        // Another peer may already have delivered the first items.
         let known = usize::try_from(piece.from.0 - from.0).unwrap_or(usize::MAX);
         let fresh = items.len().saturating_sub(known) as u64;
         if fresh == 0 || fresh > piece.left {
-            // Of no use: others have their turn before it is asked for this again.
+            // The reply is useless, so try other peers before this one again.
             piece.tried.insert(peer);
             piece.ended |= piece.left > 0 && piece.tried.len() >= tries;
             return;
@@ -245,7 +249,7 @@ impl<T> Range<T> {
         self.bytes += bytes;
     }
 
-    /// A question came to nothing: the peer failed, was too slow, or gave what it should not.
+    /// Records that a request failed, timed out or returned invalid items.
     pub fn failed(&mut self, id: AskId, reason: &str) {
         let Some(Open { piece, peer, .. }) = self.open.remove(&id) else { return };
         let tries = self.config.tries;
@@ -255,7 +259,7 @@ impl<T> Range<T> {
         self.trouble = Some(reason.to_owned());
     }
 
-    /// Questions that take too long, with their peers. They count as failed.
+    /// Marks timed-out requests as failed, and returns them with their peers.
     pub fn expired(&mut self, now: Instant) -> Vec<(AskId, PeerId)> {
         let within = self.config.answer_within;
         let late = self.open.iter().filter(|(_, open)| open.since + within <= now);
@@ -266,12 +270,12 @@ impl<T> Range<T> {
         late
     }
 
-    /// The open questions.
+    /// Returns the requests in flight.
     pub fn open(&self) -> impl Iterator<Item = (AskId, &PeerId)> {
         self.open.iter().map(|(id, open)| (*id, &open.peer))
     }
 
-    /// Whether nothing more is to be expected.
+    /// Returns whether the fetch is complete, has timed out, or can make no more progress.
     #[must_use]
     pub fn is_over(&self, now: Instant) -> bool {
         if self.began + self.config.end_after <= now {
@@ -279,16 +283,18 @@ impl<T> Range<T> {
         }
         let first_gap = self.pieces.iter().position(|piece| piece.left > 0);
         let Some(gap) = first_gap else { return true };
-        // A question for the piece at the gap, or room to ask one.
-        let asked = self.open.values().any(|open| open.piece == gap);
-        !asked && (self.pieces[gap].ended || self.bytes >= self.config.max_bytes)
+        // The fetch continues while the first incomplete piece has a request in flight or can still be
+        // requested.
+        let in_flight = self.open.values().any(|open| open.piece == gap);
+        !in_flight && (self.pieces[gap].ended || self.bytes >= self.config.max_bytes)
     }
 
-    /// The answer: the run from the first height on.
+    /// Returns the contiguous run of items from the first height.
     ///
     /// # Errors
     ///
-    /// Why there is none.
+    /// Returns an error if the first item was not received: there were no peers, a request failed, or no peer
+    /// had the item.
     pub fn end(self) -> Result<Vec<Given<T>>, FetchError> {
         let mut run = vec![];
         for piece in self.pieces {
@@ -299,9 +305,9 @@ impl<T> Range<T> {
         }
         match (run.is_empty(), self.trouble) {
             (false, _) => Ok(run),
-            (true, _) if self.everybody.is_empty() => Err(FetchError::NoPeers),
+            (true, _) if self.queried_peers.is_empty() => Err(FetchError::NoPeers),
             (true, Some(trouble)) => Err(FetchError::Failed(trouble)),
-            (true, None) => Err(FetchError::NotFound { asked: self.everybody.len() }),
+            (true, None) => Err(FetchError::NotFound { asked: self.queried_peers.len() }),
         }
     }
 }
@@ -493,7 +499,7 @@ mod tests {
             let items = (question.from.0..question.from.0 + 2).map(Arc::new).collect();
             run.range.answered(question.id, items, 200);
         }
-        // A thousand bytes are ten of them, and six are here.
+        // The limit of 1000 bytes holds ten items, and six have arrived.
         assert_eq!(spread(&run.ask(&["a"])), [("a", 3, 8)]);
     }
 

@@ -1,7 +1,10 @@
-//! Snapshots of the engine's state that peers give each other, in chunks, over a protocol of Baton's own.
+//! Transfer of engine state snapshots between peers, in chunks.
 //!
-//! Peers of ev-node do not speak it and are not asked twice. What is served is bounded in number and in bytes per
-//! second, so that production, gossip and the exchange keep the disk and the network; above that the reply is *busy*.
+//! The protocol is specific to Baton. ev-node peers do not support it and receive no further requests after
+//! the first failure.
+//!
+//! Serving is limited in concurrent reads and in bytes per second, which leaves disk and network capacity for
+//! block production, gossip and block requests. Above these limits, the reply is `Busy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,22 +29,22 @@ use tracing::{debug, warn};
 
 use super::network::{AskFailure, AskId, Command, Token};
 use super::peers::Deed;
-use super::{Names, P2p, metrics};
+use super::{RequestIds, P2p, metrics};
 use crate::blocking::blocking;
 use crate::syncer::rules;
 
-/// How snapshots are served and requested.
+/// Settings for serving and requesting snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Bytes that are served per second, to all peers together. A large chunk may exceed it once.
+    /// Maximum bytes served per second, across all peers. One large chunk may exceed the limit briefly.
     pub bytes_per_second: u32,
-    /// Requests that are read from the disk at a time.
+    /// Maximum number of concurrent disk reads.
     pub reads: usize,
-    /// Of these, requests of one peer.
+    /// Maximum number of concurrent disk reads per peer.
     pub reads_of_one: usize,
-    /// How long a peer may take for an answer.
+    /// Timeout for a request to a peer.
     pub answer_within: Duration,
-    /// How long a chunk is requested from one peer after the other, while all of them are busy.
+    /// Maximum time spent retrying a chunk while all peers are busy.
     pub search_for: Duration,
 }
 
@@ -58,7 +61,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The limits of a node that may have to produce.
+    /// Returns lower limits for a cluster member, which may have to produce blocks.
     #[must_use]
     pub fn of_member() -> Self {
         Self { bytes_per_second: 16 << 20, reads: 2, reads_of_one: 1, ..Self::default() }
@@ -68,26 +71,28 @@ impl Config {
 /// The snapshots that a node serves.
 #[derive(Clone, Debug)]
 pub struct Shelf {
-    /// Those on its disk.
+    /// The snapshots on this node's disk.
     pub snapshots: Snapshots,
-    /// Whether work on the disk has threads of its own.
+    /// Whether disk operations run on separate threads.
     pub completion: Completion,
 }
 
-/// Most snapshots in one answer.
-const MOST_OFFERS: usize = 2;
-/// Most peers that one search sends requests to.
-const MOST_ASKED: usize = 8;
-/// Snapshots of which is remembered which peers offered them.
-const MOST_REMEMBERED: usize = 64;
-/// The pause after all peers were busy.
+/// Maximum number of snapshots in one reply.
+const MAX_OFFERS: usize = 2;
+/// Maximum number of peers queried per search.
+const MAX_QUERIED_PEERS: usize = 8;
+/// Maximum number of snapshots for which the offering peers are remembered.
+const MAX_REMEMBERED: usize = 64;
+/// Delay before a retry when all peers are busy.
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
-/// So long after its start a node waits for the first of the peers that it dials: one that begins to execute at once
-/// may be done with a short chain before, and is busy with a long one.
-const FIRST_PEERS: Duration = Duration::from_secs(10);
+/// Period after startup in which a snapshot search waits for the first configured peer to connect.
+///
+/// Without this wait, the node would start to execute old blocks before any peer could offer a snapshot.
+const FIRST_PEER_WAIT: Duration = Duration::from_secs(10);
 
-/// Bytes that may be served now. What is sent is known only after it was read, so the budget can be overdrawn.
+/// Token bucket for served bytes. It can go negative, because a reply's size is known only after the disk
+/// read.
 #[derive(Clone, Copy, Debug)]
 struct Budget {
     left: f64,
@@ -106,7 +111,7 @@ impl Budget {
     }
 }
 
-/// Who offered a snapshot.
+/// The peers that offered a snapshot.
 #[derive(Debug)]
 struct Offered {
     height: Height,
@@ -115,7 +120,7 @@ struct Offered {
 
 type Outcome = Result<SnapshotAnswer, AskFailure>;
 
-/// Requests in both directions.
+/// State of incoming and outgoing snapshot requests.
 #[derive(Debug)]
 pub(super) struct Exchange {
     config: Config,
@@ -123,12 +128,12 @@ pub(super) struct Exchange {
     reader: Reader,
     shelf: Option<Shelf>,
     budget: Budget,
-    /// Requests that are being read for, by peer.
+    /// Number of running disk reads per peer.
     reading: BTreeMap<PeerId, usize>,
-    names: Names,
-    asks: BTreeMap<AskId, (PeerId, oneshot::Sender<Outcome>)>,
-    /// Connected peers that do not speak the protocol.
-    without: BTreeSet<PeerId>,
+    ids: RequestIds,
+    in_flight: BTreeMap<AskId, (PeerId, oneshot::Sender<Outcome>)>,
+    /// Connected peers that do not support the protocol.
+    unsupported: BTreeSet<PeerId>,
     offered: BTreeMap<Hash, Offered>,
 }
 
@@ -141,16 +146,16 @@ impl Exchange {
             shelf: None,
             budget: Budget { left: f64::from(config.bytes_per_second), at: Instant::now() },
             reading: BTreeMap::new(),
-            names: Names::default(),
-            asks: BTreeMap::new(),
-            without: BTreeSet::new(),
+            ids: RequestIds::default(),
+            in_flight: BTreeMap::new(),
+            unsupported: BTreeSet::new(),
             offered: BTreeMap::new(),
         }
     }
 
-    /// A peer is gone: the next time it may be another version.
+    /// Forgets that a peer lacks protocol support, because it may reconnect with a newer version.
     pub(super) fn disconnected(&mut self, peer: &PeerId) {
-        self.without.remove(peer);
+        self.unsupported.remove(peer);
     }
 
     fn has_room(&mut self, peer: &PeerId, now: Instant) -> bool {
@@ -175,7 +180,7 @@ impl Exchange {
     }
 
     fn remember(&mut self, id: Hash, height: Height, peer: PeerId) {
-        if self.offered.len() >= MOST_REMEMBERED && !self.offered.contains_key(&id) {
+        if self.offered.len() >= MAX_REMEMBERED && !self.offered.contains_key(&id) {
             let lowest = self.offered.iter().min_by_key(|(_, offered)| offered.height).map(|(id, _)| *id);
             self.offered.retain(|id, _| Some(*id) != lowest);
         }
@@ -186,8 +191,8 @@ impl Exchange {
             .insert(peer);
     }
 
-    /// The order in which these peers are requested for a chunk: first the peers that offered its snapshot, beginning with another one after
-    /// each failure.
+    /// Orders the peers for a chunk request. Peers that offered the snapshot come first, and their order
+    /// rotates with each attempt.
     fn sources(&self, height: Height, attempt: u32, peers: Vec<PeerId>) -> Vec<PeerId> {
         let offered = |peer: &PeerId| {
             self.offered.values().any(|offered| offered.height == height && offered.peers.contains(peer))
@@ -196,12 +201,12 @@ impl Exchange {
         let turns = usize::try_from(attempt).unwrap_or(0).checked_rem(first.len());
         first.rotate_left(turns.unwrap_or(0));
         first.extend(others);
-        first.truncate(MOST_ASKED);
+        first.truncate(MAX_QUERIED_PEERS);
         first
     }
 }
 
-/// The bytes of an answer that count.
+/// Returns the size of a reply, as charged to the budget.
 fn bytes_of(answer: &SnapshotAnswer) -> usize {
     match answer {
         SnapshotAnswer::Chunk(Some(chunk)) => chunk.len(),
@@ -212,12 +217,12 @@ fn bytes_of(answer: &SnapshotAnswer) -> usize {
     }
 }
 
-/// Reads what a peer requests. What cannot be read is not here.
+/// Reads the requested offers or chunk. Unreadable data is reported to the peer as missing.
 fn read(snapshots: &Snapshots, request: SnapshotRequest) -> SnapshotAnswer {
     let answer = match request {
         SnapshotRequest::Offers { from } => {
             let offers = snapshots.offers(from).map(|mut offers| {
-                offers.truncate(MOST_OFFERS);
+                offers.truncate(MAX_OFFERS);
                 SnapshotAnswer::Offers(offers)
             });
             offers.unwrap_or_else(|error| {
@@ -242,7 +247,7 @@ fn read(snapshots: &Snapshots, request: SnapshotRequest) -> SnapshotAnswer {
     }
 }
 
-/// Whether the proposer of the chain has signed a header that commits to the offered state.
+/// Checks that the chain's proposer has signed a header that commits to the offered state.
 fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     if offer.manifest.genesis != genesis.hash() {
         return Err("a snapshot of another chain".to_owned());
@@ -254,7 +259,7 @@ fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     }
 }
 
-/// Ask one peer. The searches below send it to their own actor.
+/// Sends a request to one peer. The tasks `find` and `fetch` send this message to their own actor.
 #[derive(Message)]
 #[rtype(result = "Outcome")]
 struct AskPeer {
@@ -262,25 +267,25 @@ struct AskPeer {
     request: SnapshotRequest,
 }
 
-/// The connected peers that may have snapshots, the best first. Sent as [`AskPeer`].
+/// Lists the connected peers that may have snapshots, best first. An internal message, like [`AskPeer`].
 #[derive(Message)]
 #[rtype(result = "Vec<PeerId>")]
 struct ListPeers;
 
-/// Peers offered these snapshots.
+/// Records which peers offered which snapshots.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct NoteOffers(Vec<(PeerId, Hash, Height)>);
+struct RecordOffers(Vec<(PeerId, Hash, Height)>);
 
 impl P2p {
-    /// Serves these snapshots to peers.
+    /// Enables serving the given snapshots to peers.
     #[must_use]
     pub fn serving(mut self, shelf: Option<Shelf>) -> Self {
         self.snapshots.shelf = shelf;
         self
     }
 
-    pub(super) fn on_snapshot_asked(
+    pub(super) fn on_snapshot_request(
         &mut self,
         token: Token,
         peer: PeerId,
@@ -291,19 +296,19 @@ impl P2p {
         let now = Instant::now();
         let may_ask = self.peers.may_ask(&peer, now);
         if !may_ask {
-            self.note(&peer, Deed::TooMuch);
+            self.score_peer(&peer, Deed::TooMuch);
         }
         let Some(shelf) = self.snapshots.shelf.clone() else {
             let answer = match request {
                 SnapshotRequest::Offers { .. } => SnapshotAnswer::Offers(vec![]),
                 SnapshotRequest::Chunk { .. } => SnapshotAnswer::Chunk(None),
             };
-            self.tell(Command::AnswerSnapshot { token, answer });
+            self.send_command(Command::AnswerSnapshot { token, answer });
             return;
         };
         if !may_ask || !self.snapshots.has_room(&peer, now) {
             self.metrics.refused.get_or_create(&of).inc();
-            self.tell(Command::AnswerSnapshot { token, answer: SnapshotAnswer::Busy });
+            self.send_command(Command::AnswerSnapshot { token, answer: SnapshotAnswer::Busy });
             return;
         }
         self.snapshots.begin_read(&peer);
@@ -311,12 +316,12 @@ impl P2p {
         ctx.spawn(answer.into_actor(self).map(move |answer, this, _| {
             this.snapshots.end_read(&peer, bytes_of(&answer));
             this.metrics.served.get_or_create(&of).inc();
-            this.tell(Command::AnswerSnapshot { token, answer });
+            this.send_command(Command::AnswerSnapshot { token, answer });
         }));
     }
 
-    pub(super) fn on_snapshot_answered(&mut self, id: AskId, outcome: Outcome) {
-        let Some((peer, reply)) = self.snapshots.asks.remove(&id) else { return };
+    pub(super) fn on_snapshot_reply(&mut self, id: AskId, outcome: Outcome) {
+        let Some((peer, reply)) = self.snapshots.in_flight.remove(&id) else { return };
         let name = match &outcome {
             Ok(SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_)) => "items",
             Ok(SnapshotAnswer::Chunk(None)) => "nothing",
@@ -326,22 +331,22 @@ impl P2p {
         let question = metrics::Question { service: metrics::SNAPSHOTS, outcome: name };
         self.metrics.asked.get_or_create(&question).inc();
         match &outcome {
-            Err(AskFailure::Unsupported) => drop(self.snapshots.without.insert(peer)),
-            Err(AskFailure::Closed | AskFailure::Timeout) => self.note(&peer, Deed::Silent),
+            Err(AskFailure::Unsupported) => drop(self.snapshots.unsupported.insert(peer)),
+            Err(AskFailure::Closed | AskFailure::Timeout) => self.score_peer(&peer, Deed::Silent),
             Err(AskFailure::Malformed(reason)) => {
                 warn!(%peer, reason, "a peer has not responded to a request for a snapshot");
-                self.note(&peer, Deed::Lied);
+                self.score_peer(&peer, Deed::Lied);
             }
             Ok(_) => {}
         }
-        // The search may be over.
+        // The search may already have ended.
         let _ = reply.send(outcome);
     }
 
-    /// The connected peers that may have snapshots, the best first.
+    /// Returns the connected peers that may have snapshots, best first.
     fn snapshot_peers(&self) -> Vec<PeerId> {
         let peers = self.peers.to_ask().into_iter().map(|(peer, _)| peer);
-        peers.filter(|peer| !self.snapshots.without.contains(peer)).collect()
+        peers.filter(|peer| !self.snapshots.unsupported.contains(peer)).collect()
     }
 }
 
@@ -351,12 +356,12 @@ impl Handler<AskPeer> for P2p {
     fn handle(&mut self, message: AskPeer, _: &mut Context<Self>) -> Self::Result {
         let AskPeer { peer, request } = message;
         let (reply, answer) = oneshot::channel();
-        let id = self.snapshots.names.next();
+        let id = self.snapshots.ids.next();
         let within = self.snapshots.config.answer_within;
-        self.snapshots.asks.retain(|_, (_, reply)| !reply.is_closed());
-        self.snapshots.asks.insert(id, (peer.clone(), reply));
-        if !self.tell(Command::AskSnapshot { id, peer, request }) {
-            self.snapshots.asks.remove(&id);
+        self.snapshots.in_flight.retain(|_, (_, reply)| !reply.is_closed());
+        self.snapshots.in_flight.insert(id, (peer.clone(), reply));
+        if !self.send_command(Command::AskSnapshot { id, peer, request }) {
+            self.snapshots.in_flight.remove(&id);
         }
         Box::pin(async move {
             match tokio::time::timeout(within, answer).await {
@@ -372,15 +377,15 @@ impl Handler<ListPeers> for P2p {
 
     fn handle(&mut self, _: ListPeers, _: &mut Context<Self>) -> Self::Result {
         let mut peers = self.snapshot_peers();
-        peers.truncate(MOST_ASKED);
+        peers.truncate(MAX_QUERIED_PEERS);
         MessageResult(peers)
     }
 }
 
-impl Handler<NoteOffers> for P2p {
+impl Handler<RecordOffers> for P2p {
     type Result = ();
 
-    fn handle(&mut self, NoteOffers(offers): NoteOffers, _: &mut Context<Self>) {
+    fn handle(&mut self, RecordOffers(offers): RecordOffers, _: &mut Context<Self>) {
         for (peer, id, height) in offers {
             self.snapshots.remember(id, height, peer);
         }
@@ -392,7 +397,7 @@ impl Handler<FindSnapshots> for P2p {
 
     fn handle(&mut self, message: FindSnapshots, ctx: &mut Context<Self>) -> Self::Result {
         let until =
-            self.snapshots.began + if self.config.seeds.is_empty() { Duration::ZERO } else { FIRST_PEERS };
+            self.snapshots.began + if self.config.seeds.is_empty() { Duration::ZERO } else { FIRST_PEER_WAIT };
         Box::pin(find(ctx.address(), self.snapshots.reader.clone(), message.from, until))
     }
 }
@@ -421,7 +426,7 @@ async fn find(own: Addr<P2p>, reader: Reader, from: Height, until: Instant) -> V
                 continue;
             }
         };
-        for offer in offers.into_iter().take(MOST_OFFERS) {
+        for offer in offers.into_iter().take(MAX_OFFERS) {
             match check(reader.genesis(), &offer) {
                 Ok(()) => {
                     notes.push((peer.clone(), offer.manifest.id(), offer.manifest.height));
@@ -434,7 +439,7 @@ async fn find(own: Addr<P2p>, reader: Reader, from: Height, until: Instant) -> V
             }
         }
     }
-    own.do_send(NoteOffers(notes));
+    own.do_send(RecordOffers(notes));
     found
 }
 
@@ -442,7 +447,7 @@ impl Handler<FetchChunk> for P2p {
     type Result = ResponseFuture<Result<Bytes, NoChunk>>;
 
     fn handle(&mut self, message: FetchChunk, ctx: &mut Context<Self>) -> Self::Result {
-        // Chunks that are fetched at the same time come from several peers.
+        // Spread concurrent chunk requests over several peers.
         let turn = message.attempt.wrapping_add(message.index);
         let peers = self.snapshots.sources(message.height, turn, self.snapshot_peers());
         let until = Instant::now() + self.snapshots.config.search_for;
@@ -488,7 +493,7 @@ impl Handler<SnapshotRefused> for P2p {
         let Some(Offered { height, peers }) = self.snapshots.offered.remove(&message.id) else { return };
         for peer in peers {
             warn!(%peer, height = height.0, reason = message.reason, "a peer offered a wrong snapshot");
-            self.note(&peer, Deed::Lied);
+            self.score_peer(&peer, Deed::Lied);
         }
     }
 }
@@ -542,6 +547,6 @@ mod tests {
         for height in 0..200 {
             exchange.remember(Hash::of(&[height]), Height(100 + u64::from(height)), PeerId::from("a"));
         }
-        assert_eq!(exchange.offered.len(), MOST_REMEMBERED);
+        assert_eq!(exchange.offered.len(), MAX_REMEMBERED);
     }
 }
