@@ -1,7 +1,8 @@
-//! The checker looks at signatures of headers, for a node that follows.
+//! The checker verifies header signatures on full and light nodes.
 //!
-//! A signature costs more than everything else about a header, so this has a thread of its own, beside
-//! the syncer's. It knows nothing of the chain and keeps nothing.
+//! It replies to `CheckHeaders` with one verdict per header. Signature verification is the most expensive
+//! header check, so the checker runs on its own thread, in parallel with the syncer. It is stateless and has
+//! no access to the chain.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// A checker with this clock.
+    /// Creates a checker that validates timestamps against the clock of `world`.
     #[must_use]
     pub const fn new(world: World) -> Self {
         Self { world }
@@ -55,9 +56,9 @@ mod tests {
     use crate::signer::key::{FileKey, Key};
     use crate::world::Clock;
 
-    struct Still;
+    struct FixedClock;
 
-    impl Clock for Still {
+    impl Clock for FixedClock {
         fn now(&self) -> Timestamp {
             Timestamp(1_000)
         }
@@ -81,10 +82,10 @@ mod tests {
     fn forged_and_future_headers_are_distinguished_from_valid_ones() {
         let forged = SignedHeader { signature: Bytes::from(vec![7; 64]), ..signed(7) };
         let another = SignedHeader { header: Header { height: Height(4), ..signed(7).header }, ..signed(7) };
-        let asked = [signed(7), forged, another, signed(u64::from(u32::MAX) * 1_000_000_000)];
-        let asked = CheckHeaders(asked.map(Arc::new).into());
-        let mut checker = Checker::new(World::new(Arc::new(Still), 1));
-        let MessageResult(verdicts) = checker.handle(asked, &mut Context::new());
+        let request = [signed(7), forged, another, signed(u64::from(u32::MAX) * 1_000_000_000)];
+        let request = CheckHeaders(request.map(Arc::new).into());
+        let mut checker = Checker::new(World::new(Arc::new(FixedClock), 1));
+        let MessageResult(verdicts) = checker.handle(request, &mut Context::new());
         assert_eq!(verdicts.len(), 4, "one for each, in order");
         assert_eq!(verdicts[0], Ok(Payload::Wire));
         assert!(matches!(verdicts[1], Err(Invalid::Key(_))), "{:?}", verdicts[1]);

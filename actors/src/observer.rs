@@ -1,7 +1,8 @@
-//! The observer knows how a node that follows a chain is, and ends it when a person is needed.
+//! The observer tracks the health of a full or light node, and stops the node when manual intervention is
+//! required.
 //!
-//! It takes the supervisor's place where there is nothing to lead: engine, disk, syncer and
-//! retriever tell it what goes wrong, health and status ask it.
+//! It replaces the supervisor on nodes that produce no blocks. The engine, the disk watch, the syncer and the
+//! DA retriever report failures to it. The health and status endpoints query it with `GetObserverView`.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +16,14 @@ use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::Height;
 use tracing::{error, info, warn};
 
-/// Whom the observer tells.
+/// Recipients of the observer's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Ends the process when a person is needed.
+    /// Stops the process when manual intervention is required.
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// What may be in trouble.
+/// A component whose health is tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
     Engine,
@@ -42,7 +43,8 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// An observer of a healthy node; `fork` and `left_out` are what is known from an earlier life.
+    /// Creates an observer. `fork` and `left_out` describe a fork or a forced inclusion violation found
+    /// before this start.
     #[must_use]
     pub const fn new(links: Links, fork: Option<String>, left_out: Option<String>) -> Self {
         Self {
@@ -109,7 +111,8 @@ impl Handler<EngineHealthChanged> for Observer {
 impl Handler<BlockExecuted> for Observer {
     type Result = ();
 
-    /// The syncer says the same, compared with the chain.
+    /// Ignores the event. The syncer reports the same progress in `ExecutionFollowed` after checking it
+    /// against the chain.
     fn handle(&mut self, _: BlockExecuted, _: &mut Context<Self>) {}
 }
 
@@ -132,8 +135,8 @@ impl Handler<RetrievalChanged> for Observer {
 impl Handler<ForkFound> for Observer {
     type Result = ();
 
-    /// The chain goes on, because one of the two is right and stopping helps nobody; but the node is
-    /// not ready any more, and nothing from there on becomes final.
+    /// Records the fork, which makes the node unready. No block from the fork on becomes final. The node
+    /// keeps running, because one of the two branches is correct.
     fn handle(&mut self, message: ForkFound, _: &mut Context<Self>) {
         self.fork.get_or_insert(message.reason);
     }
@@ -142,7 +145,8 @@ impl Handler<ForkFound> for Observer {
 impl Handler<ForcedLeftOut> for Observer {
     type Result = ();
 
-    /// The node answers what it knows, and takes no block of that proposer any more.
+    /// Records the violation. The node keeps serving its stored blocks but accepts no new blocks from the
+    /// proposer.
     fn handle(&mut self, message: ForcedLeftOut, _: &mut Context<Self>) {
         self.left_out.get_or_insert(message.reason);
     }

@@ -1,8 +1,11 @@
-//! Requests the blocks after the tip from peers, on a node that follows.
+//! Fetches the blocks after the tip from peers, on full and light nodes.
 //!
-//! Gossip brings new blocks by itself; this fetches what was made before the node came, or was
-//! missed. It asks for headers and data of one range after the other and offers what it gets to the
-//! syncer, which has the last word: who gave what turned out wrong is reported. It keeps nothing.
+//! Gossip delivers new blocks. This actor fetches the blocks that were produced before the node joined, and
+//! those that gossip missed. It works in rounds, and each round requests either the peers' newest headers or
+//! one range of blocks.
+//!
+//! The received pieces (headers and block data) are offered to the syncer, which validates and stores them.
+//! Peers that sent invalid pieces are reported.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,16 +28,16 @@ use tracing::{debug, info};
 use crate::syncer::candidates::is_empty;
 use crate::timer::Timer;
 
-/// How peers are asked.
+/// Peer sync settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Blocks of one range.
+    /// Maximum number of blocks per range request.
     pub count: u64,
-    /// How often peers are asked for their newest header while nothing new comes by itself.
+    /// Interval at which the peers' newest headers are requested while the tip does not advance.
     pub pause: Duration,
-    /// How long peers may take.
+    /// Timeout for requests to peers and to the checker.
     pub reply_within: Duration,
-    /// How long the syncer may keep an offer until it has room.
+    /// Timeout for an offer. The syncer delays its reply while its buffer is full.
     pub taken_within: Duration,
 }
 
@@ -49,42 +52,43 @@ impl Default for Config {
     }
 }
 
-/// Where messages of the actor go.
+/// Recipients of the actor's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// Asks peers for their newest headers.
+    /// Fetches the peers' newest headers.
     pub head: Recipient<FetchHead>,
-    /// Asks peers for headers.
+    /// Fetches a range of headers.
     pub headers: Recipient<FetchHeaders>,
-    /// Asks peers for data; `None` where only headers are kept.
+    /// Fetches a range of block data. `None` on a light node.
     pub data: Option<Recipient<FetchData>>,
-    /// Checks the signatures of the headers they give.
+    /// Verifies header signatures.
     pub check: Recipient<CheckHeaders>,
-    /// Takes what they give.
+    /// Passes the received pieces to the syncer.
     pub offer: Recipient<Offer>,
-    /// Hears who gave what was wrong.
+    /// Receives reports about peers that sent invalid pieces.
     pub report: Recipient<ReportPeer>,
-    /// Hears where on DA blocks may be; `None` where DA is not followed.
+    /// Receives the DA heights at which peers claim that blocks are posted. `None` if the node does not read
+    /// DA.
     pub hint: Option<Recipient<DaHint>>,
 }
 
-/// What is counted.
+/// Peer sync metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// The highest header that peers are known to have.
+    /// Height of the highest header that peers are known to have.
     pub highest: Gauge,
-    /// Headers that peers gave.
+    /// Headers received from peers.
     pub headers: Counter,
-    /// Data that peers gave.
+    /// Data items received from peers.
     pub data: Counter,
-    /// Questions that nobody answered.
+    /// Requests that no peer answered.
     pub failures: Counter,
-    /// Pieces of peers that were wrong.
+    /// Invalid pieces received from peers.
     pub wrong: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("gatherer");
         registry.register("highest", "Highest header reported by a peer", self.highest.clone());
@@ -95,7 +99,7 @@ impl Metrics {
     }
 }
 
-/// Why nothing came.
+/// The reason why a round failed.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply from the {callee}: {source}")]
@@ -104,78 +108,80 @@ enum Error {
     Fetch(#[from] FetchError),
 }
 
-/// What to do next.
+/// The action for the next round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    /// Ask for these blocks.
+    /// Request a range, given as first height and count.
     Range(Height, u64),
-    /// Ask how far peers are.
+    /// Request the peers' newest headers.
     Head,
-    /// Blocks come by themselves, or are on their way into the store.
+    /// Wait, because gossip is delivering blocks or the fetched blocks are still being stored.
     Nothing,
 }
 
-/// How far peers were asked, and how far they are.
+/// The state from which the next request is chosen.
 #[derive(Clone, Copy, Debug, Default)]
 struct Plan {
     /// The highest height that peers are known to have.
     highest: Height,
-    /// Everything up to here was asked for.
-    asked: Height,
-    /// The tip when it was looked at last.
+    /// The height up to which all blocks have been requested.
+    requested: Height,
+    /// The tip at the last decision.
     tip: Height,
-    /// The last range had nothing: of the next one a single block is asked for.
-    nothing: bool,
+    /// Whether the last range request returned nothing. If so, the next request is for a single block.
+    last_range_empty: bool,
 }
 
 impl Plan {
-    /// Decides with the tip of now. `rested`: there was a pause since the last decision.
-    fn next(&mut self, tip: Height, first: Height, count: u64, rested: bool) -> Next {
+    /// Chooses the next action. `after_pause` is set if the actor has paused since the last decision.
+    fn next(&mut self, tip: Height, first: Height, count: u64, after_pause: bool) -> Next {
         let grew = tip > self.tip;
         self.tip = tip;
-        // What was asked for and did not get in until now is asked for again.
-        if rested && !grew {
-            self.asked = tip;
+        // The tip has stalled, so request the blocks above it again.
+        if after_pause && !grew {
+            self.requested = tip;
         }
-        self.asked = self.asked.max(tip);
+        self.requested = self.requested.max(tip);
         self.highest = self.highest.max(tip);
-        if self.asked < self.highest {
-            let from = self.asked.next().max(first);
-            let count = if self.nothing { 1 } else { count };
+        if self.requested < self.highest {
+            let from = self.requested.next().max(first);
+            let count = if self.last_range_empty { 1 } else { count };
             return Next::Range(
                 from,
                 count.min(self.highest.0.saturating_add(1).saturating_sub(from.0)).max(1),
             );
         }
-        if rested && !grew && self.asked <= tip { Next::Head } else { Next::Nothing }
+        if after_pause && !grew && self.requested <= tip { Next::Head } else { Next::Nothing }
     }
 
-    /// The proposer has signed a header of this height: there are blocks up to it.
+    /// Records that the proposer has signed a header at this height, so all blocks up to it exist.
     fn saw(&mut self, height: Height) {
         self.highest = self.highest.max(height);
     }
 
-    /// So many headers came of a range that was asked for, the first `whole` of them with their data. Where data
-    /// end early, the next range begins there: what comes after a gap gets nobody on.
-    fn came(&mut self, from: Height, headers: u64, whole: u64) {
+    /// Records the reply to a range request: `headers` headers arrived, the first `whole` of them with their
+    /// data.
+    ///
+    /// The next range starts at the first incomplete block, because blocks after a gap cannot be stored.
+    fn on_range_reply(&mut self, from: Height, headers: u64, whole: u64) {
         let last = Height(from.0.saturating_add(whole)).previous();
-        self.asked = self.asked.max(last);
-        self.nothing = headers == 0;
+        self.requested = self.requested.max(last);
+        self.last_range_empty = headers == 0;
         if headers == 0 {
-            // Nobody has it, whoever said so.
+            // No peer has these blocks, so discard the announced height.
             self.highest = self.tip;
         }
     }
 }
 
-/// What a round came to.
+/// The outcome of a round.
 #[derive(Debug)]
 enum Round {
-    /// Peers are that far.
+    /// The highest known height of the chain.
     Heads(Height),
-    /// Of a range so many headers came, the first `whole` of them with their data; `seen` is the highest header that
-    /// was seen anywhere.
-    Came { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height },
+    /// A range request returned `headers` headers, the first `whole` of them with their data. `seen` is the
+    /// highest header that the syncer has received from any source.
+    Received { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height },
 }
 
 #[derive(Debug)]
@@ -190,13 +196,13 @@ pub struct PeerSync {
 }
 
 impl PeerSync {
-    /// An actor that begins when it is started.
+    /// Creates the actor. It sends no requests until it is started.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
         Self { config, links, metrics, reader, plan: Plan::default(), busy: false, pause: None }
     }
 
-    fn begin_round(&mut self, rested: bool, ctx: &mut Context<Self>) {
+    fn begin_round(&mut self, after_pause: bool, ctx: &mut Context<Self>) {
         if self.busy {
             return;
         }
@@ -204,12 +210,12 @@ impl PeerSync {
             pause.cancel(ctx);
         }
         let (tip, first) = (self.reader.tip().height, self.reader.next_height());
-        let asking = Asking { config: self.config.clone(), links: self.links.clone() };
+        let task = RoundTask { config: self.config.clone(), links: self.links.clone() };
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> =
-            match self.plan.next(tip, first, self.config.count, rested) {
-                Next::Range(from, count) => Box::pin(asking.range(from, count)),
-                Next::Head => Box::pin(asking.heads()),
-                Next::Nothing => return self.rest(ctx),
+            match self.plan.next(tip, first, self.config.count, after_pause) {
+                Next::Range(from, count) => Box::pin(task.range(from, count)),
+                Next::Head => Box::pin(task.heads()),
+                Next::Nothing => return self.start_pause(ctx),
             };
         self.busy = true;
         ctx.spawn(round.into_actor(self).map(|round, this, ctx| this.end_round(round, ctx)));
@@ -230,15 +236,15 @@ impl PeerSync {
                     return self.begin_round(false, ctx);
                 }
             }
-            Ok(Round::Came { from, headers, whole, data, wrong, seen }) => {
+            Ok(Round::Received { from, headers, whole, data, wrong, seen }) => {
                 self.metrics.headers.inc_by(headers);
                 self.metrics.data.inc_by(data);
                 self.metrics.wrong.inc_by(wrong);
-                self.plan.came(from, headers, whole);
+                self.plan.on_range_reply(from, headers, whole);
                 if headers > 0 {
                     self.plan.saw(seen);
                 }
-                // A range that was not wholly right is asked for again, after a pause.
+                // Continue immediately only after a fully valid reply. Otherwise retry after a pause.
                 if whole > 0 && wrong == 0 {
                     return self.begin_round(false, ctx);
                 }
@@ -248,10 +254,10 @@ impl PeerSync {
                 debug!(%error, "no peer sent any blocks");
             }
         }
-        self.rest(ctx);
+        self.start_pause(ctx);
     }
 
-    fn rest(&mut self, ctx: &mut Context<Self>) {
+    fn start_pause(&mut self, ctx: &mut Context<Self>) {
         let timer = Timer::start(ctx, self.config.pause, |this: &mut Self, ctx| {
             this.pause = None;
             this.begin_round(true, ctx);
@@ -278,13 +284,13 @@ impl Handler<PeerChanged> for PeerSync {
     }
 }
 
-/// The questions of one round, so that the actor is untouched while they are asked.
-struct Asking {
+/// The requests of one round. Owns copies of its inputs so that the future does not borrow the actor.
+struct RoundTask {
     config: Config,
     links: Links,
 }
 
-impl Asking {
+impl RoundTask {
     async fn heads(self) -> Result<Round, Error> {
         let heads = self.links.head.send(FetchHead).timeout(self.config.reply_within).await;
         let heads = heads.map_err(|source| Error::NoReply { callee: "peer-to-peer actor", source })??;
@@ -292,7 +298,8 @@ impl Asking {
         let (judged, seen) = self.offer(candidates).await?;
         let good = heads.iter().zip(&judged).filter(|(_, judged)| !is_wrong(judged));
         let highest = good.map(|(given, _)| given.item.signed.header.height).max();
-        // Those who were asked may be behind, or say so: gossip and DA tell of what they do not.
+        // The queried peers may be behind or may report too low a height, so also use the height known from
+        // gossip and DA.
         Ok(Round::Heads(highest.unwrap_or_default().max(seen)))
     }
 
@@ -310,7 +317,7 @@ impl Asking {
             Err(FetchError::NotFound { .. }) => vec![],
             Err(error) => return Err(error.into()),
         };
-        // Headers alone are worth something: blocks without transactions need no data.
+        // Continue even if the data request failed, because empty blocks need only their header.
         let data = data.transpose().map_err(|source| Error::NoReply { callee, source })?;
         let data = data.and_then(Result::ok).unwrap_or_default();
         let (of_headers, of_data) = (headers.len() as u64, data.len() as u64);
@@ -323,10 +330,11 @@ impl Asking {
         let (judged, seen) = self.offer(offered).await?;
         let whole = whole.min(taken(from, &heights, &judged));
         let wrong = judged.iter().filter(|judged| is_wrong(judged)).count() as u64;
-        Ok(Round::Came { from, headers: of_headers, whole, data: of_data, wrong: wrong + forged, seen })
+        Ok(Round::Received { from, headers: of_headers, whole, data: of_data, wrong: wrong + forged, seen })
     }
 
-    /// Headers that are what they seem, and how many are not: who gave those is reported.
+    /// Verifies header signatures and reports the senders of invalid headers. Returns the accepted headers
+    /// and the number of invalid ones.
     async fn check(&self, headers: &Fetched<P2pSignedHeader>) -> Result<(Vec<Candidate>, u64), Error> {
         let signed: Vec<_> = headers.iter().map(|given| Arc::new(given.item.signed.clone())).collect();
         let verdicts = self.links.check.send(CheckHeaders(signed.clone())).timeout(self.config.reply_within);
@@ -338,8 +346,8 @@ impl Asking {
                 Ok(Payload::Wire | Payload::Custom) => {
                     good.push(Candidate { piece: Piece::Checked(signed), origin });
                 }
-                // In the encoding of old chains it may have a twin, and time may cure the other: the syncer
-                // says what it does with them.
+                // Leave these headers to the syncer. A legacy header may have a second encoding (hazard H21),
+                // and a future timestamp may become valid later.
                 Ok(Payload::Legacy) | Err(Invalid::FromTheFuture { .. }) => {
                     good.push(Candidate { piece: Piece::Header(signed), origin });
                 }
@@ -356,8 +364,8 @@ impl Asking {
         self.links.report.do_send(ReportPeer { peer: peer.clone(), offence: Offence::Lie, reason });
     }
 
-    /// Offers pieces, and reports who gave those that are wrong. What became of them, and the highest
-    /// header that the syncer has seen.
+    /// Offers pieces to the syncer and reports the senders of invalid ones. Returns the verdicts and the
+    /// height of the highest header that the syncer has received.
     async fn offer(&self, candidates: Vec<Candidate>) -> Result<(Vec<Judged>, Height), Error> {
         if candidates.is_empty() {
             return Ok((vec![], Height(0)));
@@ -374,7 +382,7 @@ impl Asking {
         Ok((taken.judged, taken.highest))
     }
 
-    /// The last hint is enough: what is on DA before it is read in its turn.
+    /// Forwards the highest DA height hint. The sequential DA read covers the lower heights.
     fn hint(&self, headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) {
         let Some(link) = &self.links.hint else { return };
         let hints = headers.iter().map(|given| given.item.da_height_hint);
@@ -389,7 +397,7 @@ const fn is_wrong(judged: &Judged) -> bool {
     matches!(judged, Judged::Invalid(_))
 }
 
-/// How many of the first headers came with the data that their blocks have.
+/// Returns the number of leading headers whose data was received or is empty.
 fn whole(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
     let heights = data.iter().filter_map(|given| given.item.data.metadata.as_ref());
     let heights: BTreeSet<Height> = heights.map(|metadata| metadata.height).collect();
@@ -400,7 +408,7 @@ fn whole(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
     headers.iter().take_while(has_data).count() as u64
 }
 
-/// Where a piece belongs; data without transactions are nothing that anybody waits for.
+/// Returns the height of a piece. Returns `None` for empty data, which no block needs.
 fn height_of(piece: &Piece) -> Option<Height> {
     match piece {
         Piece::Header(signed) | Piece::Checked(signed) => Some(signed.header.height),
@@ -410,7 +418,8 @@ fn height_of(piece: &Piece) -> Option<Height> {
     }
 }
 
-/// How many of the first blocks the syncer had room for: the others are asked for again, before what comes after them.
+/// Returns the number of leading blocks for which the syncer had room, or `u64::MAX` if it had room for all.
+/// The remaining blocks are requested again before any later ones.
 fn taken(from: Height, heights: &[Option<Height>], judged: &[Judged]) -> u64 {
     let ignored = heights.iter().zip(judged).filter(|(_, judged)| **judged == Judged::Ignored);
     let first = ignored.filter_map(|(height, _)| *height).min();
@@ -422,7 +431,7 @@ fn header(peer: &PeerId, item: &P2pSignedHeader) -> Candidate {
     Candidate { piece, origin: Origin::Peer(peer.0.clone()) }
 }
 
-/// Headers and data by height, each header before its data.
+/// Merges headers and data by height, with each header before its data.
 fn in_order(headers: Vec<Candidate>, data: &Fetched<P2pData>) -> Vec<Candidate> {
     let mut data = data.iter().peekable();
     let mut all = Vec::with_capacity(headers.len() + data.len());
@@ -457,21 +466,21 @@ mod tests {
         assert_eq!(plan.next(Height(0), FIRST, 10, true), Next::Head);
         plan.highest = Height(25);
         assert_eq!(plan.next(Height(0), FIRST, 10, false), Next::Range(Height(1), 10));
-        plan.came(Height(1), 10, 10);
+        plan.on_range_reply(Height(1), 10, 10);
         assert_eq!(plan.next(Height(3), FIRST, 10, false), Next::Range(Height(11), 10));
-        plan.came(Height(11), 4, 4);
+        plan.on_range_reply(Height(11), 4, 4);
         assert_eq!(
             plan.next(Height(3), FIRST, 10, false),
             Next::Range(Height(15), 10),
             "a short answer is continued"
         );
-        plan.came(Height(15), 10, 10);
+        plan.on_range_reply(Height(15), 10, 10);
         assert_eq!(plan.next(Height(9), FIRST, 10, false), Next::Range(Height(25), 1));
-        plan.came(Height(25), 1, 1);
+        plan.on_range_reply(Height(25), 1, 1);
         assert_eq!(plan.next(Height(9), FIRST, 10, false), Next::Nothing, "all of it was asked for");
     }
 
-    /// 64 MiB are a few large blocks, and 512 headers come with them.
+    /// A data reply of 64 MiB may hold only a few large blocks, while the header reply holds all 512.
     #[test]
     fn where_data_end_early_the_next_range_begins() {
         let header = |height: u64, data_hash: &'static [u8]| {
@@ -493,7 +502,7 @@ mod tests {
         assert_eq!(whole(&headers, &vec![data(3)]), 0);
         let mut plan = Plan { highest: Height(900), ..Plan::default() };
         assert_eq!(plan.next(Height(0), FIRST, 512, false), Next::Range(Height(1), 512));
-        plan.came(Height(1), 512, 3);
+        plan.on_range_reply(Height(1), 512, 3);
         assert_eq!(plan.next(Height(0), FIRST, 512, false), Next::Range(Height(4), 512));
     }
 
@@ -510,7 +519,7 @@ mod tests {
     fn what_does_not_get_in_is_asked_for_again() {
         let mut plan = Plan { highest: Height(20), ..Plan::default() };
         assert_eq!(plan.next(Height(5), FIRST, 100, false), Next::Range(Height(6), 15));
-        plan.came(Height(6), 15, 15);
+        plan.on_range_reply(Height(6), 15, 15);
         assert_eq!(plan.next(Height(9), FIRST, 100, true), Next::Nothing, "it gets in");
         assert_eq!(plan.next(Height(9), FIRST, 100, true), Next::Range(Height(10), 11));
     }
@@ -527,7 +536,7 @@ mod tests {
     fn a_head_that_nobody_has_is_forgotten() {
         let mut plan = Plan { highest: Height(1_000_000), ..Plan::default() };
         assert_eq!(plan.next(Height(5), FIRST, 10, false), Next::Range(Height(6), 10));
-        plan.came(Height(6), 0, 0);
+        plan.on_range_reply(Height(6), 0, 0);
         assert_eq!(plan.next(Height(5), FIRST, 10, true), Next::Head);
         plan.highest = Height(1_000_000);
         assert_eq!(
@@ -535,7 +544,7 @@ mod tests {
             Next::Range(Height(6), 1),
             "it may be said for ever"
         );
-        plan.came(Height(6), 1, 1);
+        plan.on_range_reply(Height(6), 1, 1);
         assert_eq!(plan.next(Height(5), FIRST, 10, false), Next::Range(Height(7), 10));
     }
 
@@ -543,7 +552,7 @@ mod tests {
     fn what_was_seen_of_the_chain_elsewhere_is_asked_for_too() {
         let mut plan = Plan { highest: Height(6), ..Plan::default() };
         assert_eq!(plan.next(Height(5), FIRST, 10, false), Next::Range(Height(6), 1));
-        plan.came(Height(6), 1, 1);
+        plan.on_range_reply(Height(6), 1, 1);
         plan.saw(Height(30));
         assert_eq!(plan.next(Height(5), FIRST, 10, false), Next::Range(Height(7), 10));
         plan.saw(Height(3));
