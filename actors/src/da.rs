@@ -20,7 +20,6 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
@@ -134,51 +133,27 @@ pub struct FailureLabels {
     pub reason: &'static str,
 }
 
-/// Metrics of the DA actor.
-#[derive(Clone, Debug)]
-pub struct Metrics {
-    /// Requests in progress.
-    pub in_flight: Family<RequestLabels, Gauge>,
-    /// Failed requests.
-    pub failures: Family<FailureLabels, Counter>,
-    /// Request duration, in seconds.
-    pub seconds: Family<RequestLabels, Histogram>,
-    /// The DA layer's block time in seconds, measured from its headers. Zero until the first measurement.
-    pub block_time: Gauge<f64, AtomicU64>,
-    /// Metrics of the accounts that pay for submissions.
-    pub accounts: accounts::Metrics,
-}
-
-impl Default for Metrics {
-    fn default() -> Self {
-        let histogram = || Histogram::new(exponential_buckets(0.001, 2.0, 17));
-        Self {
-            in_flight: Family::default(),
-            failures: Family::default(),
-            seconds: Family::new_with_constructor(histogram),
-            block_time: Gauge::default(),
-            accounts: accounts::Metrics::default(),
+crate::metrics! {
+    /// Metrics of the DA actor.
+    pub struct Metrics {
+        prefix "" {
+            pub in_flight: Family<RequestLabels, Gauge>
+                => "da_requests_in_flight", "Requests to the DA layer in progress";
+            pub failures: Family<FailureLabels, Counter>
+                => "da_request_failures", "Failed requests to the DA layer";
+            pub seconds: Family<RequestLabels, Histogram> = Family::new_with_constructor(latency)
+                => "da_request_seconds", "Duration of requests to the DA layer";
+            /// Zero until the first measurement.
+            pub block_time: Gauge<f64, AtomicU64>
+                => "da_block_time_seconds", "Measured block time of the DA layer";
+            /// Metrics of the accounts that pay for submissions.
+            pub accounts: accounts::Metrics;
         }
     }
 }
 
-impl Metrics {
-    /// Adds the metrics to a registry.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register(
-            "da_requests_in_flight",
-            "Requests to the DA layer in progress",
-            self.in_flight.clone(),
-        );
-        registry.register("da_request_failures", "Failed requests to the DA layer", self.failures.clone());
-        registry.register("da_request_seconds", "Duration of requests to the DA layer", self.seconds.clone());
-        registry.register(
-            "da_block_time_seconds",
-            "Measured block time of the DA layer",
-            self.block_time.clone(),
-        );
-        self.accounts.register(registry);
-    }
+fn latency() -> Histogram {
+    Histogram::new(exponential_buckets(0.001, 2.0, 17))
 }
 
 /// Maximum number of concurrent `GetDaHead` requests. The limit is separate from that of blob reads.

@@ -27,7 +27,6 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tracing::{debug, info, warn};
 
 use decode::{Decoder, Found};
@@ -95,44 +94,19 @@ pub struct Kind {
     pub kind: &'static str,
 }
 
-/// Metrics of the DA retriever.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// The next DA height to be read.
-    pub next: Gauge,
-    /// The highest known DA height.
-    pub head: Gauge,
-    /// DA heights that were read.
-    pub heights: Counter,
-    /// Blobs read, by kind.
-    pub blobs: Family<Kind, Counter>,
-    /// Failed rounds.
-    pub failures: Counter,
-    /// Restarts from an earlier DA height, because the syncer had no room or DA lost blocks.
-    pub rereads: Counter,
-    /// DA heights read out of order because of a hint.
-    pub hints: Counter,
-}
-
-impl Metrics {
-    /// Adds the metrics to a registry.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("da_retriever");
-        registry.register("next", "The next DA height to read", self.next.clone());
-        registry.register("head", "The highest known DA height", self.head.clone());
-        registry.register("heights", "DA heights read", self.heights.clone());
-        registry.register("blobs", "Blobs read, by kind", self.blobs.clone());
-        registry.register("failures", "Failed attempts to read", self.failures.clone());
-        registry.register(
-            "rereads",
-            "Times that reading restarted from an earlier DA height",
-            self.rereads.clone(),
-        );
-        registry.register(
-            "hints",
-            "DA heights read out of order, because a peer named them",
-            self.hints.clone(),
-        );
+crate::metrics! {
+    /// Metrics of the DA retriever.
+    pub struct Metrics {
+        prefix "da_retriever" {
+            pub next: Gauge => "next", "The next DA height to read";
+            pub head: Gauge => "head", "The highest known DA height";
+            pub heights: Counter => "heights", "DA heights read";
+            pub blobs: Family<Kind, Counter> => "blobs", "Blobs read, by kind";
+            pub failures: Counter => "failures", "Failed attempts to read";
+            /// Reading restarts when the syncer has no room or DA lost blocks.
+            pub rereads: Counter => "rereads", "Times that reading restarted from an earlier DA height";
+            pub hints: Counter => "hints", "DA heights read out of order, because a peer named them";
+        }
     }
 }
 

@@ -40,7 +40,6 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
@@ -117,47 +116,21 @@ pub struct BatchLabel {
     pub reason: &'static str,
 }
 
-/// Metrics of the DA submitter. The names match ev-node's.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Number of headers plus number of data blocks that are not on DA yet.
-    pub pending: Gauge,
-    /// Retried submissions.
-    pub resends: Counter,
-    /// Failures by reason.
-    pub failures: Family<FailureLabel, Counter>,
-    /// Unix time of the last failure, in seconds, by reason.
-    pub last_failure: Family<FailureLabel, Gauge>,
-    /// Blobs accepted by the DA layer.
-    pub blobs: Counter,
-    /// Bytes accepted by the DA layer.
-    pub bytes: Counter,
-    /// Blobs that were found on DA although their submission was not confirmed.
-    pub found: Counter,
-    /// Submitted batches, by trigger.
-    pub batches: Family<BatchLabel, Counter>,
-}
-
-impl Metrics {
-    /// Adds the metrics to a registry.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("sequencer");
-        registry.register(
-            "da_submitter_pending_blobs",
-            "Headers and data not yet on DA",
-            self.pending.clone(),
-        );
-        registry.register("da_submitter_resends", "Repeated submissions", self.resends.clone());
-        registry.register("da_submitter_failures", "Failed submissions", self.failures.clone());
-        registry.register(
-            "da_submitter_last_failure_timestamp",
-            "Unix time of the last failure",
-            self.last_failure.clone(),
-        );
-        registry.register("da_submitter_blobs", "Blobs accepted by the DA layer", self.blobs.clone());
-        registry.register("da_submitter_bytes", "Bytes accepted by the DA layer", self.bytes.clone());
-        registry.register("da_submitter_found", "Unconfirmed blobs found on DA", self.found.clone());
-        registry.register("da_submitter_batches", "Submitted batches, by trigger", self.batches.clone());
+crate::metrics! {
+    /// Metrics of the DA submitter. The names match ev-node's.
+    pub struct Metrics {
+        prefix "sequencer" {
+            pub pending: Gauge => "da_submitter_pending_blobs", "Headers and data not yet on DA";
+            pub resends: Counter => "da_submitter_resends", "Repeated submissions";
+            pub failures: Family<FailureLabel, Counter> => "da_submitter_failures", "Failed submissions";
+            pub last_failure: Family<FailureLabel, Gauge>
+                => "da_submitter_last_failure_timestamp", "Unix time of the last failure";
+            pub blobs: Counter => "da_submitter_blobs", "Blobs accepted by the DA layer";
+            pub bytes: Counter => "da_submitter_bytes", "Bytes accepted by the DA layer";
+            pub found: Counter => "da_submitter_found", "Unconfirmed blobs found on DA";
+            pub batches: Family<BatchLabel, Counter>
+                => "da_submitter_batches", "Submitted batches, by trigger";
+        }
     }
 }
 

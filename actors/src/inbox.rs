@@ -27,7 +27,6 @@ use bytes::Bytes;
 use futures::StreamExt;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -76,51 +75,20 @@ pub struct Links {
     pub head: Recipient<GetDaHead>,
 }
 
-/// Inbox metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// DA height of the forced inclusion position in the log.
-    pub position: Gauge,
-    /// The next DA height to be read.
-    pub next: Gauge,
-    /// The newest DA height known.
-    pub head: Gauge,
-    /// Transactions that have been read but are not in a block yet.
-    pub waiting: Gauge,
-    /// Total size of those transactions, in bytes.
-    pub waiting_bytes: Gauge,
-    /// Transactions that were skipped because they are too large.
-    pub skipped: Counter,
-    /// Failed read attempts.
-    pub failures: Counter,
-    /// 1 while an unread epoch may be due. Blocks then contain only forced transactions.
-    pub behind: Gauge,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `forced_inclusion`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("forced_inclusion");
-        registry.register(
-            "position",
-            "DA height up to which all forced transactions are in blocks",
-            self.position.clone(),
-        );
-        registry.register("next", "The next DA height to read", self.next.clone());
-        registry.register("da_head", "The highest known DA height", self.head.clone());
-        registry.register("waiting", "Forced transactions waiting for a block", self.waiting.clone());
-        registry.register(
-            "waiting_bytes",
-            "Bytes of forced transactions waiting for a block",
-            self.waiting_bytes.clone(),
-        );
-        registry.register("skipped", "Forced transactions too large for a block", self.skipped.clone());
-        registry.register("failures", "Failed attempts to read forced transactions", self.failures.clone());
-        registry.register(
-            "behind",
-            "1 while an epoch is due that this node has not read",
-            self.behind.clone(),
-        );
+crate::metrics! {
+    /// Inbox metrics.
+    pub struct Metrics {
+        prefix "forced_inclusion" {
+            pub position: Gauge => "position", "DA height up to which all forced transactions are in blocks";
+            pub next: Gauge => "next", "The next DA height to read";
+            pub head: Gauge => "da_head", "The highest known DA height";
+            pub waiting: Gauge => "waiting", "Forced transactions waiting for a block";
+            pub waiting_bytes: Gauge => "waiting_bytes", "Bytes of forced transactions waiting for a block";
+            pub skipped: Counter => "skipped", "Forced transactions too large for a block";
+            pub failures: Counter => "failures", "Failed attempts to read forced transactions";
+            /// Also 1 while an unread epoch may be due. Blocks then contain only forced transactions.
+            pub behind: Gauge => "behind", "1 while an epoch is due that this node has not read";
+        }
     }
 }
 

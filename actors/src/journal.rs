@@ -22,7 +22,6 @@ use baton_messages::supervisor::LeadershipAudited;
 use baton_messages::types::{Hash, Height, LogIndex, MemberId, Term, Timestamp, Tip};
 use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
@@ -121,28 +120,14 @@ pub enum Event {
     },
 }
 
-/// Journal metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Lines written.
-    pub lines: Counter,
-    /// Lines that could not be written.
-    pub failed: Counter,
-    /// Blocks backfilled from the store.
-    pub filled: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `journal`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("journal");
-        registry.register("lines", "Lines written to audit-events.jsonl", self.lines.clone());
-        registry.register(
-            "failed",
-            "Lines that could not be written to audit-events.jsonl",
-            self.failed.clone(),
-        );
-        registry.register("filled", "Blocks recorded late, from the store", self.filled.clone());
+crate::metrics! {
+    /// Journal metrics.
+    pub struct Metrics {
+        prefix "journal" {
+            pub lines: Counter => "lines", "Lines written to audit-events.jsonl";
+            pub failed: Counter => "failed", "Lines that could not be written to audit-events.jsonl";
+            pub filled: Counter => "filled", "Blocks recorded late, from the store";
+        }
     }
 }
 

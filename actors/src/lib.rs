@@ -15,6 +15,7 @@ pub mod inbox;
 pub mod journal;
 pub mod log_throttle;
 pub mod members;
+pub mod metrics;
 pub mod notary;
 pub mod observer;
 pub mod p2p;

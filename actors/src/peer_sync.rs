@@ -22,7 +22,6 @@ use baton_messages::wire::validate::{Invalid, Payload};
 use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tracing::{debug, info};
 
 use crate::syncer::candidates::is_empty;
@@ -72,30 +71,16 @@ pub struct Links {
     pub hint: Option<Recipient<DaHint>>,
 }
 
-/// Peer sync metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Height of the highest header that peers are known to have.
-    pub highest: Gauge,
-    /// Headers received from peers.
-    pub headers: Counter,
-    /// Data items received from peers.
-    pub data: Counter,
-    /// Requests that no peer answered.
-    pub failures: Counter,
-    /// Invalid pieces received from peers.
-    pub wrong: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("gatherer");
-        registry.register("highest", "Highest header reported by a peer", self.highest.clone());
-        registry.register("headers", "Headers received from peers", self.headers.clone());
-        registry.register("data", "Data received from peers", self.data.clone());
-        registry.register("failures", "Requests that no peer answered", self.failures.clone());
-        registry.register("wrong", "Invalid headers and data received from peers", self.wrong.clone());
+crate::metrics! {
+    /// Peer sync metrics.
+    pub struct Metrics {
+        prefix "gatherer" {
+            pub highest: Gauge => "highest", "Highest header reported by a peer";
+            pub headers: Counter => "headers", "Headers received from peers";
+            pub data: Counter => "data", "Data received from peers";
+            pub failures: Counter => "failures", "Requests that no peer answered";
+            pub wrong: Counter => "wrong", "Invalid headers and data received from peers";
+        }
     }
 }
 

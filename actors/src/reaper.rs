@@ -11,7 +11,6 @@ use baton_messages::engine::{EngineError, PendingTxs};
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Hash, Place};
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 use tracing::{debug, warn};
 
 /// Reaper settings.
@@ -36,21 +35,14 @@ pub struct Links {
     pub submit_txs: Recipient<SubmitTxs>,
 }
 
-/// Reaper metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Transactions submitted to the sequencer. A pending transaction is counted again in each round.
-    pub moved: Counter,
-    /// Rounds that failed.
-    pub failures: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `reaper`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("reaper");
-        registry.register("moved", "Transactions moved to the sequencer", self.moved.clone());
-        registry.register("failures", "Failed attempts to move transactions", self.failures.clone());
+crate::metrics! {
+    /// Reaper metrics.
+    pub struct Metrics {
+        prefix "reaper" {
+            /// A pending transaction is counted again in each round.
+            pub moved: Counter => "moved", "Transactions moved to the sequencer";
+            pub failures: Counter => "failures", "Failed attempts to move transactions";
+        }
     }
 }
 

@@ -46,7 +46,6 @@ use baton_storage::backend::StoreError;
 use baton_storage::{Reader, Writer};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, trace, warn};
 
@@ -94,34 +93,24 @@ pub struct Links {
     pub pruning: Option<pruning::Links>,
 }
 
-/// Syncer metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Last executed height.
-    pub height: Gauge,
-    /// Last finalized height.
-    pub final_height: Gauge,
-    /// Executed blocks, including blocks that the executor requested first.
-    pub executed: Counter,
-    /// Failed attempts.
-    pub failures: Counter,
-    /// Metrics for fetching missing block bodies.
-    pub backfill: backfill::Metrics,
-    /// Metrics for snapshot imports.
-    pub snapshot: snapshots::Metrics,
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        let sequencer = registry.sub_registry_with_prefix("sequencer");
-        sequencer.register("height", "Last executed height", self.height.clone());
-        sequencer.register("da_inclusion_height", "Last height made final", self.final_height.clone());
-        let execution = registry.sub_registry_with_prefix("execution");
-        execution.register("blocks", "Blocks executed by the syncer", self.executed.clone());
-        execution.register("failures", "Failed attempts to execute a block", self.failures.clone());
-        self.backfill.register(registry);
-        self.snapshot.register(registry);
+crate::metrics! {
+    /// Syncer metrics.
+    pub struct Metrics {
+        prefix "sequencer" {
+            pub height: Gauge => "height", "Last executed height";
+            pub final_height: Gauge => "da_inclusion_height", "Last height made final";
+        }
+        prefix "execution" {
+            /// Includes blocks that the executor requested first.
+            pub executed: Counter => "blocks", "Blocks executed by the syncer";
+            pub failures: Counter => "failures", "Failed attempts to execute a block";
+        }
+        prefix "" {
+            /// Metrics for fetching missing block bodies.
+            pub backfill: backfill::Metrics;
+            /// Metrics for snapshot imports.
+            pub snapshot: snapshots::Metrics;
+        }
     }
 }
 

@@ -14,7 +14,6 @@ use actix::{Actor, AsyncContext, Context, Handler};
 use baton_messages::raft::Applied;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::{Registry, Unit};
 use tracing::{info, warn};
 
 use crate::world::World;
@@ -24,26 +23,17 @@ use following::Following;
 /// Interval between clock checks, and thus the longest time that a clock jump goes unnoticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Timekeeper metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Estimated chain time minus local time, in seconds. Zero unless blocks arrive live.
-    pub chain_offset: Gauge<f64, AtomicU64>,
-    /// Seconds by which this node's block times are held behind its wall clock.
-    pub held_back: Gauge<f64, AtomicU64>,
-    /// Number of clock skew alarms raised.
-    pub alarms: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `clock`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("clock");
-        let offset = "Latest block time minus this node's time, while blocks arrive live";
-        registry.register_with_unit("chain_offset", offset, Unit::Seconds, self.chain_offset.clone());
-        let held_back = "Lag of block times behind this node's clock, after the clock jumped ahead";
-        registry.register_with_unit("held_back", held_back, Unit::Seconds, self.held_back.clone());
-        registry.register("alarms", "Detected clock errors", self.alarms.clone());
+crate::metrics! {
+    /// Timekeeper metrics.
+    pub struct Metrics {
+        prefix "clock" {
+            /// An estimate. Zero at other times.
+            pub chain_offset: Gauge<f64, AtomicU64> => "chain_offset" in Seconds,
+                "Latest block time minus this node's time, while blocks arrive live";
+            pub held_back: Gauge<f64, AtomicU64> => "held_back" in Seconds,
+                "Lag of block times behind this node's clock, after the clock jumped ahead";
+            pub alarms: Counter => "alarms", "Detected clock errors";
+        }
     }
 }
 

@@ -15,7 +15,6 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -29,35 +28,17 @@ pub struct AccountLabel {
     pub account: String,
 }
 
-/// Metrics per account.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Submissions that the DA layer accepted.
-    pub submissions: Family<AccountLabel, Counter>,
-    /// Refused submissions. Each one starts a backoff for the account.
-    pub refusals: Family<AccountLabel, Counter>,
-    /// Submissions in progress.
-    pub in_flight: Family<AccountLabel, Gauge>,
-}
-
-impl Metrics {
-    /// Adds the metrics to a registry.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register(
-            "da_account_submissions",
-            "Submissions paid by an account",
-            self.submissions.clone(),
-        );
-        registry.register(
-            "da_account_refusals",
-            "Submissions after which an account was not used for a while",
-            self.refusals.clone(),
-        );
-        registry.register(
-            "da_account_in_flight",
-            "Submissions of an account in progress",
-            self.in_flight.clone(),
-        );
+crate::metrics! {
+    /// Metrics per account.
+    pub struct Metrics {
+        prefix "" {
+            pub submissions: Family<AccountLabel, Counter>
+                => "da_account_submissions", "Submissions paid by an account";
+            pub refusals: Family<AccountLabel, Counter>
+                => "da_account_refusals", "Submissions after which an account was not used for a while";
+            pub in_flight: Family<AccountLabel, Gauge>
+                => "da_account_in_flight", "Submissions of an account in progress";
+        }
     }
 }
 

@@ -17,7 +17,6 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -72,28 +71,15 @@ pub struct Cause {
     pub cause: &'static str,
 }
 
-/// Backfill metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Number of missing bodies.
-    pub left: Gauge,
-    /// Bodies fetched and stored.
-    pub blocks: Counter,
-    /// Failed attempts, by cause.
-    pub failures: Family<Cause, Counter>,
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("backfill");
-        registry.register("left", "Missing block bodies", self.left.clone());
-        registry.register("blocks", "Fetched block bodies", self.blocks.clone());
-        registry.register(
-            "failures",
-            "Failed attempts to fetch block bodies, by cause",
-            self.failures.clone(),
-        );
+crate::metrics! {
+    /// Backfill metrics.
+    pub struct Metrics {
+        prefix "backfill" {
+            pub left: Gauge => "left", "Missing block bodies";
+            pub blocks: Counter => "blocks", "Fetched block bodies";
+            pub failures: Family<Cause, Counter>
+                => "failures", "Failed attempts to fetch block bodies, by cause";
+        }
     }
 }
 

@@ -25,7 +25,6 @@ use baton_storage::{Base, Completion, Reader, Snapshots, Writer};
 use futures::future::join_all;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -101,32 +100,14 @@ impl Source {
     }
 }
 
-/// Snapshot import metrics.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Chunks still missing from the current import.
-    pub left: Gauge,
-    /// Imported snapshots.
-    pub taken: Counter,
-    /// Snapshots rejected because their content does not match the chain.
-    pub refused: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("snapshot");
-        registry.register(
-            "chunks_left",
-            "Chunks still missing from the snapshot that is being fetched",
-            self.left.clone(),
-        );
-        registry.register("taken", "Imported snapshots", self.taken.clone());
-        registry.register(
-            "refused",
-            "Rejected snapshots: their state differs from the chain's",
-            self.refused.clone(),
-        );
+crate::metrics! {
+    /// Snapshot import metrics.
+    pub struct Metrics {
+        prefix "snapshot" {
+            pub left: Gauge => "chunks_left", "Chunks still missing from the snapshot that is being fetched";
+            pub taken: Counter => "taken", "Imported snapshots";
+            pub refused: Counter => "refused", "Rejected snapshots: their state differs from the chain's";
+        }
     }
 }
 

@@ -20,7 +20,6 @@ use actix_rt::Arbiter;
 use baton_actors::log_throttle::LogThrottle;
 use baton_messages::supervisor::{DiskHealthChanged, FILLS_UP};
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
@@ -53,17 +52,12 @@ impl std::fmt::Debug for Relief {
     }
 }
 
-/// Metrics of the disk watch.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Free bytes.
-    pub free: Gauge,
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register("disk_free_bytes", "Free bytes on the store's file system", self.free.clone());
+baton_actors::metrics! {
+    /// Metrics of the disk watch.
+    pub struct Metrics {
+        prefix "" {
+            pub free: Gauge => "disk_free_bytes", "Free bytes on the store's file system";
+        }
     }
 }
 

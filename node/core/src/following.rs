@@ -27,7 +27,6 @@ use baton_messages::raft::Applied;
 use baton_messages::sequencer::{AwaitError, AwaitTx, PostTxs, SubmitError};
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop, Shutdown};
 use baton_storage::{FollowError, Reader, Store, StoreError};
-use prometheus_client::registry::Registry;
 
 pub use crate::wiring::PeerPorts;
 use crate::wiring::{EnginePorts, Make, Threads, context, port, start_blocking};
@@ -57,28 +56,18 @@ pub struct Settings {
     pub snapshots: Option<syncer::snapshots::Config>,
 }
 
-/// The metrics of each actor.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    pub engine: engine::Metrics,
-    pub da: da::Metrics,
-    pub retriever: da_retriever::Metrics,
-    pub syncer: syncer::Metrics,
-    pub follow: follow::Metrics,
-    pub gatherer: peer_sync::Metrics,
-    pub p2p: p2p::Metrics,
-}
-
-impl Metrics {
-    /// Registers all metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        self.engine.register(registry);
-        self.da.register(registry);
-        self.retriever.register(registry);
-        self.syncer.register(registry);
-        self.follow.register(registry);
-        self.gatherer.register(registry);
-        self.p2p.register(registry);
+baton_actors::metrics! {
+    /// The metrics of each actor.
+    pub struct Metrics {
+        prefix "" {
+            pub engine: engine::Metrics;
+            pub da: da::Metrics;
+            pub retriever: da_retriever::Metrics;
+            pub syncer: syncer::Metrics;
+            pub follow: follow::Metrics;
+            pub gatherer: peer_sync::Metrics;
+            pub p2p: p2p::Metrics;
+        }
     }
 }
 

@@ -30,7 +30,6 @@ use baton_messages::supervisor::{
     DiskHealthChanged, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
 };
 use baton_storage::{Reader, Store};
-use prometheus_client::registry::Registry;
 
 pub(crate) use ports::port;
 pub use ports::{
@@ -65,38 +64,23 @@ pub struct Settings {
     pub keep_blocks: Option<u64>,
 }
 
-/// The metrics of each actor.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    pub raft: raft::Metrics,
-    pub sequencer: sequencer::Metrics,
-    pub engine: engine::Metrics,
-    pub executor: executor::Metrics,
-    pub reaper: reaper::Metrics,
-    pub da: da::Metrics,
-    pub da_submitter: da_submitter::Metrics,
-    pub syncer: syncer::Metrics,
-    pub timekeeper: timekeeper::Metrics,
-    pub supervisor: supervisor::Metrics,
-    pub p2p: p2p::Metrics,
-    pub inbox: inbox::Metrics,
-}
-
-impl Metrics {
-    /// Registers all metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        self.raft.register(registry);
-        self.sequencer.register(registry);
-        self.engine.register(registry);
-        self.executor.register(registry);
-        self.reaper.register(registry);
-        self.da.register(registry);
-        self.da_submitter.register(registry);
-        self.syncer.register(registry);
-        self.timekeeper.register(registry);
-        self.supervisor.register(registry);
-        self.p2p.register(registry);
-        self.inbox.register(registry);
+baton_actors::metrics! {
+    /// The metrics of each actor.
+    pub struct Metrics {
+        prefix "" {
+            pub raft: raft::Metrics;
+            pub sequencer: sequencer::Metrics;
+            pub engine: engine::Metrics;
+            pub executor: executor::Metrics;
+            pub reaper: reaper::Metrics;
+            pub da: da::Metrics;
+            pub da_submitter: da_submitter::Metrics;
+            pub syncer: syncer::Metrics;
+            pub timekeeper: timekeeper::Metrics;
+            pub supervisor: supervisor::Metrics;
+            pub p2p: p2p::Metrics;
+            pub inbox: inbox::Metrics;
+        }
     }
 }
 
