@@ -10,7 +10,7 @@ set -euo pipefail
 . "$root/scripts/guide.sh"
 
 testapp=${BATON_EVNODE:-}
-[ -x "$testapp" ] || die "BATON_EVNODE does not name ev-node's testapp: docs/interop.md says how it is built"
+[ -x "$testapp" ] || die "set BATON_EVNODE to the path of ev-node's testapp (docs/interop.md)"
 testapp=$(realpath "$testapp")
 base=${BASE_PORT:-28600}
 begin_work

@@ -70,7 +70,6 @@ has_capability() {
         go-engine) [ -x "${BATON_GO_ENGINE:-}" ] ;;
         python-engine) [ -x "${BATON_PYTHON_ENGINE:-}" ] ;;
         ev-client) [ -x "${BATON_EV_CLIENT:-}" ] ;;
-        ev-client-repository) [ -x "${BATON_EV_CLIENT_REPOSITORY:-}" ] ;;
         your-app) [ -n "${BATON_YOUR_APP:-}" ] ;;
         ev-stress) [ -x "${BATON_EV_STRESS:-}" ] ;;
         by-hand) false ;;
