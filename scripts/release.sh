@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Builds a release: the program without its debug data in target/dist/baton, that data beside it in baton.debug. gdb, perf and
-# core dumps find it there.
+# Builds a release. The stripped binary goes to target/dist/baton and its debug information to target/dist/baton.debug,
+# where gdb and perf find it, also for core dumps.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
-say "Three steps: tools (1 min where some are missing), RocksDB (13 min, once per machine), release build (15 min, the first time)."
+say "Three steps: tools, RocksDB, release build. The first run takes 20 to 25 minutes on two cores (docs/ci.md)."
 step "tools" scripts/setup.sh
 exports=$(step "RocksDB" scripts/rocksdb.sh)
 eval "$exports"

@@ -87,7 +87,7 @@ if [ ! -s "$library" ]; then
         rm -rf "$cache"/rocksdb/.build.*
     fi
     if [ ! -s "$library" ]; then
-        say "rocksdb: building RocksDB once (5 to 10 minutes on 2 cores), kept in $place"
+        say "rocksdb: building RocksDB once (build times: docs/ci.md), kept in $place"
         rm -f "$place"/.librocksdb.a.*
         work=$(mktemp -d "$cache/rocksdb/.build.XXXXXX") || give_up "cannot make a directory in $cache"
         trap 'rm -rf "$work"' EXIT
