@@ -1,4 +1,4 @@
-# The commands of this repository. `make` alone lists them.
+# Development commands. Run `make` without arguments to list them.
 
 SEEDS ?= 200
 SHAPE ?= 3
@@ -11,41 +11,41 @@ help: ## List the commands
 run: ## Build a release, start an Ethereum chain of three nodes and send a transaction (NODES=1, FOR=30s, ENGINE=kv)
 	@scripts/run.sh
 
-release: ## Build the program for servers: target/dist/baton, and its debug data beside it
+release: ## Build the release binary target/dist/baton, with debug information in a separate file
 	@scripts/release.sh
 
-test: ## Install what is missing, build and run every test
+test: ## Install missing tools, build and run every test
 	@scripts/test.sh
 
-nightly: ## The tests with many more seeds, kills and time: some hours (STEPS="histories kills")
+nightly: ## Run the tests with many more seeds and kills; takes hours (STEPS="histories kills")
 	@scripts/nightly.sh $(STEPS)
 
-check: ## Format, lints, docs, licences, scripts; edits nothing
+check: ## Check formatting, lints, docs, licences and scripts without changing files
 	@scripts/setup.sh
 	@scripts/check.sh
 
-fix: ## Format, and apply what clippy can fix
+fix: ## Format the code and apply clippy's fixes
 	@scripts/setup.sh
 	@scripts/cargo.sh clippy --fix --allow-dirty --allow-staged --workspace --all-targets --profile ci --features failpoints
 	@cargo fmt --all
 
-sim: ## Run so many hostile histories of a cluster; goes on where it was interrupted (SEEDS=200, SHAPE=3)
+sim: ## Simulate a cluster under random faults, one history per seed; resumes an interrupted run (SEEDS=200, SHAPE=3)
 	@scripts/sim.sh run --seeds $(SEEDS) --shape $(SHAPE)
 
-replay: ## Run one history again and tell its story (SEED=17, SHAPE=3)
+replay: ## Replay one history and print its events (SEED=17, SHAPE=3)
 	@scripts/sim.sh replay $(SEED) --shape $(SHAPE)
 
-shrink: ## Find the shortest history that still fails as this one does (SEED=17, SHAPE=3)
+shrink: ## Reduce a failing history to the shortest one with the same failure (SEED=17, SHAPE=3)
 	@scripts/sim.sh shrink $(SEED) --shape $(SHAPE)
 
-mutations: ## Plant every bug there is a name for, and look for it
+mutations: ## Plant each known bug and check that the simulation finds it
 	@scripts/sim.sh mutations
 
 bench: ## Run the benchmarks
 	@scripts/setup.sh
 	@scripts/cargo.sh bench --locked --package baton-benches
 
-bench-peers: ## Baton beside ev-node, whose testapp BATON_EVNODE names (ROUNDS=3, SECONDS=10, PARTS="table stages kills cadence growth")
+bench-peers: ## Compare Baton with ev-node (BATON_EVNODE=path/to/testapp, ROUNDS=3, SECONDS=10, PARTS="table stages kills cadence growth")
 	@scripts/setup.sh
 	@scripts/cargo.sh build --release --locked --package baton
 	@BATON_BIN=$${BATON_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/baton} scripts/cargo.sh bench --locked --package baton-benches --bench peers

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# cargo, with the RocksDB library that was built once.
+# Runs cargo with the cached RocksDB library (scripts/rocksdb.sh).
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 exports=$("$here/rocksdb.sh")

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/guides/cluster.md (the blocks marked `sh cluster`) on this machine, in their order: up to six nodes
-# and a DA server on loopback ports from $BASE_PORT (28500) to 71 above it. $BATON_BIN is the program, else what was built last.
+# Runs the blocks marked `sh cluster` in docs/guides/cluster.md, in order, on this machine. The nodes and a DA server
+# use the loopback ports from $BASE_PORT (default 28500) to $BASE_PORT + 71. $BATON_BIN selects the binary (default: the
+# release build).
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -54,7 +55,7 @@ newest_block() { curl -sf "http://$(rpc_of node1)/status" | grep -oE '"tip": *\{
 
 count() { grep -c "$1" <<<"$2" || true; } # pattern, text
 
-# Every member runs, may produce or is a witness, and has every block or nearly.
+# Succeeds if there are at least three members, and each is eligible or a witness and lags by at most three blocks.
 all_are_well() {
     local status members well
     status=$(baton cluster status --home "$(leader)" --json) || return 1
@@ -70,7 +71,7 @@ start_all() {
     until_true "three members that are well" all_are_well
 }
 
-# One block after the other; the nodes are started where the guide says so.
+# Prints the guide's command blocks as one script. Starts the nodes at the guide's "Start" section.
 blocks() {
     awk '
         /^## 4\. Start/ { print "start_all" }
@@ -79,7 +80,7 @@ blocks() {
         inside' "$root/docs/guides/cluster.md"
 }
 
-# Between two blocks an operator would look, too.
+# Waits between two command blocks until the members are healthy, as an operator would.
 until_settled() {
     local members there
     there=$(nodes | wc -l)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that every test named in docs/hazards.md exists. Tests are the `names in backticks` of
-# each table's column whose heading has the word "test"; a name with a slash is a file.
+# Checks that every test named in docs/hazards.md exists. It reads the names in backticks from each
+# table column whose heading contains "test". A name with a slash is a file path.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/guides/from-ev-node.md (the blocks marked `sh migration`) on this machine, in their order, against
-# ev-node's own testapp, which $BATON_EVNODE names. $BATON_BIN is Baton, else what was built last; ports from $BASE_PORT (28600) on.
-# A full node of ev-node follows from DA all the while and is never restarted.
+# Runs the blocks marked `sh migration` in docs/guides/from-ev-node.md, in order, on this machine. $BATON_EVNODE is the path of
+# ev-node's testapp. $BATON_BIN selects Baton's binary (default: the release build). Ports start at $BASE_PORT (default 28600).
+# An ev-node full node follows the chain from DA throughout, without a restart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -71,7 +71,7 @@ run da baton da --listen "${DA#http://}" --block-time 1s
 start_old
 for i in 1 2 3; do curl -sf -o /dev/null -d "before$i=$i" "http://127.0.0.1:$((base + 2))/tx"; done
 
-# ev-node's full node, from DA.
+# Start an ev-node full node that follows from DA.
 FULL_RPC=127.0.0.1:$((base + 6))
 "$testapp" init --home full >>init.log 2>&1
 cp "$OLD/config/genesis.json" full/config/genesis.json

@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
-# Runs what users connect with (ethers, viem, web3.py) against an Ethereum JSON-RPC: scripts/clients.sh URL. With `--devnet`
-# instead of a URL against a devnet of its own, by the program in $BATON_BIN or that of `make test`.
-# The accounts of the mnemonic "test … junk" must have money there, as in `baton devnet --engine evm`.
+# Tests an Ethereum JSON-RPC endpoint with ethers, viem and web3.py.
+#
+#   scripts/clients.sh URL         tests that endpoint
+#   scripts/clients.sh --devnet    starts a devnet with $BATON_BIN (default: the build of `make test`) and tests it
+#
+# The accounts of the mnemonic "test … junk" must be funded, as they are in `baton devnet --engine evm`.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -12,7 +15,7 @@ command -v npm >/dev/null || die "Node.js is missing: install it with npm"
 command -v python3 >/dev/null || die "Python is missing"
 
 from=$root/tests/clients
-# One directory for each set of versions.
+# Each set of client versions has its own directory.
 place=$cache/clients-$(cat "$from/package.json" "$from/requirements.txt" | sha256sum | cut -c 1-12)
 
 install() {
@@ -31,7 +34,7 @@ if [ ! -e "$place/complete" ]; then
     step "install the clients into $place" install
 fi
 
-# Node.js looks for packages beside the scripts only.
+# Node.js resolves packages relative to the script, so scripts and packages need a common directory.
 work=$(mktemp -d)
 devnet=
 stop() {
@@ -43,7 +46,7 @@ if [ "$url" = --devnet ]; then
     baton=${BATON_BIN:-${CARGO_TARGET_DIR:-$root/target}/ci/baton}
     "$baton" devnet --engine evm --nodes 3 --sample --home "$work/net" --base-port 28300 >"$work/devnet.log" &
     devnet=$!
-    # The sample's block shows that the chain goes.
+    # Wait for the sample transfer, which shows that the chain produces blocks.
     for _ in $(seq 600); do if grep -q "1 ether" "$work/devnet.log"; then break; fi; sleep 0.1; done
     url=http://127.0.0.1:28314
 fi

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Builds an engine of docs/guides/any-language.md as a reader of the page does, and prints where it is: scripts/engines.sh go, or
-# scripts/engines.sh python. The commands are the page's. Built once for each version of the files, it is kept where there is a
-# place for it.
+# Builds an example engine with the commands in docs/guides/any-language.md, and prints its path.
+#
+#   scripts/engines.sh go|python
+#
+# The result is reused until the commands or sources change. It is kept in the cache directory if that is writable.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

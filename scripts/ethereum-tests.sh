@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
-# Runs Ethereum's public execution tests against the EVM engine and prints how many pass: scripts/ethereum-tests.sh [DIRECTORY]
-# Without a directory it fetches the release once and keeps it (1.5 GB). A directory has the folders `state_tests` and
-# `blockchain_tests` of a release. BATON_ETHEREUM_ONLY=stRandom runs only files with that in their path.
+# Runs Ethereum's public execution tests against the EVM engine and prints how many pass.
+#
+#   scripts/ethereum-tests.sh [DIRECTORY]
+#
+# DIRECTORY must contain a release's `state_tests` and `blockchain_tests`. Without it, the release is downloaded once and
+# cached (1.5 GB). BATON_ETHEREUM_ONLY=stRandom runs only the files whose path contains that text.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -29,6 +32,6 @@ fi
 [ -d "$place/state_tests" ] && [ -d "$place/blockchain_tests" ] || die "$place has no state_tests or no blockchain_tests"
 place=$(cd "$place" && pwd)
 
-# As scripts/test.sh builds, so that nothing is built twice.
+# Use the same flags as scripts/test.sh to reuse its build.
 BATON_ETHEREUM_TESTS=$place exec "$root/scripts/cargo.sh" test --locked --workspace --profile ci --features failpoints --lib \
     -- --ignored --nocapture ethereums_public_tests_pass

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the fuzz targets of messages/ under libFuzzer, with the stable compiler: guided by coverage,
-# with overflow checks and debug assertions, without sanitizers. Those need a nightly compiler, and
-# what they would find needs unsafe code, of which messages/ has none.
+# Runs the fuzz targets of messages/ under libFuzzer with the stable compiler. Fuzzing is coverage-guided,
+# with overflow checks and debug assertions. Sanitizers are off: they need a nightly compiler, and
+# messages/ has no unsafe code for them to check.
 #
-# Each target runs for FUZZ_SECONDS, from the corpus in the repository. What it finds on the way is
-# kept in target/fuzz; an input that breaks something is printed, and the script fails.
+# Each target runs for FUZZ_SECONDS, starting from the corpus in the repository. New inputs are stored
+# in target/fuzz. If an input causes a failure, it is printed and the script fails.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -17,7 +17,7 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 coverage="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters
     -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares"
 
-# The versions that the node is built with.
+# Use the same dependency versions as the node.
 [ -f "$fuzz/Cargo.lock" ] || cp "$root/Cargo.lock" "$fuzz/Cargo.lock"
 RUSTFLAGS="--cfg fuzzing $(echo $coverage) -Ccodegen-units=1 -Cdebug-assertions -Coverflow-checks" \
     step "building the fuzz targets" \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds geth once, from the Go module proxy, and prints where it is. Tests compare the EVM engine with it.
-# Prints nothing and fails where Go or the proxy is missing; with `--built` where it is not built yet.
+# Builds geth once from the Go module proxy and prints its path. Tests compare the EVM engine with it.
+# Fails without printing a path if Go or the proxy is unavailable. With `--built`, fails instead of building.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -15,7 +15,7 @@ if [ ! -x "$place/geth" ]; then
     trap 'rm -rf "$work"' EXIT
     (cd "$work" && GOBIN=$work GOFLAGS=-mod=mod go install "github.com/ethereum/go-ethereum/cmd/geth@$version") >&2
     mkdir -p "$place"
-    # Renamed into place: whoever interrupts this leaves no half program behind.
+    # Rename into place, so that an interruption leaves no partial binary.
     cp "$work/geth" "$place/.geth.$$" && mv "$place/.geth.$$" "$place/geth"
 fi
 printf '%s\n' "$place/geth"

@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# What the scripts share that run a guide's commands: a directory for the run with the program in PATH, processes by name that
-# end with the script, patience. Sourced after lib.sh, never run.
+# Helpers for the scripts that run a guide's commands: a working directory with the binary in PATH, named background
+# processes that end with the script, and polling. Source this file after lib.sh.
 
 declare -A running=()
 work=
 
-# Makes the directory and goes there. $BATON_BIN is the program, else what was built last.
+# Creates and enters the working directory. $BATON_BIN selects the binary (default: the release build).
 begin_work() {
     local program=${BATON_BIN:-$root/target/release/baton}
     [ -x "$program" ] || die "there is no program at $program: build it, or name one in BATON_BIN"
@@ -28,14 +28,14 @@ clean_up() {
     rm -rf "$work"
 }
 
-run() { # name, command...: in the background, with its output in name.log
+run() { # name, command...; runs the command in the background and logs to name.log
     local name=$1
     shift
     "$@" >>"$name.log" 2>&1 &
     running[$name]=$!
 }
 
-# Waits until a process that was told to end has.
+# Waits for a background process to exit and returns its status.
 gone() { # name
     local status=0
     wait "${running[$1]}" 2>/dev/null || status=$?
@@ -43,7 +43,7 @@ gone() { # name
     return "$status"
 }
 
-until_true() { # what, command...
+until_true() { # description, command...
     local what=$1 i
     shift
     for ((i = 0; i < 1200; i++)); do

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Lays a program out by how it runs, so that what runs together lies together: a quarter faster for simulations,
-# whose time goes into a little of very much code. The program must be linked with `--emit-relocs`.
+# Optimises a binary's code layout with llvm-bolt, using a profile of one run. Simulations become a quarter faster,
+# because their hot code is spread over a large binary. The binary must be linked with `--emit-relocs`.
 #
-#   scripts/layout.sh PROGRAM WHAT IT RUNS...    prints the path of the program to use
+#   scripts/layout.sh PROGRAM ARGUMENTS...    prints the path of the binary to use
 #
-# Never required: where llvm-bolt is missing or fails, or the result prints something else, that is PROGRAM itself.
+# This step is optional. If llvm-bolt is missing or fails, or the optimised binary's output differs, it prints PROGRAM.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

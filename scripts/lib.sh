@@ -1,17 +1,17 @@
 # shellcheck shell=bash
-# What the scripts share. Sourced, never run.
+# Helpers shared by the scripts. Source this file instead of running it.
 
-# shellcheck disable=SC2034  # used where this is sourced
+# shellcheck disable=SC2034  # used by the scripts that source this file
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# Things that take long to make and are worth keeping between clones.
+# Cache for slow builds and downloads, shared between clones.
 # shellcheck disable=SC2034
 cache=${BATON_CACHE:-${XDG_CACHE_HOME:-${HOME:-/nonexistent}/.cache}/baton}
 
 say() { printf '%s\n' "$*" >&2; }
 die() { say "$(basename "$0"): $*"; exit 1; }
 
-# Runs a step and says how long it took.
+# Runs a named step and prints its outcome and duration.
 step() {
     local name=$1 start=$SECONDS status=0
     shift

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The tests that a change passes, with more seeds, kills and time: some hours. Goes on after a failure and names all
-# that failed. Arguments choose steps by name: histories seeds mutations kills memory wallets app blocks ethereum fuzz.
+# Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
+# at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -13,7 +13,7 @@ night() { # name, command...
     if ((${#chosen[@]} > 0)) && [[ " ${chosen[*]} " != *" $1 "* ]]; then return 0; fi
     step "$@" || failed+=("$1")
 }
-# One of the two programs that hold the scenarios.
+# Runs tests from one of the two test binaries, `simulated` or `processes`.
 run() { scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --test "$1" -- --nocapture "${@:2}"; }
 
 BATON_SEEDS=${SEEDS:-1000} night histories run simulated histories::

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Builds the RocksDB library once per crate version and compiler, and keeps it in the cache
-# directory, so that every profile, target directory and clone links the same one. Prints what to
-# export; use it as   eval "$(scripts/rocksdb.sh)"
+# Builds the RocksDB library once per crate version and compiler, and stores it in the cache directory.
+# Every profile, target directory and clone then links the same library. Prints the variables to export:
 #
-# Never required: where it cannot, it prints nothing, and cargo builds the bundled RocksDB.
+#     eval "$(scripts/rocksdb.sh)"
+#
+# This step is optional. If it fails, the script prints no variables and cargo builds the bundled RocksDB.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -11,7 +12,7 @@ set -euo pipefail
 give_up() { say "rocksdb: $*; cargo builds its own (some minutes more for each profile)"; exit 0; }
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
-    # Somebody has decided already.
+    # Keep the library that the caller has chosen.
     printf 'export ROCKSDB_LIB_DIR=%q\n' "$ROCKSDB_LIB_DIR"
     [ -z "${ROCKSDB_STATIC:-}" ] || printf 'export ROCKSDB_STATIC=%q\n' "$ROCKSDB_STATIC"
     exit 0
@@ -23,19 +24,19 @@ compiler=$("${CXX:-g++}" -dumpversion 2>/dev/null) || give_up "there is no C++ c
 place=$cache/rocksdb/rocksdb-sys-$version-gcc$compiler-crc
 library=$place/librocksdb.a
 
-# Copies the crate and joins RocksDB's files, 20 by 20: most of what is compiled is headers, which
-# are then read 18 times instead of 343, and the library is ready in a third of the time. RocksDB's
-# own Makefile has the same (unity.cc). What belongs to the library, and its flags, stay the crate's.
+# Copies the crate and sets up a unity build with 20 source files per unit, similar to unity.cc in RocksDB's
+# Makefile. Headers dominate the compile time and are then parsed 18 times instead of 343, which cuts the
+# build to a third. The set of sources and the compiler flags remain the crate's.
 join_sources() {
     local work=$1 manifest
     manifest=$(cd "$work" && cargo metadata --format-version 1 |
         grep -o '"[^"]*/librocksdb-sys-[^"/]*/Cargo.toml"' | head -n 1 | tr -d '"')
     [ -f "$manifest" ] || return 1
     cp -R "$(dirname "$manifest")" "$work/joined" || return 1
-    # Checksums by the processor's instruction, where it has one. Without that line the file stays as it is.
+    # Use the processor's CRC instruction if available. If the pattern is missing, the file stays unchanged.
     sed -i -e "/^static Function ChosenExtend = Choose_Extend();\$/{r $root/scripts/rocksdb-crc32c.inc" -e 'd}' \
         "$work/joined/rocksdb/util/crc32c.cc" || return 1
-    # The crate has a build_version.cc of its own.
+    # Skip build_version.cc, because the crate supplies its own.
     (cd "$work/joined/rocksdb" &&
         grep -v '^util/build_version.cc$' ../rocksdb_lib_sources.txt | sed 's/.*/#include "&"/' |
         split -l 20 -d --additional-suffix=.cc - joined_ &&
@@ -51,7 +52,7 @@ build() {
     local work=$1
     mkdir -p "$work/src"
     : >"$work/src/lib.rs"
-    # The same features and exact versions as the workspace has.
+    # Use the workspace's features and exact versions.
     cat >"$work/Cargo.toml" <<TOML
 [package]
 name = "rocksdb-once"
@@ -62,7 +63,7 @@ $(grep '^rocksdb = ' "$root/Cargo.toml")
 
 [workspace]
 
-# As RocksDB's own releases.
+# The same settings as RocksDB's own releases.
 [profile.release]
 opt-level = 2
 debug = false
@@ -73,7 +74,7 @@ TOML
     local built
     built=$(find "$work/target/release/build" -path '*/out/librocksdb.a' | head -n 1)
     [ -n "$built" ] || return 1
-    # Renamed into place: whoever interrupts this leaves no half library behind.
+    # Rename into place, so that an interruption leaves no partial library.
     cp "$built" "$place/.librocksdb.a.$$" && mv "$place/.librocksdb.a.$$" "$library"
 }
 
@@ -83,7 +84,7 @@ if [ ! -s "$library" ]; then
     exec 9>"$cache/rocksdb/.lock"
     if command -v flock >/dev/null; then
         flock 9
-        # Left by a build that was killed.
+        # Remove the leftovers of killed builds.
         rm -rf "$cache"/rocksdb/.build.*
     fi
     if [ ! -s "$library" ]; then

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# RUSTC_WORKSPACE_WRAPPER: checks a crate of the workspace with clippy, and compiles it. `cargo clippy` would check
-# every dependency first, which the tests build anyway.
+# A RUSTC_WORKSPACE_WRAPPER that runs clippy on a workspace crate and then compiles it. This avoids `cargo clippy`,
+# which would check every dependency again although the test build compiles them.
 set -euo pipefail
-# What cargo asks of the compiler itself, and what produces no code.
+# Pass through calls that produce no code, such as cargo's queries about the compiler.
 if [[ " $* " != *" --emit="* ]]; then exec "$@"; fi
 
 scratch=$(mktemp -d)
@@ -12,7 +12,7 @@ out=
 for arg in "$@"; do
     case $arg in
         --emit=*) arg=--emit=metadata ;;
-        # Cargo would take what this leaves for the crate.
+        # Suppress artifact messages, or cargo would treat clippy's output as the compiled crate.
         --json=*) arg=${arg/,artifacts/} ;;
         --out-dir) out=next ;;
         *) if [ "$out" = next ]; then arg=$scratch out=; fi ;;

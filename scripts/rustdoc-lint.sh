@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# RUSTDOC for `cargo test`: makes the pages of a crate, where a warning is an error, and runs its doc tests. `cargo doc`
-# would check every dependency first, which the tests have built anyway.
+# A RUSTDOC for `cargo test` that builds a crate's documentation, with warnings as errors, and then runs its doc tests.
+# This avoids `cargo doc`, which would check every dependency again although the test build has compiled them.
 set -euo pipefail
 if [[ " $* " == *" --test "* ]]; then
     args=()

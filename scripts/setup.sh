@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Installs what build and tests need and the machine lacks: a C++ compiler, make, libclang (bindgen
-# reads RocksDB's headers with it) and iproute2. On Debian and Ubuntu, as root or with sudo; otherwise it prints
-# the one line to run and exits. Installs nothing when nothing is missing.
+# Installs the missing tools for building and testing: a C++ compiler, make, iproute2 and libclang (which bindgen
+# needs for RocksDB's headers). Installation needs Debian or Ubuntu, and root or sudo. Otherwise the script
+# prints what to install and fails.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# The EVM's crates want a newer compiler than the rest.
+# The EVM crates need a newer compiler than the rest of the workspace.
 wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml" "$root/node/evm/Cargo.toml" | sort -V | tail -n 1)
 
 check_rust() {
@@ -20,7 +20,7 @@ check_rust() {
 
 has_header() { printf '#include <%s>\nint main(void) { return 0; }\n' "$1" | "$2" -x "$3" -fsyntax-only - 2>/dev/null; }
 
-# The versions of libclang that are complete: the library and the compiler's own headers.
+# Succeeds if a complete libclang is installed: the library and the compiler's own headers.
 has_libclang() {
     [ -n "${LIBCLANG_PATH:-}" ] && [ -e "$LIBCLANG_PATH" ] && return 0
     local dir
@@ -28,12 +28,12 @@ has_libclang() {
         compgen -G "$dir/lib/libclang*.so*" >/dev/null || continue
         compgen -G "$dir/lib/clang/*/include/stdbool.h" >/dev/null && return 0
     done
-    # Elsewhere than Debian puts it.
+    # Look outside Debian's directories.
     command -v clang >/dev/null && ldconfig -p 2>/dev/null | grep -q 'libclang[-.]'
 }
 
-# Of the versions that the configured archives have both packages of: the distribution's own, which
-# is the one it tests, else the newest.
+# Prints the two libclang packages to install, for a version of which both are available. Prefers the
+# distribution's default version, which is the tested one, and otherwise takes the newest.
 libclang_packages() {
     local versions own version
     versions=$(comm -12 \
@@ -64,7 +64,7 @@ need gcc command -v gcc
 need g++ command -v g++
 need make command -v make
 need libc6-dev has_header stdio.h gcc c
-# Tests that put members into network namespaces, where this machine allows it.
+# Some tests run members in network namespaces, if this machine allows them.
 if unshare --net true 2>/dev/null; then
     need iproute2 command -v ip
     need iproute2 command -v tc
@@ -91,7 +91,7 @@ if ! can_install; then
 fi
 say "Installing: ${missing[*]} ${clang[*]}"
 export DEBIAN_FRONTEND=noninteractive
-# shellcheck disable=SC2086  # the line is words
+# shellcheck disable=SC2086  # split the command into words
 as_root $line || { as_root apt-get update -qq && as_root $line; } ||
     die "could not install them; run this by hand: $line"
 has_libclang || die "libclang is still not found; set LIBCLANG_PATH to the directory that holds libclang.so"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the program `sim` and runs it: run, replay, shrink, mutations. `scripts/sim.sh help` lists them.
-# SIM_PROFILE=release is for long runs: it plants no bugs, and is laid out for speed where llvm-bolt is installed.
+# Builds and runs the `sim` binary. `scripts/sim.sh help` lists its commands: run, replay, shrink, mutations.
+# Use SIM_PROFILE=release for long runs. That build cannot plant bugs, and is optimised with llvm-bolt if installed.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -14,7 +14,7 @@ if [ "$profile" = release ]; then
         -C strip=debuginfo -C link-arg=-Wl,--emit-relocs
     program=$(scripts/layout.sh "$program" traces --seeds 20..24)
 else
-    # What the tests are built with: nothing is compiled twice.
+    # Use the same flags as the tests to reuse their build.
     scripts/cargo.sh build --locked --profile "$profile" --features failpoints --workspace --bin sim
 fi
 exec "$program" "$@"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Posts more than a node can take and looks at its memory: what is resident at the end is at most
-# SOAK_PERCENT % of what it was at SOAK_BASE, and always below SOAK_CEILING MiB (docs/testing.md).
+# Overloads a node and checks that its memory is bounded (docs/testing.md). Resident memory must always stay below
+# SOAK_CEILING MiB. At the end it must be at most SOAK_PERCENT % of its value at second SOAK_BASE.
 #
-# The node may put SOAK_BLOCK_BYTES into a block every 50 ms; SOAK_TIMES as much is posted, in
-# transactions of SOAK_TX_BYTES. A second is twenty blocks: on a busy machine the run does the same, and takes longer.
-# The run shows nothing unless the queue was full, so that is checked.
-# The program is $BATON_BIN, or the release build.
+# The node makes a block of up to SOAK_BLOCK_BYTES every 50 ms. The client posts SOAK_TIMES that amount, in
+# transactions of SOAK_TX_BYTES. Time is counted in blocks, twenty per second, so a busy machine does the same work
+# and takes longer. The run also fails if the queue never filled up, because then there was no overload.
+# $BATON_BIN selects the binary (default: the release build).
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -35,7 +35,7 @@ finish() {
 trap finish EXIT
 
 rate=$((block_bytes * 20 * ${SOAK_TIMES:-2} / tx_bytes))
-# It is read before the other process may have made it.
+# Create the file first, because the loop below may read it before the devnet starts.
 : >"$work/events"
 "$baton" devnet --json --home "$work/net" --base-port "$port" --block-time 50ms \
     -- --block.max_bytes "$block_bytes" --queue.max_bytes "$queue_bytes" --log.level warn >"$work/events" 2>"$work/devnet-log" &
@@ -59,7 +59,7 @@ is_running() {
     { kill -0 "$node" && kill -0 "$load"; } 2>/dev/null ||
         die "it ended: $(tail -n 5 "$work/net/node1/log" "$work/load-log")"
 }
-# Waits until there are so many blocks.
+# Waits until the chain reaches the given height, and prints the current height.
 reach() {
     local now=
     until now=$(height) && ((now >= $1)); do
@@ -77,7 +77,7 @@ for ((second = every; second <= seconds; second += every)); do
     now=$(resident) || die "the node ended at second $second: $(tail -n 5 "$work/net/node1/log")"
     printf '%8d %12d  %s\n' "$second" "$now" "$(tail -n 1 "$work/load-log")"
     if ((now > highest)); then highest=$now; fi
-    # The highest of two looks: one may fall between two blocks.
+    # Use the higher of two samples, because one may fall between two blocks.
     if ((second > base - 2 * every && second <= base && now > at_base)); then at_base=$now; fi
     if ((second > seconds - 2 * every && now > at_end)); then at_end=$now; fi
 done

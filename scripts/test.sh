@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Installs what is missing, builds everything with the `ci` profile and runs every test.
+# Installs missing tools, builds everything with the `ci` profile and runs every test.
 #
-# A test that cannot run here appends one line to the file named by $BATON_SKIPS:
+# A test that cannot run on this machine appends one line to the file $BATON_SKIPS:
 #     BATON-SKIP <check> <capability> <reason>
-# Skips and ignored tests are listed at the end. One that tests/allowed-skips.txt does not name,
-# or whose capability this machine has, fails the run. The last line is `N passed, N failed, N skipped`.
+# Skipped and ignored tests are listed at the end. A skip fails the run if tests/allowed-skips.txt does not list it,
+# or if this machine has the capability. The last line of output is `N passed, N failed, N skipped`.
 #
-# With BATON_LINT the crates of the workspace are checked by clippy while they are built, and their pages are made with
-# their doc tests.
+# If BATON_LINT is set, the build also runs clippy on the workspace crates, and the doc tests also build the
+# documentation.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -24,7 +24,7 @@ step "tools" scripts/setup.sh
 exports=$(step "RocksDB" scripts/rocksdb.sh)
 eval "$exports"
 
-# Properties are tested with the same cases in each run; another number tries others.
+# A fixed seed makes property tests repeatable. Set another seed to try other cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 
 flags=(--locked --workspace --profile ci --features failpoints)
@@ -33,7 +33,7 @@ lint=0
 build() { step "$1" cargo test "${flags[@]}" --no-run "${@:2}"; }
 if [ -n "${BATON_LINT:-}" ]; then
     export RUSTC_WORKSPACE_WRAPPER=$root/scripts/rustc-lint.sh RUSTDOC=$root/scripts/rustdoc-lint.sh
-    # Benchmarks too. What clippy refuses is tested all the same.
+    # Lint the benchmarks too. If clippy fails, the tests are still built and run.
     build "clippy, build tests" --all-targets || { lint=1 && unset RUSTC_WORKSPACE_WRAPPER; }
 fi
 if [ -z "${RUSTC_WORKSPACE_WRAPPER:-}" ]; then
@@ -43,23 +43,23 @@ if [ -z "${RUSTC_WORKSPACE_WRAPPER:-}" ]; then
         exit 1
     }
 fi
-# Where crates.io cannot be reached the test of it is skipped.
+# If crates.io is unreachable, the client's test is skipped.
 if [ -z "${BATON_EV_CLIENT:-}" ] && client=$(unset RUSTC_WORKSPACE_WRAPPER && step "ev-node's Rust client" scripts/ev-client.sh); then
     export BATON_EV_CLIENT=$client
 fi
-# Where scripts/geth.sh has built it.
+# Use geth only if scripts/geth.sh has already built it.
 if [ -z "${BATON_GETH:-}" ] && geth=$(scripts/geth.sh --built); then export BATON_GETH=$geth; fi
-# The engines of docs/guides/any-language.md, where Go, Python and their packages are.
+# Build the engines of docs/guides/any-language.md if Go, Python and their packages are available.
 if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
 if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
 run_tests() { cargo test "${flags[@]}" --no-fail-fast "$@" 2>&1 | tee "$log"; }
 step "run tests" run_tests "$@" || status=$?
 
-# Does this machine have what a test said it lacks? An unknown capability is never an excuse.
+# Succeeds if this machine has the capability. An unknown capability counts as present, so it never excuses a skip.
 has_capability() {
     case $1 in
         root) [ "$(id -u)" = 0 ] ;;
-        # What sim::process::Apart asks for.
+        # The operations that sim::process::Apart needs.
         network-namespaces) unshare --net --mount sh -c 'ip link add v0 type veth peer name v1 && ip link add b0 type bridge && mount -t tmpfs none /mnt' 2>/dev/null ;;
         mount) unshare --mount mount -t tmpfs none /mnt 2>/dev/null || unshare --user --map-root-user --mount mount -t tmpfs none /mnt 2>/dev/null ;;
         go) command -v go >/dev/null ;;
@@ -84,7 +84,7 @@ is_allowed() { # capability, check
         END { exit !found }' "$allowed"
 }
 
-# Ignored tests are skipped checks that take a person to run: capability by-hand.
+# Ignored tests must be run manually. They count as skips with the capability by-hand.
 sed -n 's/^test \(.*\) \.\.\. ignored.*/\1/p' "$log" | sed 's/ - .*//' |
     while read -r check; do echo "BATON-SKIP $check by-hand run with --ignored"; done >>"$BATON_SKIPS"
 sort -u "$BATON_SKIPS" -o "$BATON_SKIPS"

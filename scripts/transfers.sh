@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Transfers on an Ethereum chain: three nodes, one node, and geth alone, one after the other with the same client. $FOR each (30s), and
-# $RATE transfers per second where a rate is said (1000). $BATON_BIN is the program (target/release/baton).
+# Benchmarks Ethereum transfers with the same client against three nodes, one node, and geth alone. Each run lasts $FOR
+# (default 30s). Rate-limited runs send $RATE transfers per second (default 1000). $BATON_BIN selects the binary
+# (default: the release build).
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -17,7 +18,7 @@ load() { # name, urls, more flags
     shift 2
     for flags in "--rate $rate" "" "--eth-batch 20"; do
         say "== $name ${flags:-flat out}"
-        # shellcheck disable=SC2086  # flags are words
+        # shellcheck disable=SC2086  # split the flags into words
         "$baton" load --eth "$urls" --for "$time" --connections 100 $flags "$@"
     done
 }
@@ -43,7 +44,7 @@ devnet 1
 load "one node" "$url:28114"
 stop
 if geth=$(scripts/geth.sh); then
-    # Everybody knows the key of geth's developer account.
+    # The key below is the public development key of `geth --dev`.
     "$geth" --dev --datadir "$work/geth" --ipcdisable --http --http.port 28200 --nodiscover --maxpeers 0 --port 0 --authrpc.port 28201 \
         >"$work/geth.log" 2>&1 &
     running=$!

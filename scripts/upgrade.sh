@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Rolls three nodes under load from an older commit of this repository ($1) to what is checked
-# out, back, and here again (docs/testing.md). Builds the older one beside this, in $UPGRADE_DIR;
-# the program of it is kept there by commit.
+# Tests a rolling upgrade of three nodes under load: from an older commit ($1) to the working tree, back, and forward
+# again (docs/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is cached by commit.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -16,7 +15,7 @@ if [ ! -x "$old" ]; then
     git worktree prune
     [ -d "$place" ] || git worktree add --detach "$place" "$commit"
     git -C "$place" checkout --quiet --detach "$commit"
-    # The older one's own target directory: the two would build over each other.
+    # Use a separate target directory, or the two builds would overwrite each other.
     CARGO_TARGET_DIR=$place/target step "the older version, $commit" \
         "$place/scripts/cargo.sh" build "${flags[@]}" --workspace --bins
     mkdir -p "$(dirname "$old")"

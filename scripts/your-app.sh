@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the app of docs/guides/your-app.md as a reader of the page does, outside of the workspace and from a git URL, and prints
-# where it is. The files are the page's; the URL is that of a copy of the last commit here.
+# Builds the app of docs/guides/your-app.md as a reader would, and prints its path. The app is built outside the
+# workspace from the guide's files. It depends on Baton by the git URL of a local clone of the last commit.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -8,13 +8,13 @@ set -euo pipefail
 place=$root/target/your-app
 if mkdir -p "$cache" 2>/dev/null && [ -w "$cache" ]; then place=$cache/your-app; fi
 app=$place/counter
-# Always at the same place: cargo keeps what it has built by URL.
+# Keep this path fixed, because cargo caches builds by URL.
 remote=$place/baton
 rm -rf "$app" "$remote"
 mkdir -p "$app/src" "$app/.cargo"
 git clone --quiet --bare "$root" "$remote"
 
-# The block of the page that is marked with a file's name.
+# Extracts the guide's code block that is marked with the given file name.
 file() {
     awk -v mark="\`\`\`toml $1" '$0 == mark { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/guides/your-app.md" >"$app/$1"
     [ -s "$app/$1" ] || die "the page has no $1"
