@@ -1,13 +1,15 @@
-//! The cluster transport: calls to other members over TCP, encrypted and within limits.
+//! The cluster transport: request-reply calls between members over TCP and mutual TLS.
 //!
-//! One connection per member and class, made when it is needed, from each side to the other; a
-//! connection carries calls one way and answers the other. Before the first call both ends say
-//! who they are (`hello`) and part if they do not belong together, with a reason that both sides
-//! log and count. It is the way of `actors::raft::transport::Transport`; what is in the calls is
-//! not its matter.
+//! This module implements the `Transport` trait of the Raft actor and treats request bodies as opaque bytes.
+//! Each call has a `Class` (urgent, append or bulk). A node opens one connection per member and class on
+//! demand, so a large transfer cannot delay a heartbeat. On each connection, only the dialling node sends
+//! calls.
 //!
-//! Runs on any tokio runtime, without actors, threads, or clocks but tokio's and the `World`'s: a
-//! simulation brings another [`Net`].
+//! Before the first call, both nodes exchange their identities in a `hello` frame. If the identities are
+//! incompatible, the connection is closed, and both nodes log and count the reason.
+//!
+//! The transport runs on any tokio runtime and needs no actors or threads. It reads time only from tokio and
+//! from the `World`, so a simulation only has to replace the [`Net`].
 
 mod backoff;
 pub mod certificates;
@@ -67,51 +69,49 @@ pub use crate::cluster::net::{Net, Tcp};
 pub use crate::cluster::refusals::{Audit, Refused};
 pub use crate::cluster::security::Security;
 
-/// How often somebody looks whether the certificates are others.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between checks for changed certificate files.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Who this node is.
+/// The identity that this node presents in handshakes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The chain's name.
     pub chain_id: String,
-    /// The hash of its genesis.
+    /// The hash of the chain's genesis.
     pub genesis: Hash,
-    /// The cluster, when it belongs to one already.
+    /// The cluster id, or `None` if the node has not joined a cluster yet.
     pub cluster: Option<Uuid>,
-    /// Its name (`raft.node_id`); with TLS a name in its certificate.
+    /// The node's name (`raft.node_id`). With TLS, the node's certificate must contain this name.
     pub name: String,
-    /// The UUID of its storage.
+    /// The UUID of the node's storage.
     pub storage: Uuid,
-    /// The life of its storage.
+    /// The boot number: how many times the storage has been opened.
     pub boot: u64,
 }
 
-/// What the transport is told to do.
+/// The transport's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Who this node is.
+    /// This node's identity.
     pub identity: Identity,
-    /// `host:port` to bind; port zero takes a free one.
+    /// The `host:port` to bind. Port 0 selects a free port.
     pub listen: String,
-    /// Certificates, or plaintext.
+    /// Whether connections use TLS or plaintext.
     pub security: Security,
-    /// How much and how long.
+    /// Size limits, concurrency limits and timeouts.
     pub limits: Limits,
 }
 
-/// What the transport is given.
+/// The transport's injected dependencies.
 #[derive(Clone)]
 pub struct Parts {
-    /// The clock for certificates, and chance for the run's id and for pauses.
+    /// The clock for certificate validation, and the randomness for the run id and for backoff jitter.
     pub world: World,
-    /// Where seen lives are kept.
+    /// Persistent record of the latest boot of each peer's storage.
     pub lives: Arc<dyn Lives>,
-    /// What the membership calls a storage, until `know` says it anew.
+    /// The initial lookup from storage UUID to member name. `know` replaces it.
     pub names: Option<Names>,
-    /// Hears of refused handshakes.
+    /// The callback for refused handshakes.
     pub audit: Option<Audit>,
-    /// What is counted.
     pub metrics: Metrics,
 }
 
@@ -121,36 +121,36 @@ impl fmt::Debug for Parts {
     }
 }
 
-/// Why there is no transport. Nothing was opened.
+/// An error that prevents the transport from starting. No socket is left open.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
-    /// The certificates are refused.
+    /// The certificate files are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The lives that were seen cannot be read.
+    /// The record of the members' boots cannot be read.
     #[error(
         "cannot read config/lives.json, the record of the members' starts: {0}; the node starts without this file, but \
          then cannot detect outdated copies: remove it only when no copy of a member's disk is in use"
     )]
     Lives(io::Error),
-    /// Without TLS off the machine.
+    /// TLS is disabled, but the listen address is not a loopback address.
     #[error(
         "{0} is reachable from other machines: raft.tls.insecure_loopback is for loopback addresses only; \
          set raft.tls.ca, raft.tls.cert and raft.tls.key (`baton tls` creates the files)"
     )]
     Plaintext(SocketAddr),
-    /// Somebody else listens there.
+    /// Another process is listening on the address.
     #[error("{address} is in use by another process: stop that process or choose another raft.raft_addr")]
     Taken {
-        /// What was asked for.
+        /// The configured listen address.
         address: String,
     },
-    /// The operating system refuses.
+    /// Binding failed for another reason.
     #[error("cannot listen on {address}: {source}")]
     Refused {
-        /// What was asked for.
+        /// The configured listen address.
         address: String,
-        /// What it says.
+        /// The error from the operating system.
         source: io::Error,
     },
 }
@@ -166,28 +166,30 @@ impl From<ListenError> for ExitError {
     }
 }
 
-/// What links and connections share.
-struct Shared<N: Net> {
+/// State shared by all outbound links and inbound connections.
+struct TransportState<N: Net> {
     net: N,
     gate: Arc<Gate>,
     limits: Limits,
-    /// Where tasks run, whoever calls: an actor's own runtime ends with the actor.
+    /// The runtime for connection tasks. The caller's runtime is unsuitable, because an actor's runtime stops
+    /// with the actor.
     runtime: Handle,
     serve: RwLock<Option<Serve>>,
-    chance: Mutex<StdRng>,
+    rng: Mutex<StdRng>,
     contacts: Contacts,
 }
 
-impl<N: Net> Shared<N> {
-    fn chance(&self) -> f64 {
-        self.chance.lock().unwrap_or_else(PoisonError::into_inner).random()
+impl<N: Net> TransportState<N> {
+    fn jitter(&self) -> f64 {
+        self.rng.lock().unwrap_or_else(PoisonError::into_inner).random()
     }
 
     fn serving(&self) -> Option<Serve> {
         self.serve.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The other end says which cluster it belongs to now.
+    /// Records that `peer` has joined `cluster`. Refuses the peer if this node belongs to a different
+    /// cluster.
     fn belongs(&self, cluster: Uuid, peer: &mut Caller) -> Result<(), Refusal> {
         match *self.gate.cluster.borrow() {
             Some(own) if own != cluster => {
@@ -205,13 +207,14 @@ impl<N: Net> Shared<N> {
     }
 }
 
-/// Whom a link leads to: another storage behind the same address is another link.
-type Target = (String, Uuid, String, Class);
+/// The key of a link: the member's address, storage UUID and name, and the class. A new storage at the same
+/// address gets a new link.
+type LinkKey = (String, Uuid, String, Class);
 
-/// The transport of one process.
+/// The cluster transport of this node.
 pub struct Cluster<N: Net> {
-    shared: Arc<Shared<N>>,
-    links: Arc<Mutex<BTreeMap<Target, Link>>>,
+    shared: Arc<TransportState<N>>,
+    links: Arc<Mutex<BTreeMap<LinkKey, Link>>>,
     address: SocketAddr,
 }
 
@@ -222,22 +225,25 @@ impl<N: Net> fmt::Debug for Cluster<N> {
 }
 
 impl<N: Net> Cluster<N> {
-    /// Checks the certificates, binds, and answers from now on; calls of others are denied until
-    /// somebody serves. Ends when it is dropped or closed.
+    /// Validates the certificates, binds the listen address and starts accepting connections.
+    ///
+    /// Incoming calls are denied until `serve` installs a handler. The transport stops when it is closed or
+    /// dropped.
     ///
     /// # Errors
     ///
-    /// `ListenError`; then nothing is open.
+    /// Returns an error if the certificates or the boot record cannot be loaded, if binding fails, or if
+    /// plaintext is configured on a non-loopback address.
     pub async fn listen(config: Config, net: N, parts: Parts) -> Result<Arc<Self>, ListenError> {
         let Config { identity, listen, security, limits } = config;
         let Parts { world, lives, names, audit, metrics } = parts;
-        let mut chance = world.generator("cluster transport");
+        let mut rng = world.generator("cluster transport");
         let tls = match security {
             Security::Tls(files) => Some(Tls::open(files, &identity.name, world.clone(), metrics.clone())?),
             Security::InsecureLoopback => None,
         };
         let mut run = [0; 16];
-        chance.fill_bytes(&mut run);
+        rng.fill_bytes(&mut run);
         let own = Hello {
             chain_id: identity.chain_id,
             genesis: identity.genesis,
@@ -260,13 +266,13 @@ impl<N: Net> Cluster<N> {
         if gate.tls.is_none() && !net.is_private(address) {
             return Err(ListenError::Plaintext(address));
         }
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(TransportState {
             net,
             gate: Arc::new(gate),
             limits,
             runtime: Handle::current(),
             serve: RwLock::default(),
-            chance: Mutex::new(chance),
+            rng: Mutex::new(rng),
             contacts: Contacts::default(),
         });
         tokio::spawn(inbound::accept_all(shared.clone(), listener));
@@ -276,13 +282,13 @@ impl<N: Net> Cluster<N> {
         Ok(Arc::new(Self { shared, links: Arc::default(), address }))
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub const fn local_address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Ends every connection and accepts no more. Calls fail from now on.
+    /// Closes all connections and stops accepting new ones. Later calls fail.
     pub fn close(&self) {
         self.shared.gate.closing.cancel();
     }
@@ -311,14 +317,14 @@ impl<N: Net> Drop for Cluster<N> {
     }
 }
 
-/// Counts a call that nobody waits for any more.
-struct Dropped {
+/// A drop guard that counts a call as `dropped` if the caller cancels it.
+struct DroppedCallCounter {
     metrics: Metrics,
     class: Class,
     ended: bool,
 }
 
-impl Drop for Dropped {
+impl Drop for DroppedCallCounter {
     fn drop(&mut self) {
         if !self.ended {
             self.metrics.ended(self.class, "dropped");
@@ -341,7 +347,7 @@ impl<N: Net> Transport for Cluster<N> {
             false => self.link(to, class),
         };
         Box::pin(async move {
-            let mut dropped = Dropped { metrics: metrics.clone(), class, ended: false };
+            let mut dropped = DroppedCallCounter { metrics: metrics.clone(), class, ended: false };
             let started = Instant::now();
             let result = match link {
                 Ok(link) => tokio::time::timeout(within, link.call(request, started + within))
@@ -383,22 +389,23 @@ impl<N: Net> Transport for Cluster<N> {
     }
 }
 
-/// Looks at the certificates, where a slow disk holds up no connection.
+/// Reloads changed certificate files periodically. Reads run on the blocking pool, so a slow disk does not
+/// delay connections.
 async fn watch_certificates(gate: Arc<Gate>) {
-    let mut tick = tokio::time::interval(LOOK);
+    let mut tick = tokio::time::interval(CERTIFICATE_CHECK_INTERVAL);
     loop {
         tokio::select! {
             biased;
             () = gate.closing.cancelled() => return,
             _ = tick.tick() => {
                 let gate = gate.clone();
-                let look = move || {
+                let reload_if_changed = move || {
                     if let Some(tls) = &gate.tls {
-                        tls.look();
+                        tls.reload_if_changed();
                     }
                 };
                 #[allow(clippy::disallowed_methods, reason = "files are no part of a simulation")]
-                let looked = tokio::task::spawn_blocking(look);
+                let looked = tokio::task::spawn_blocking(reload_if_changed);
                 if looked.await.is_err() {
                     return;
                 }

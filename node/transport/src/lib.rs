@@ -1,4 +1,4 @@
-//! How a node reaches others: [`cluster`] connects members, [`p2p`] connects peers.
+//! Network transports: [`cluster`] connects the members of a Raft cluster, and [`p2p`] connects libp2p peers.
 
 pub mod cluster;
 pub mod p2p;

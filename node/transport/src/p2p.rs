@@ -1,8 +1,9 @@
-//! The peer-to-peer network adapter: a libp2p swarm that speaks to ev-node's (wire section 6).
+//! The peer-to-peer network adapter: a libp2p swarm that is compatible with ev-node.
 //!
-//! TCP with Noise and Yamux; gossip over FloodSub where the peer speaks nothing newer, as ev-node
-//! since v1.1.1; the header exchange; the public DHT to find others. Everything that knows about
-//! the chain is in the actor, behind [`baton_actors::p2p::network::Network`].
+//! Connections use TCP with Noise and Yamux. The swarm gossips blocks, serves them on request (the exchange
+//! protocol) and discovers peers through the public DHT. Gossip falls back to FloodSub for peers without
+//! GossipSub, such as ev-node since v1.1.1. All chain logic is in the p2p actor, which uses this adapter
+//! through [`baton_actors::p2p::network::Network`].
 
 mod answering;
 mod behaviour;
@@ -35,66 +36,65 @@ use host::{COMMANDS, EVENTS, Handle, Host};
 
 pub use host::Metrics;
 
-/// Gossip and exchange.
+/// The `p2p.*` settings, before parsing.
 #[derive(Clone, Debug)]
 pub struct P2p {
-    /// Where peers reach this node; empty: the network is off.
+    /// The multiaddress to listen on. An empty string disables the network.
     pub listen_address: String,
-    /// Seeds.
+    /// Multiaddresses of the seed peers.
     pub peers: Vec<String>,
-    /// Peers to refuse.
+    /// Multiaddresses of peers to block.
     pub blocked_peers: Vec<String>,
-    /// Peers to allow.
+    /// Multiaddresses of peers that are exempt from `blocked_peers`.
     pub allowed_peers: Vec<String>,
-    /// Do not enforce the lists.
+    /// Whether to ignore `blocked_peers` and `allowed_peers`.
     pub disable_connection_gater: bool,
 }
 
-/// A connection without any stream lives on: gossip may come at any time.
-const IDLE: Duration = Duration::from_secs(365 * 24 * 3600);
+/// Idle connection timeout. It is effectively infinite, because gossip can arrive at any time.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Where this node listens and whom it knows; the configuration, understood.
+/// The parsed network configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where to listen.
+    /// The listen address.
     pub listen: Multiaddr,
     /// Peers to dial, with their addresses.
     pub peers: Vec<(Peer, String)>,
-    /// Peers with which nothing is exchanged.
+    /// Peers whose connections are refused.
     pub blocked: BTreeSet<Peer>,
-    /// Look for others in the DHT, and help others to.
+    /// Whether to discover peers through the DHT and to act as a DHT server.
     pub discovers: bool,
-    /// Headers only: neither gossip nor exchange of data.
+    /// Whether to disable gossip and exchange of block data, as light nodes do.
     pub headers_only: bool,
 }
 
-/// Why there is no peer-to-peer network.
+/// An error that prevents the peer-to-peer network from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The address cannot be listened on.
+    /// Listening on the address failed.
     #[error("p2p.listen_address {address}: {reason}")]
     Listen { address: Multiaddr, reason: String },
-    /// A configured address is none.
+    /// A configured address is invalid.
     #[error("{key}: {address:?} is not a peer address: {reason}")]
     Address {
-        /// The setting.
+        /// The name of the setting.
         key: &'static str,
         address: String,
-        /// What is wrong with it.
+        /// The parse error.
         reason: String,
     },
-    /// The swarm cannot be made.
+    /// Building the swarm failed.
     #[error("cannot start the peer-to-peer host: {0}")]
     Host(String),
 }
 
 impl Config {
-    /// Understands the settings; `None` where no listen address is set, which turns the
-    /// network off.
+    /// Parses the settings. Returns `None` if the listen address is empty, which disables the network.
     ///
     /// # Errors
     ///
-    /// `Address` naming the setting.
+    /// Returns an error if an address is invalid. The error names the setting.
     pub fn of(settings: &P2p) -> Result<Option<Self>, Error> {
         if settings.listen_address.is_empty() {
             return Ok(None);
@@ -110,7 +110,7 @@ impl Config {
         let peers = named("p2p.peers", &settings.peers)?;
         let blocked = named("p2p.blocked_peers", &settings.blocked_peers)?;
         let allowed = named("p2p.allowed_peers", &settings.allowed_peers)?;
-        // As in ev-node: the second list takes names off the first, and the switch turns both off.
+        // As in ev-node, `allowed_peers` overrides `blocked_peers`, and disabling the gater ignores both.
         let mut blocked: BTreeSet<Peer> = match settings.disable_connection_gater {
             true => BTreeSet::new(),
             false => blocked.into_iter().map(|(peer, _)| peer).collect(),
@@ -121,7 +121,7 @@ impl Config {
         Ok(Some(Self { listen, peers, blocked, discovers: true, headers_only: false }))
     }
 
-    /// How the actor is to behave on a chain with this signer.
+    /// Returns the p2p actor's configuration for a chain whose blocks are signed by `signer`.
     #[must_use]
     pub fn for_actor(&self, key: &FileKey, signer: Signer) -> p2p::Config {
         let mut config = p2p::Config::new(peer_id(key), signer);
@@ -132,7 +132,7 @@ impl Config {
     }
 }
 
-/// The peer that an address names.
+/// Parses a multiaddress that ends with a peer id, and returns the id and the normalised address.
 fn with_id(key: &'static str, address: &str) -> Result<(Peer, String), Error> {
     let wrong = |reason: String| Error::Address { key, address: address.to_owned(), reason };
     let parsed: Multiaddr = address.trim().parse().map_err(|error| wrong(format!("{error}")))?;
@@ -142,12 +142,12 @@ fn with_id(key: &'static str, address: &str) -> Result<(Peer, String), Error> {
     }
 }
 
-/// A peer's id as the actors know it.
+/// Converts a libp2p peer id to the type that the actors use.
 pub fn peer_of(peer: &PeerId) -> Peer {
     Peer::from(&*peer.to_base58())
 }
 
-/// The peer id of a node with this key.
+/// Returns the peer id derived from `key`.
 #[must_use]
 pub fn peer_id(key: &FileKey) -> Peer {
     peer_of(&keypair(key).public().to_peer_id())
@@ -159,11 +159,11 @@ fn keypair(key: &FileKey) -> Keypair {
     Keypair::ed25519_from_bytes(seed).expect("32 bytes are a key")
 }
 
-/// Listens, and starts the swarm's task on the current runtime. It ends with the actor.
+/// Starts listening and spawns the swarm task on the current runtime. The task exits when the actor stops.
 ///
 /// # Errors
 ///
-/// When the address is taken or is not one that can be listened on.
+/// Returns an error if the swarm cannot be built, or if the listen address is in use or unsupported.
 pub async fn open(config: &Config, key: &FileKey, chain_id: &str, metrics: Metrics) -> Result<Parts, Error> {
     let services = services(config.headers_only);
     let mut swarm = swarm(chain_id, &keypair(key), config.discovers, services).map_err(Error::Host)?;
@@ -173,19 +173,21 @@ pub async fn open(config: &Config, key: &FileKey, chain_id: &str, metrics: Metri
     let (command, commands) = mpsc::channel(COMMANDS);
     let (event, events) = mpsc::channel(EVENTS);
     let host = Host::new(swarm, chain_id.to_owned(), services, commands, event, metrics);
-    #[allow(clippy::disallowed_methods)] // The adapter is outside of the simulation.
+    #[allow(clippy::disallowed_methods)] // The adapter is not part of the simulation.
     tokio::spawn(host.run());
     Ok(Parts { network: Box::new(Handle(command)), events })
 }
 
-/// What libp2p says itself is often empty.
+/// Returns the message of the root cause, because libp2p's outer errors often have an empty message.
 fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.last().map_or_else(String::new, ToString::to_string)
 }
 
-/// The swarm shares its port with whoever allows it, for the sake of dialling from it: two nodes
-/// would each get half of the connections. So first it is asked for alone.
+/// Checks that the port is free by briefly binding it exclusively.
+///
+/// libp2p enables port reuse so that it can dial from its listen port. Without this check, two nodes could
+/// bind the same port and each receive half of the connections.
 async fn check_free(address: &Multiaddr) -> std::io::Result<()> {
     let mut parts = address.iter();
     let ip: std::net::IpAddr = match parts.next() {
@@ -212,7 +214,7 @@ fn swarm(
             .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
             .map_err(|error| error.to_string())
     };
-    let tune = |config: libp2p::swarm::Config| config.with_idle_connection_timeout(IDLE);
+    let tune = |config: libp2p::swarm::Config| config.with_idle_connection_timeout(IDLE_TIMEOUT);
     match transport()?.with_dns() {
         Ok(builder) => Ok(builder
             .with_behaviour(|_| behaviour)

@@ -1,18 +1,20 @@
-//! When a member that could not be reached is tried again.
+//! Backoff between attempts to connect to an unreachable member.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The pause after the first failure.
-const FIRST: Duration = Duration::from_millis(20);
-/// The longest pause.
-const LONGEST: Duration = Duration::from_secs(1);
-/// An urgent call does not wait longer than this.
-const URGENT: Duration = Duration::from_millis(50);
+/// The delay after the first failure.
+const INITIAL_DELAY: Duration = Duration::from_millis(20);
+/// The maximum delay.
+const MAX_DELAY: Duration = Duration::from_secs(1);
+/// The maximum delay for urgent calls.
+const MAX_URGENT_DELAY: Duration = Duration::from_millis(50);
 
-/// Pauses that double from 20 ms to one second, each shortened by chance by up to a half, so
-/// that nodes which lost the same peer do not come back to it in step (hazard S20).
+/// Exponential backoff from 20 ms to 1 s.
+///
+/// Jitter shortens each delay by up to half, so that nodes do not all reconnect to a peer at the same time
+/// (hazard S20).
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,
@@ -20,22 +22,22 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Whether to try now.
+    /// Returns whether the delay has elapsed.
     pub(super) fn may_dial(&self, now: Instant, urgent: bool) -> bool {
         self.failed.is_none_or(|(at, pause)| {
             let since = now.saturating_duration_since(at);
-            since >= pause || (urgent && since >= URGENT)
+            since >= pause || (urgent && since >= MAX_URGENT_DELAY)
         })
     }
 
-    /// It failed. `chance` is from zero to one.
-    pub(super) fn failed(&mut self, now: Instant, chance: f64) {
-        let full = FIRST.saturating_mul(1 << self.failures.min(10)).min(LONGEST);
+    /// Records a failed attempt. `jitter` is a random number between 0 and 1.
+    pub(super) fn failed(&mut self, now: Instant, jitter: f64) {
+        let full = INITIAL_DELAY.saturating_mul(1 << self.failures.min(10)).min(MAX_DELAY);
         self.failures = self.failures.saturating_add(1);
-        self.failed = Some((now, full.mul_f64(1.0 - chance / 2.0)));
+        self.failed = Some((now, full.mul_f64(1.0 - jitter / 2.0)));
     }
 
-    /// It worked.
+    /// Resets the backoff after a successful attempt.
     pub(super) fn succeeded(&mut self) {
         *self = Self::default();
     }

@@ -1,4 +1,4 @@
-//! Reading certificates, and what makes one acceptable.
+//! Loads and validates the certificate files, and builds the rustls configurations.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -23,17 +23,17 @@ use zeroize::Zeroizing;
 
 use crate::cluster::tls::{Files, TlsError, server_name};
 
-/// The longest file that is read.
-const LONGEST: u64 = 1 << 20;
-/// What both sides must say they speak: another TLS server does not pass for a member.
+/// Maximum size of a PEM file, in bytes.
+const MAX_FILE_BYTES: u64 = 1 << 20;
+/// The ALPN protocol id, which distinguishes a member from an unrelated TLS server.
 const ALPN: &[u8] = b"baton-cluster";
 
-/// What a certificate says.
+/// The fields of a certificate that Baton uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Said {
-    /// Its DNS names.
+    /// The DNS names among the subject alternative names.
     pub names: Vec<String>,
-    /// When it ends, seconds since the Unix epoch.
+    /// The expiry time, in seconds since the Unix epoch.
     pub ends: i64,
 }
 
@@ -49,31 +49,33 @@ pub fn read_certificate(certificate: &[u8]) -> Result<Said, String> {
     Ok(Said { names: names.collect(), ends: parsed.validity().not_after.timestamp() })
 }
 
-/// The time of the node's clock, for the validity of certificates.
+/// Provides the node's clock to rustls for certificate validation.
 #[derive(Debug)]
-struct Now(World);
+struct TlsClock(World);
 
-impl Now {
+impl TlsClock {
     fn time(&self) -> UnixTime {
         UnixTime::since_unix_epoch(Duration::from_nanos(self.0.now().0))
     }
 }
 
-impl TimeProvider for Now {
+impl TimeProvider for TlsClock {
     fn current_time(&self) -> Option<UnixTime> {
         Some(self.time())
     }
 }
 
-/// Accepts whom the authority signed, whatever the name: the hello's is compared afterwards, and a
-/// node that joins by address cannot know it before.
+/// A verifier that accepts any server certificate signed by the CA, without checking its name.
+///
+/// A node that joins by address does not know the peer's name in advance. The handshake later compares the
+/// certificate with the name in the peer's hello.
 #[derive(Debug)]
-struct Signed {
+struct CaVerifier {
     roots: Arc<RootCertStore>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Signed {
+impl ServerCertVerifier for CaVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -116,16 +118,16 @@ impl ServerCertVerifier for Signed {
     }
 }
 
-/// The files as they were read last.
+/// The TLS configurations built from the certificate files.
 pub(super) struct Loaded {
     pub(super) stamps: Stamps,
     pub(super) client: Arc<ClientConfig>,
     pub(super) server: Arc<ServerConfig>,
-    /// When this node's certificate ends, seconds since the Unix epoch.
+    /// The expiry time of this node's certificate, in seconds since the Unix epoch.
     pub(super) ends: i64,
 }
 
-/// What changes when somebody replaces a file.
+/// Inode, size and modification time of the three files, used to detect changes.
 pub(super) type Stamps = [Option<(u64, u64, i64, i64)>; 3];
 
 pub(super) fn stamps(files: &Files) -> Stamps {
@@ -136,21 +138,21 @@ pub(super) fn stamps(files: &Files) -> Stamps {
     [stamp(&files.ca), stamp(&files.cert), stamp(&files.key)]
 }
 
-/// Reads and checks the files as other members will.
+/// Loads the files and validates this node's certificate in the same way as other members will.
 pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, TlsError> {
     let stamps = stamps(files);
-    let now = Arc::new(Now(world.clone()));
+    let now = Arc::new(TlsClock(world.clone()));
     let provider = Arc::new(ring::default_provider());
     let roots = Arc::new(read_roots(&files.ca)?);
     let chain = read_chain(&files.cert)?;
     let key = read_key(&files.key)?;
-    let said = read_certificate(&chain[0]).map_err(|reason| TlsError::Content {
+    let certificate_info = read_certificate(&chain[0]).map_err(|reason| TlsError::Content {
         path: files.cert.clone(),
         what: "certificate",
         reason,
     })?;
-    if !said.names.iter().any(|name| name.eq_ignore_ascii_case(node)) {
-        let names = if said.names.is_empty() { "no DNS name".to_owned() } else { said.names.join(", ") };
+    if !certificate_info.names.iter().any(|name| name.eq_ignore_ascii_case(node)) {
+        let names = if certificate_info.names.is_empty() { "no DNS name".to_owned() } else { certificate_info.names.join(", ") };
         return Err(TlsError::Name { cert: files.cert.clone(), names, node: node.to_owned() });
     }
     let untrusted =
@@ -161,11 +163,11 @@ pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, T
         ) => TlsError::NotYet { cert: files.cert.clone(), ca: files.ca.clone(), reason: error.to_string() },
         _ => untrusted(error.to_string()),
     };
-    let signed = Signed { roots: roots.clone(), algorithms: provider.signature_verification_algorithms };
+    let signed = CaVerifier { roots: roots.clone(), algorithms: provider.signature_verification_algorithms };
     let members = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .build()
         .map_err(|error| untrusted(error.to_string()))?;
-    // As the others will: they see this certificate from both sides.
+    // Other members verify this certificate both as a server and as a client certificate.
     let (end_entity, intermediates) = chain.split_first().expect("a chain that was read is not empty");
     let name = server_name(node);
     signed.verify_server_cert(end_entity, intermediates, &name, &[], now.time()).map_err(refused)?;
@@ -173,14 +175,15 @@ pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, T
     let (client, server) = configure(provider, now, signed, members, chain, key).map_err(|error| {
         TlsError::Mismatch { cert: files.cert.clone(), key: files.key.clone(), reason: error.to_string() }
     })?;
-    Ok(Loaded { stamps, client: Arc::new(client), server: Arc::new(server), ends: said.ends })
+    Ok(Loaded { stamps, client: Arc::new(client), server: Arc::new(server), ends: certificate_info.ends })
 }
 
-/// No session is resumed: a resumed one would not look at certificates again.
+/// Builds the client and server configurations. Session resumption is disabled because it would skip
+/// certificate validation.
 fn configure(
     provider: Arc<CryptoProvider>,
-    now: Arc<Now>,
-    signed: Signed,
+    now: Arc<TlsClock>,
+    signed: CaVerifier,
     members: Arc<dyn ClientCertVerifier>,
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -214,7 +217,7 @@ fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// Lines without what stands around them where a file was copied out of another one, a YAML file for example.
+/// Trims whitespace around each line, such as the indentation of a PEM block copied from a YAML file.
 fn tidy(pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
     let pem = utf8(pem);
     let mut tidy = Zeroizing::new(Vec::with_capacity(pem.len() + 1));
@@ -227,7 +230,7 @@ fn tidy(pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
 
 fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let content = |reason: String| TlsError::Content { path: path.to_owned(), what: "certificate", reason };
-    let pem = tidy(Zeroizing::new(read_public(path, LONGEST)?));
+    let pem = tidy(Zeroizing::new(read_public(path, MAX_FILE_BYTES)?));
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     let chain = chain.map_err(|error| content(error.to_string()))?;
     if chain.is_empty() {
@@ -237,7 +240,7 @@ fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 }
 
 fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let pem = tidy(read_private(path, LONGEST)?);
+    let pem = tidy(read_private(path, MAX_FILE_BYTES)?);
     PrivateKeyDer::from_pem_slice(&pem).map_err(|error| TlsError::Content {
         path: path.to_owned(),
         what: "private key",

@@ -1,70 +1,73 @@
-//! Which members this node reaches, for the log: a line for each member and change, whatever the number of its
-//! connections.
+//! Logs changes in the reachability of members. Each change is logged once per member, not once per
+//! connection.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use tracing::{debug, info};
 
-/// What the log has reported of a member.
+/// The reachability of one member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Contact {
-    /// Connections that are open from here.
+    /// Number of open outbound connections.
     open: usize,
-    /// `None`: nothing yet.
+    /// The last logged state, or `None` if nothing has been logged.
     reached: Option<bool>,
 }
 
-/// All members that were dialled, by name.
+/// The reachability of every dialled member, by name.
 #[derive(Debug, Default)]
 pub(super) struct Contacts(Mutex<BTreeMap<String, Contact>>);
 
 impl Contacts {
-    /// A connection is open.
+    /// Records that a connection was opened.
     pub(super) fn opened(&self, name: &str) {
-        let is_news = self.change(name, |contact| {
+        let changed = self.change(name, |contact| {
             contact.open += 1;
             contact.reached.replace(true) != Some(true)
         });
-        if is_news {
+        if changed {
             info!("connected to {name}");
         }
     }
 
-    /// A connection has ended. One that was not needed any more, or was closed here, is no news.
+    /// Records that a connection ended. An intentional close (`on_purpose`) does not make the member
+    /// unreachable.
     pub(super) fn ended(&self, name: &str, reason: &str, on_purpose: bool) {
-        let is_news = self.change(name, |contact| {
+        let changed = self.change(name, |contact| {
             contact.open = contact.open.saturating_sub(1);
             !on_purpose && contact.open == 0 && contact.reached.replace(false) == Some(true)
         });
-        match is_news {
+        match changed {
             true if was_closed(reason) => info!("{name} closed the connection"),
             true => info!("lost the connection to {name}: {reason}"),
             false => debug!(name, reason, "a connection ended"),
         }
     }
 
-    /// No connection could be made.
+    /// Records a failed connection attempt.
     pub(super) fn failed(&self, name: &str, reason: &str) {
-        let is_news =
+        let changed =
             self.change(name, |contact| contact.open == 0 && contact.reached.replace(false) != Some(false));
-        match is_news {
+        match changed {
             true => info!("cannot reach {name}: {reason}"),
             false => debug!(name, reason, "cannot connect"),
         }
     }
 
-    /// Nodes that are known by their address only have no name: they are no members yet.
+    /// Updates a member's entry and returns whether to log the change. Nodes without a name are ignored,
+    /// because they are not members yet.
     fn change(&self, name: &str, change: impl FnOnce(&mut Contact) -> bool) -> bool {
         let mut contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         !name.is_empty() && change(contacts.entry(name.to_owned()).or_default())
     }
 }
 
-/// The reason when the peer closed a connection.
+/// The reason reported when the peer closes a connection.
 pub(super) const CLOSED: &str = "closed by the peer";
 
-/// Whether the peer closed the connection, in the words of this node, the socket or the TLS library.
+/// Returns whether `reason` means that the peer closed the connection. The text may come from this crate, the
+/// operating system or rustls.
 fn was_closed(reason: &str) -> bool {
     [CLOSED, "close_notify", "reset by peer", "Broken pipe"].iter().any(|words| reason.contains(words))
 }

@@ -1,4 +1,5 @@
-//! One connection after its handshake: what both directions have in common.
+//! An established connection: the writer task and the liveness tracking that inbound and outbound connections
+//! share.
 
 use std::io;
 use std::pin::Pin;
@@ -19,43 +20,43 @@ use uuid::Uuid;
 use crate::cluster::frame::{Frame, Frames};
 use crate::cluster::gate::Admission;
 
-/// A connection, encrypted or not.
+/// A byte stream, with or without TLS.
 pub(super) trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 
-/// Bodies over this size do not fit into buffers of the system.
-const LARGE: usize = 64 << 10;
+/// Body size above which a frame is assumed not to fit into the socket buffer, in bytes.
+const LARGE_BODY_BYTES: usize = 64 << 10;
 
-/// The half that frames come from.
+/// The read half of a connection, decoded into frames.
 pub(super) type Reader = FramedRead<Counted<ReadHalf<Box<dyn Wire>>>, Frames>;
-/// The half that frames go to.
+/// The write half of a connection.
 pub(super) type Writer = Counted<WriteHalf<Box<dyn Wire>>>;
 
-/// A connection whose ends know each other.
-pub(super) struct Conversation {
+/// A connection that has completed its handshake.
+pub(super) struct Connection {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
     pub(super) peer: Caller,
     pub(super) class: Class,
     pub(super) admission: Admission,
-    pub(super) pulse: Arc<Pulse>,
+    pub(super) liveness: Arc<Liveness>,
     pub(super) address: String,
-    /// The cluster that this node's hello named.
-    pub(super) said: Option<Uuid>,
+    /// The cluster id that this node sent in its hello.
+    pub(super) announced_cluster: Option<Uuid>,
 }
 
-/// Counts bytes, and notes when some came.
+/// A stream wrapper that counts transferred bytes and reports activity to the `Liveness`.
 #[derive(Debug)]
 pub(super) struct Counted<T> {
     inner: T,
-    pulse: Arc<Pulse>,
+    liveness: Arc<Liveness>,
     pub(super) count: Option<Counter>,
 }
 
 impl<T> Counted<T> {
-    pub(super) const fn new(inner: T, pulse: Arc<Pulse>) -> Self {
-        Self { inner, pulse, count: None }
+    pub(super) const fn new(inner: T, liveness: Arc<Liveness>) -> Self {
+        Self { inner, liveness, count: None }
     }
 
     fn add(&self, bytes: usize) {
@@ -75,7 +76,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Counted<T> {
         let polled = Pin::new(&mut self.inner).poll_read(context, buffer);
         let read = buffer.filled().len() - before;
         if read > 0 {
-            self.pulse.heard();
+            self.liveness.record_received();
             self.add(read);
         }
         polled
@@ -90,7 +91,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Counted<T> {
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.inner).poll_write(context, buffer);
         if let Poll::Ready(Ok(written)) = polled {
-            self.pulse.sent();
+            self.liveness.sent();
             self.add(written);
         }
         polled
@@ -105,76 +106,79 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Counted<T> {
     }
 }
 
-/// Whether the other end shows signs of life.
+/// Tracks traffic on a connection to detect an unresponsive peer.
 #[derive(Debug)]
-pub(super) struct Pulse(Mutex<Beat>);
+pub(super) struct Liveness(Mutex<Activity>);
 
 #[derive(Clone, Copy, Debug)]
-struct Beat {
-    /// When something came last.
-    heard: Instant,
-    /// When something was asked since, first; while a large frame goes out, its last progress.
-    asked: Option<Instant>,
-    /// A large frame goes out.
+struct Activity {
+    /// The time of the last received byte.
+    last_received: Instant,
+    /// The time of the first call or ping since the last received byte. While a large frame is being sent,
+    /// the time of the last successful write.
+    awaiting_since: Option<Instant>,
+    /// Whether a large frame is being sent.
     large: bool,
 }
 
-impl Pulse {
+impl Liveness {
     pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Beat { heard: Instant::now(), asked: None, large: false })))
+        Arc::new(Self(Mutex::new(Activity { last_received: Instant::now(), awaiting_since: None, large: false })))
     }
 
-    fn beat(&self) -> MutexGuard<'_, Beat> {
+    fn activity(&self) -> MutexGuard<'_, Activity> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Bytes came.
-    fn heard(&self) {
-        let mut beat = self.beat();
-        beat.heard = Instant::now();
-        beat.asked = None;
+    /// Records that bytes were received.
+    fn record_received(&self) {
+        let mut activity = self.activity();
+        activity.last_received = Instant::now();
+        activity.awaiting_since = None;
     }
 
-    /// Bytes went out. Small frames go into a buffer of the system whether anybody reads or not;
-    /// a large one only progresses when they do.
+    /// Records that bytes were written.
+    ///
+    /// Only progress on a large frame proves that the peer is reading. A small frame fits into the socket
+    /// buffer even if the peer is dead.
     fn sent(&self) {
-        let mut beat = self.beat();
-        if beat.large {
-            beat.asked = Some(Instant::now());
+        let mut activity = self.activity();
+        if activity.large {
+            activity.awaiting_since = Some(Instant::now());
         }
     }
 
-    fn begins(&self, bytes: usize) {
-        self.beat().large = bytes > LARGE;
+    fn start_frame(&self, bytes: usize) {
+        self.activity().large = bytes > LARGE_BODY_BYTES;
     }
 
-    /// Something is to come.
-    pub(super) fn asked(&self) {
-        self.beat().asked.get_or_insert_with(Instant::now);
+    /// Starts the reply timer, unless it is already running.
+    pub(super) fn expect_reply(&self) {
+        self.activity().awaiting_since.get_or_insert_with(Instant::now);
     }
 
-    /// For how long something should have come and nothing did.
+    /// Returns how long a reply has been awaited without receiving any data, or zero if none is awaited.
     pub(super) fn silence(&self) -> Duration {
-        self.beat().asked.map_or(Duration::ZERO, |asked| asked.elapsed())
+        self.activity().awaiting_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// How long ago something came.
-    pub(super) fn quiet(&self) -> Duration {
-        self.beat().heard.elapsed()
+    /// Returns the time since the last received byte.
+    pub(super) fn idle_time(&self) -> Duration {
+        self.activity().last_received.elapsed()
     }
 }
 
-/// Something to send.
+/// An entry in the writer task's queue.
 pub(super) enum Item<Hold> {
-    /// A frame, and what is let go of when it is written.
+    /// A frame, with an optional guard that is dropped once the frame is written.
     Frame(Frame, Option<Hold>),
-    /// A call, if somebody still waits for its answer then.
+    /// A call. The writer skips it if it has expired or was cancelled.
     Call {
-        /// Its number.
+        /// The call id.
         id: u64,
-        /// When nobody waits any more.
+        /// The time at which the call expires.
         deadline: Instant,
-        /// What is asked.
+        /// The encoded request.
         body: Bytes,
     },
 }
@@ -185,23 +189,24 @@ impl<Hold> Item<Hold> {
     }
 }
 
-/// Why no more can be sent.
+/// The reason why the writer task failed.
 #[derive(Debug)]
-pub(super) struct Halted {
+pub(super) struct WriteFailure {
     pub(super) reason: String,
-    /// The other end closed or reset the connection.
-    pub(super) closed_there: bool,
+    /// Whether the peer closed or reset the connection.
+    pub(super) closed_by_peer: bool,
 }
 
-/// Sends what comes in until the channel closes, then ends the connection politely. A frame that
-/// is not sent within `stall` ends it too. Returns why it could not go on.
+/// Writes queued items until the channel closes, then shuts the stream down and returns `None`.
+///
+/// Returns the reason if a write fails or a frame takes longer than `stall`.
 pub(super) async fn write_all<Hold>(
     mut writer: Writer,
     mut items: mpsc::Receiver<Item<Hold>>,
-    pulse: Arc<Pulse>,
+    liveness: Arc<Liveness>,
     stall: Duration,
     is_wanted: impl Fn(u64) -> bool,
-) -> Option<Halted> {
+) -> Option<WriteFailure> {
     while let Some(item) = items.recv().await {
         let (frame, _hold) = match item {
             Item::Frame(frame, hold) => (frame, hold),
@@ -210,40 +215,40 @@ pub(super) async fn write_all<Hold>(
                 if left.is_zero() || !is_wanted(id) {
                     continue;
                 }
-                // Rounded up: a call with any time left is carried out.
+                // Round up, so that the peer still handles a call with less than 1 ms left.
                 let within = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).saturating_add(1);
                 (Frame::Call { id, within, body }, None)
             }
         };
         let body = if let Frame::Call { body, .. } = &frame { body.len() } else { 0 };
-        pulse.begins(body);
+        liveness.start_frame(body);
         if matches!(frame, Frame::Call { .. } | Frame::Ping) {
-            pulse.asked();
+            liveness.expect_reply();
         }
         let written = tokio::time::timeout(stall, frame.write(&mut writer)).await;
-        pulse.begins(0);
+        liveness.start_frame(0);
         match written {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 let reason = format!("the connection broke: {error}");
-                return Some(Halted { reason, closed_there: true });
+                return Some(WriteFailure { reason, closed_by_peer: true });
             }
             Err(_) => {
                 let reason = format!("a frame could not be sent within {stall:?}");
-                return Some(Halted { reason, closed_there: false });
+                return Some(WriteFailure { reason, closed_by_peer: false });
             }
         }
     }
-    // Whoever does not take the good-bye has gone.
+    // A failed shutdown means that the peer has already disconnected.
     let _ = tokio::time::timeout(Duration::from_secs(1), writer.shutdown()).await;
     None
 }
 
-/// A task that ends with its owner.
+/// A task handle that aborts the task when dropped.
 #[derive(Debug)]
-pub(super) struct Owned<T>(pub(super) tokio::task::JoinHandle<T>);
+pub(super) struct AbortOnDrop<T>(pub(super) tokio::task::JoinHandle<T>);
 
-impl<T> Drop for Owned<T> {
+impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }

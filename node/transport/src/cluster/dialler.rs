@@ -1,4 +1,8 @@
-//! The task behind a link: it dials when there is a call, and talks until the connection ends.
+//! The background task of a `Link`, which owns one outbound connection.
+//!
+//! The task receives calls from the link and sends each reply to its caller. While disconnected, it dials
+//! when a call arrives, or fails the call at once during backoff. While connected, it sends calls and pings.
+//! When the connection ends, all pending calls fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +14,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tracing::debug;
 
-use crate::cluster::Shared;
+use crate::cluster::TransportState;
 use crate::cluster::backoff::Backoff;
 use crate::cluster::contacts::CLOSED;
-use crate::cluster::conversation::{Conversation, Item, Owned, write_all};
+use crate::cluster::conversation::{Connection, Item, AbortOnDrop, write_all};
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
@@ -21,33 +25,33 @@ use crate::cluster::limits::ClassLimits;
 use crate::cluster::link::{Pending, Request, describe};
 use crate::cluster::metrics::{By, Metrics};
 use crate::cluster::net::Net;
-use crate::cluster::refusals::Who;
+use crate::cluster::refusals::PeerInfo;
 
-/// Frames besides calls that may wait to be sent.
-const SPARE: usize = 8;
+/// Extra capacity of the write queue for control frames.
+const CONTROL_FRAME_SLOTS: usize = 8;
 
-/// Why a connection ends that nothing is wrong with.
+/// Reasons for a normal close.
 const IDLE: &str = "idle for too long";
 const CLOSING: &str = "this node is closing its connections";
 
-/// The task of a link.
+/// The task that connects to one member for one class of calls.
 pub(super) struct Dialler<N: Net> {
-    pub(super) shared: Arc<Shared<N>>,
+    pub(super) shared: Arc<TransportState<N>>,
     pub(super) member: Member,
     pub(super) class: Class,
     pub(super) limits: ClassLimits,
     pub(super) pending: Pending,
 }
 
-/// The next call, once there is room to send it: until then calls wait where their callers can
-/// give them up.
+/// Reserves space in the write queue, then receives the next call. Until there is space, calls stay in
+/// `requests`, where callers can still cancel them.
 async fn next<'a>(
     out: &'a mpsc::Sender<Item<()>>,
     requests: &mut mpsc::Receiver<Request>,
 ) -> Option<(Request, mpsc::Permit<'a, Item<()>>)> {
     match out.reserve().await {
         Ok(room) => requests.recv().await.map(|request| (request, room)),
-        // The writer has ended, and says why itself.
+        // The writer task has exited. Another `select!` branch reports the reason.
         Err(_) => std::future::pending().await,
     }
 }
@@ -56,12 +60,13 @@ async fn next<'a>(
 struct Ended {
     reason: String,
     refusal: Option<Refusal>,
-    /// Something came after the handshake: it was a connection worth the name.
-    heard: bool,
+    /// Whether the peer sent any frame other than a refusal after the handshake.
+    received_frame: bool,
 }
 
 impl<N: Net> Dialler<N> {
-    /// Dials when there is a call and talks, until the transport closes or nobody calls any more.
+    /// Connects on demand and sends calls, until the transport closes or no call arrives for
+    /// `Limits::forget`.
     pub(super) async fn run(self, mut requests: mpsc::Receiver<Request>) {
         let mut backoff = Backoff::default();
         let mut down = CallError::Unreachable(format!("not connected to {} yet", describe(&self.member)));
@@ -85,10 +90,10 @@ impl<N: Net> Dialler<N> {
                 dialled = self.dial() => dialled,
             };
             match dialled {
-                Ok(conversation) => {
+                Ok(connection) => {
                     debug!(to = %describe(&self.member), class = self.class.name(), "connected");
                     self.shared.contacts.opened(&self.member.name);
-                    let ended = self.talk(conversation, first, &mut requests).await;
+                    let ended = self.run_connection(connection, first, &mut requests).await;
                     down = match &ended.refusal {
                         Some(refusal) => CallError::Refused(refusal.to_string()),
                         None => {
@@ -98,9 +103,9 @@ impl<N: Net> Dialler<N> {
                     let on_purpose = [IDLE, CLOSING].contains(&ended.reason.as_str());
                     self.shared.contacts.ended(&self.member.name, &ended.reason, on_purpose);
                     self.pending.fail(&down);
-                    match ended.heard && ended.refusal.is_none() {
+                    match ended.received_frame && ended.refusal.is_none() {
                         true => backoff.succeeded(),
-                        false => backoff.failed(Instant::now(), self.shared.chance()),
+                        false => backoff.failed(Instant::now(), self.shared.jitter()),
                     }
                 }
                 Err(error) => {
@@ -110,12 +115,12 @@ impl<N: Net> Dialler<N> {
                     };
                     let around = format!("{}: ", describe(&self.member));
                     let reason = reason.strip_prefix(&around).unwrap_or(&reason);
-                    // A single node has no address before it grows.
+                    // A node that started alone has no address until members are added.
                     if !self.member.address.is_empty() {
                         self.shared.contacts.failed(&self.member.name, reason);
                     }
                     self.shared.gate.metrics.failed_dial(self.class);
-                    backoff.failed(Instant::now(), self.shared.chance());
+                    backoff.failed(Instant::now(), self.shared.jitter());
                     down = error;
                     first.waiting.fail(&down);
                     while let Ok(request) = requests.try_recv() {
@@ -124,7 +129,7 @@ impl<N: Net> Dialler<N> {
                 }
             }
         }
-        // Whoever asks from now on makes another link.
+        // Closing the channel makes later calls create a new link.
         requests.close();
         let closed =
             CallError::Unreachable(format!("the connection to {} was closed", describe(&self.member)));
@@ -133,8 +138,8 @@ impl<N: Net> Dialler<N> {
         }
     }
 
-    async fn dial(&self) -> Result<Conversation, CallError> {
-        let Shared { net, gate, limits, .. } = &*self.shared;
+    async fn dial(&self) -> Result<Connection, CallError> {
+        let TransportState { net, gate, limits, .. } = &*self.shared;
         let member = &self.member;
         let to = describe(member);
         let unreachable = |reason: String| CallError::Unreachable(format!("{to}: {reason}"));
@@ -144,13 +149,13 @@ impl<N: Net> Dialler<N> {
             Ok(Err(error)) => return Err(unreachable(error.to_string())),
             Err(_) => return Err(unreachable(format!("no connection within {:?}", limits.connect))),
         };
-        let mut who = Who {
+        let mut peer_info = PeerInfo {
             address: address.to_string(),
             name: Some(member.name.clone()).filter(|name| !name.is_empty()),
             storage: None,
         };
-        let refused = |by, refusal: Refusal, who| {
-            gate.refusals.note(by, &refusal, who);
+        let refused = |by, refusal: Refusal, peer_info| {
+            gate.refusals.note(by, &refusal, peer_info);
             match by {
                 By::Us => CallError::Refused(format!("{to}: {refusal}")),
                 By::Them if matches!(refusal.cause, Cause::Clone | Cause::OlderBoot) => {
@@ -160,16 +165,16 @@ impl<N: Net> Dialler<N> {
             }
         };
         if gate.tls.is_none() && !net.is_private(address) {
-            return Err(refused(By::Us, plaintext_refusal(address), who));
+            return Err(refused(By::Us, plaintext_refusal(address), peer_info));
         }
-        let handshake = Handshake { gate, limits, who: &mut who }.dial(stream, member, self.class);
+        let handshake = Handshake { gate, limits, peer_info: &mut peer_info }.dial(stream, member, self.class);
         match timeout(limits.handshake, handshake).await {
             Ok(Ok(conversation)) => Ok(conversation),
-            Ok(Err(Failure::Refused(by, refusal, parting))) => {
-                if let Some(parting) = parting {
-                    self.shared.runtime.spawn(parting);
+            Ok(Err(Failure::Refused(by, refusal, graceful_close))) => {
+                if let Some(graceful_close) = graceful_close {
+                    self.shared.runtime.spawn(graceful_close);
                 }
-                Err(refused(by, refusal, who))
+                Err(refused(by, refusal, peer_info))
             }
             Ok(Err(Failure::Broken(reason))) => {
                 gate.metrics.refused(By::Them, Cause::Closed);
@@ -182,26 +187,26 @@ impl<N: Net> Dialler<N> {
         }
     }
 
-    /// Calls and answers until the connection ends.
-    async fn talk(
+    /// Sends calls and dispatches replies until the connection ends.
+    async fn run_connection(
         &self,
-        conversation: Conversation,
+        connection: Connection,
         first: Request,
         requests: &mut mpsc::Receiver<Request>,
     ) -> Ended {
-        let Conversation { mut reader, writer, mut peer, class, admission, pulse, said, .. } = conversation;
+        let Connection { mut reader, writer, mut peer, class, admission, liveness, announced_cluster, .. } = connection;
         let gate = &self.shared.gate;
         let _open = Metrics::gauge(&gate.metrics.connections, class, "out");
-        // Room for every call under way, and for what is said besides.
-        let (out, items) = mpsc::channel::<Item<()>>(self.limits.in_flight + SPARE);
+        // The queue holds all in-flight calls plus some control frames.
+        let (out, items) = mpsc::channel::<Item<()>>(self.limits.in_flight + CONTROL_FRAME_SLOTS);
         let pending = self.pending.clone();
         let is_wanted = move |id| pending.lock().contains_key(&id);
-        let writing = write_all(writer, items, pulse.clone(), self.shared.limits.stall, is_wanted);
-        let mut writing = Owned(tokio::spawn(writing));
-        let mut cluster = gate.cluster_since(said);
+        let writing = write_all(writer, items, liveness.clone(), self.shared.limits.stall, is_wanted);
+        let mut writing = AbortOnDrop(tokio::spawn(writing));
+        let mut cluster = gate.cluster_since(announced_cluster);
         let mut tick = tokio::time::interval((self.limits.silence / 4).max(Duration::from_millis(1)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut heard = false;
+        let mut received_frame = false;
         let mut called = Instant::now();
         if let Ok(room) = out.try_reserve() {
             self.begin(first, room);
@@ -219,24 +224,24 @@ impl<N: Net> Dialler<N> {
                         Some(Ok(frame)) => frame,
                         Some(Err(error)) => match Failure::from(error) {
                             Failure::Broken(reason) => {
-                                admission.closed_there();
+                                admission.closed_by_peer();
                                 break (reason, None);
                             }
                             Failure::Refused(by, refusal, _) => {
-                                gate.refusals.note(by, &refusal, self.who(&peer));
+                                gate.refusals.note(by, &refusal, self.peer_info(&peer));
                                 break (refusal.reason.clone(), Some(refusal));
                             }
                         },
                         None => {
-                            admission.closed_there();
+                            admission.closed_by_peer();
                             break (CLOSED.to_owned(), None);
                         }
                     };
-                    heard |= !matches!(frame, Frame::Refused(_));
-                    match self.hear(frame, &mut peer) {
+                    received_frame |= !matches!(frame, Frame::Refused(_));
+                    match self.handle_frame(frame, &mut peer) {
                         Ok(()) => {}
                         Err((by, refusal)) => {
-                            gate.refusals.note(by, &refusal, self.who(&peer));
+                            gate.refusals.note(by, &refusal, self.peer_info(&peer));
                             if by == By::Us {
                                 let _ = out.try_send(Item::bare(refusal.frame()));
                             }
@@ -244,13 +249,13 @@ impl<N: Net> Dialler<N> {
                         }
                     }
                     if !self.pending.is_empty() {
-                        pulse.asked();
+                        liveness.expect_reply();
                     }
                 }
                 ended = &mut writing.0 => {
                     let halted = ended.ok().flatten();
-                    if halted.as_ref().is_some_and(|halted| halted.closed_there) {
-                        admission.closed_there();
+                    if halted.as_ref().is_some_and(|halted| halted.closed_by_peer) {
+                        admission.closed_by_peer();
                     }
                     let reason = halted.map_or_else(|| "the connection was closed".to_owned(), |halted| halted.reason);
                     break (reason, None);
@@ -269,21 +274,21 @@ impl<N: Net> Dialler<N> {
                     }
                 }
                 _ = tick.tick() => {
-                    let silence = pulse.silence();
+                    let silence = liveness.silence();
                     if silence >= self.limits.silence {
                         break (format!("no data received for {silence:?}"), None);
                     }
                     if called.elapsed() >= self.shared.limits.forget {
                         break (IDLE.to_owned(), None);
                     }
-                    if silence >= self.limits.silence / 2 || pulse.quiet() >= self.shared.limits.idle {
+                    if silence >= self.limits.silence / 2 || liveness.idle_time() >= self.shared.limits.idle {
                         let _ = out.try_send(Item::bare(Frame::Ping));
                     }
                 }
             }
         };
         drop(out);
-        // What is still to be said (a refusal) is said by a task of its own.
+        // Flush a queued refusal in a separate task, so that the link is not blocked.
         if let Some(refusal) = &refusal {
             debug!(reason = %refusal.reason, "parting");
             self.shared.runtime.spawn(async move {
@@ -292,18 +297,18 @@ impl<N: Net> Dialler<N> {
                 drop(reader);
             });
         }
-        Ended { reason, refusal, heard }
+        Ended { reason, refusal, received_frame }
     }
 
-    fn who(&self, peer: &Caller) -> Who {
-        Who {
+    fn peer_info(&self, peer: &Caller) -> PeerInfo {
+        PeerInfo {
             address: self.member.address.clone(),
             name: Some(peer.name.clone()),
             storage: Some(peer.storage),
         }
     }
 
-    /// Puts a call on its way.
+    /// Registers a call as pending and queues it for writing, unless the caller has cancelled it.
     fn begin(&self, request: Request, room: mpsc::Permit<'_, Item<()>>) {
         let Request { id, body, deadline, waiting } = request;
         if waiting.answer.is_closed() {
@@ -313,7 +318,7 @@ impl<N: Net> Dialler<N> {
         room.send(Item::Call { id, deadline, body });
     }
 
-    fn hear(&self, frame: Frame, peer: &mut Caller) -> Result<(), (By, Refusal)> {
+    fn handle_frame(&self, frame: Frame, peer: &mut Caller) -> Result<(), (By, Refusal)> {
         match frame {
             Frame::Answer { id, body } => {
                 if let Some(waiting) = self.pending.take(id) {

@@ -1,12 +1,12 @@
-//! What goes over a connection: frames with a length, a kind and a body.
+//! The frame format of cluster connections.
 //!
 //! ```text
 //! length u32 BE (of what follows) | kind u8 | fixed fields, LE | body
 //! ```
 //!
-//! A length is checked against the limit of the connection before anything is reserved for it.
-//! The first frame of either side is a hello; what is in a refusal is text in every version of
-//! the protocol, so that an older and a newer node can tell each other why they part.
+//! The decoder checks the length against the connection's limit before it allocates memory. Each side starts
+//! with a hello frame. A refusal is plain text in every protocol version, so that nodes of different versions
+//! can still report why they disconnect.
 
 use std::io;
 
@@ -15,68 +15,68 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio_util::codec::Decoder;
 use uuid::Uuid;
 
-/// Bytes of a frame that are not its body, the length aside.
+/// Maximum size of a frame's kind and fixed fields, in bytes.
 pub(super) const OVERHEAD: usize = 1 + 8 + 4;
-/// The longest body of a hello, and so of everything that strangers can send.
+/// Maximum size of a frame's body during the handshake, in bytes.
 pub(super) const HELLO: usize = 4096;
-/// The longest text of a refusal or a denial; longer ones are cut.
-const REASON: usize = 1024;
-/// Bodies up to this size are sent together with their head.
-const TOGETHER: usize = 16 << 10;
+/// Maximum length of the reason in a `Refused` or `Denied` frame, in bytes. Longer text is truncated.
+const MAX_REASON_BYTES: usize = 1024;
+/// Maximum size of a body that is sent in the same write as its header, in bytes.
+const MAX_COALESCED_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
-    /// Who speaks: the protocol version and an encoded [`Hello`](super::hello::Hello).
+    /// The sender's identity: the protocol version and an encoded [`Hello`](super::hello::Hello).
     Hello {
         /// The protocol version.
         version: u16,
-        /// The rest, in the encoding of that version.
+        /// The hello, in the encoding of that version.
         body: Bytes,
     },
-    /// The sender ends the connection for this reason.
+    /// The sender is closing the connection for the given reason.
     Refused(String),
-    /// The dialler has checked the other's hello and begins.
+    /// The dialling node has accepted the peer's hello.
     Welcome,
     Call {
-        /// Its number on this connection.
+        /// The call id, unique on this connection.
         id: u64,
-        /// After so many milliseconds nobody waits for the answer any more.
+        /// The remaining timeout of the call, in milliseconds.
         within: u32,
-        /// What is asked.
+        /// The encoded request.
         body: Bytes,
     },
-    /// The answer to a call.
+    /// The reply to a call.
     Answer {
-        /// The number of the call.
+        /// The call id.
         id: u64,
-        /// The answer.
+        /// The encoded reply.
         body: Bytes,
     },
-    /// The call was read and will not be answered.
+    /// An error reply to a call.
     Denied {
-        /// The number of the call.
+        /// The call id.
         id: u64,
         reason: String,
     },
-    /// Is anybody there?
+    /// A liveness probe.
     Ping,
-    /// Yes.
+    /// The reply to a `Ping`.
     Pong,
-    /// The sender belongs to this cluster now.
+    /// The sender has joined the given cluster.
     Belongs(Uuid),
 }
 
-/// Why there is no frame.
+/// An error while reading a frame.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    /// Over the limit of the connection.
+    /// The frame exceeds the connection's size limit.
     #[error("a frame has {bytes} bytes, the limit is {limit}")]
     TooLarge {
-        /// What its head says.
+        /// The length in the frame's header.
         bytes: usize,
         limit: usize,
     },
-    /// Not a frame of this protocol.
+    /// The bytes are not a valid frame.
     #[error("not a frame of the cluster protocol")]
     Malformed,
     /// The connection failed.
@@ -95,11 +95,11 @@ impl Frame {
     const PONG: u8 = 8;
     const BELONGS: u8 = 9;
 
-    /// Reads what follows the length. `None`: it is no frame.
+    /// Decodes the bytes after the length prefix. Returns `None` if they are malformed.
     #[must_use]
     pub fn decode(mut bytes: Bytes) -> Option<Self> {
         let kind = bytes.try_get_u8().ok()?;
-        let text = |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(REASON)]).into_owned();
+        let text = |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REASON_BYTES)]).into_owned();
         Some(match kind {
             Self::HELLO => Self::Hello { version: bytes.try_get_u16_le().ok()?, body: bytes },
             Self::REFUSED => Self::Refused(text(&bytes)),
@@ -117,11 +117,11 @@ impl Frame {
         })
     }
 
-    /// The head, length included, and the body.
+    /// Returns the header, including the length prefix, and the body.
     fn encode(&self) -> (BytesMut, Bytes) {
         let mut head = BytesMut::with_capacity(4 + OVERHEAD);
         head.put_u32(0);
-        let text = |text: &str| Bytes::copy_from_slice(&text.as_bytes()[..text.len().min(REASON)]);
+        let text = |text: &str| Bytes::copy_from_slice(&text.as_bytes()[..text.len().min(MAX_REASON_BYTES)]);
         let body = match self {
             Self::Hello { version, body } => {
                 head.put_u8(Self::HELLO);
@@ -170,14 +170,14 @@ impl Frame {
         (head, body)
     }
 
-    /// Sends the frame.
+    /// Writes the frame and flushes the stream.
     ///
     /// # Errors
     ///
-    /// When the connection fails.
+    /// Returns an error if writing fails.
     pub async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let (mut head, body) = self.encode();
-        if body.len() <= TOGETHER {
+        if body.len() <= MAX_COALESCED_BYTES {
             head.extend_from_slice(&body);
             to.write_all(&head).await?;
         } else {
@@ -188,17 +188,17 @@ impl Frame {
     }
 }
 
-/// The least that is reserved for what is to come.
-const AT_A_TIME: usize = 64 << 10;
+/// Minimum step by which the read buffer grows for a large frame, in bytes.
+const RESERVE_STEP: usize = 64 << 10;
 
-/// Takes frames out of a stream of bytes.
+/// A decoder that splits a byte stream into frames.
 #[derive(Clone, Copy, Debug)]
 pub struct Frames {
     limit: usize,
 }
 
 impl Frames {
-    /// For a connection on which bodies have at most so many bytes.
+    /// Creates a decoder that accepts bodies of up to `body` bytes.
     #[must_use]
     pub const fn up_to(body: usize) -> Self {
         Self { limit: body.saturating_add(OVERHEAD) }
@@ -216,8 +216,8 @@ impl Decoder for Frames {
             return Err(FrameError::TooLarge { bytes: length, limit: self.limit });
         }
         if bytes.len() < 4 + length {
-            // What is announced need not come: room grows with what is here.
-            let more = (4 + length - bytes.len()).min(bytes.len().max(AT_A_TIME));
+            // The peer may never send the announced length, so grow the buffer only as data arrives.
+            let more = (4 + length - bytes.len()).min(bytes.len().max(RESERVE_STEP));
             bytes.reserve(more);
             return Ok(None);
         }
@@ -293,7 +293,7 @@ mod tests {
         let Ok(Some(Frame::Refused(text))) = Frames::up_to(HELLO).decode(&mut bytes_of(&long)) else {
             panic!("a refusal is a refusal");
         };
-        assert!(text.starts_with("üü") && text.len() <= REASON + 3);
+        assert!(text.starts_with("üü") && text.len() <= MAX_REASON_BYTES + 3);
     }
 
     #[test]
@@ -302,27 +302,27 @@ mod tests {
         let length = 64_u32 << 20;
         let mut bytes = BytesMut::from(&length.to_be_bytes()[..]);
         assert!(frames.decode(&mut bytes).unwrap().is_none());
-        assert!(bytes.capacity() <= 2 * AT_A_TIME, "{}", bytes.capacity());
+        assert!(bytes.capacity() <= 2 * RESERVE_STEP, "{}", bytes.capacity());
         bytes.resize(1 << 20, 0);
         assert!(frames.decode(&mut bytes).unwrap().is_none());
-        assert!(bytes.capacity() <= (2 << 20) + AT_A_TIME, "{}", bytes.capacity());
+        assert!(bytes.capacity() <= (2 << 20) + RESERVE_STEP, "{}", bytes.capacity());
     }
 
     #[test]
     fn the_frame_decoder_never_panics_or_exceeds_its_memory_limit() {
-        let mut chance = StdRng::seed_from_u64(3);
+        let mut rng = StdRng::seed_from_u64(3);
         for round in 0..20_000 {
             let mut bytes = match round % 3 {
-                0 => BytesMut::zeroed(chance.random_range(0..64)),
-                _ => bytes_of(&all()[chance.random_range(0..9)]),
+                0 => BytesMut::zeroed(rng.random_range(0..64)),
+                _ => bytes_of(&all()[rng.random_range(0..9)]),
             };
             match round % 3 {
-                0 => chance.fill_bytes(&mut bytes),
+                0 => rng.fill_bytes(&mut bytes),
                 1 => {
-                    let at = chance.random_range(0..bytes.len());
-                    bytes[at] = chance.random();
+                    let at = rng.random_range(0..bytes.len());
+                    bytes[at] = rng.random();
                 }
-                _ => bytes.truncate(chance.random_range(0..bytes.len())),
+                _ => bytes.truncate(rng.random_range(0..bytes.len())),
             }
             let _ = Frames::up_to(256).decode(&mut bytes);
             assert!(bytes.capacity() < 1024);

@@ -1,4 +1,8 @@
-//! Who may pass: what is known of this node, of its certificates and of the lives of others.
+//! Admission control for connections.
+//!
+//! The gate holds this node's identity, its TLS state and the latest boot of each peer's storage (see
+//! `lives`). It admits only one process per storage, and closes the connections of an older process when a
+//! newer one is admitted.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -13,37 +17,40 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 use uuid::Uuid;
 
-use crate::cluster::conversation::Pulse;
+use crate::cluster::conversation::Liveness;
 use crate::cluster::hello::{Cause, Hello, Refusal, class_number};
 use crate::cluster::lives::{self, Life, Lives, Seen};
 use crate::cluster::metrics::Metrics;
 use crate::cluster::refusals::Refusals;
 use crate::cluster::tls::Tls;
 
-/// A handshake waits no longer than this for the lives to be saved: a hanging disk keeps nobody out.
-const SAVED_WITHIN: Duration = Duration::from_millis(500);
-/// A life that was heard within this is alive: what claims to be a newer one is a copy. The
-/// connections of a process that has ended are closed; those of a machine that has ended are silent.
-const ALIVE: Duration = Duration::from_secs(1);
+/// Maximum time a handshake waits for the boot records to be saved. A hanging disk must not lock members out.
+const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
+/// A process counts as running if data arrived from it within this time. A newer boot of its storage must
+/// then come from a copied disk.
+///
+/// A real restart passes this check: a process that exits closes its connections, and a failed machine stops
+/// sending.
+const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
-/// Who may pass.
+/// Decides which peers may connect.
 pub(super) struct Gate {
     own: Hello,
     /// The cluster this node belongs to.
     pub(super) cluster: watch::Sender<Option<Uuid>>,
-    /// `None`: plaintext between private addresses.
+    /// The TLS state, or `None` for plaintext on loopback addresses.
     pub(super) tls: Option<Tls>,
     pub(super) refusals: Refusals,
     pub(super) metrics: Metrics,
-    /// Ends every connection.
+    /// Cancelled to close all connections.
     pub(super) closing: CancellationToken,
     lives: Arc<dyn Lives>,
-    book: Mutex<Book>,
-    /// What the membership calls a storage.
+    peer_table: Mutex<PeerTable>,
+    /// The lookup from storage UUID to member name.
     names: Mutex<Option<Names>>,
-    /// Hears of storages whose connections were all closed by their end.
+    /// The callback that runs when a peer closes its last connection with this node.
     gone: Mutex<Option<Gone>>,
-    /// Held while lives are saved: an older state never overtakes a newer one.
+    /// Serialises saves, so that older boot records cannot overwrite newer ones.
     saving: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -53,9 +60,9 @@ impl fmt::Debug for Gate {
     }
 }
 
-/// The lives that were seen, and the connections of each storage.
+/// The latest boot and the open connections of each storage.
 #[derive(Debug, Default)]
-struct Book {
+struct PeerTable {
     seen: Seen,
     open: BTreeMap<Uuid, Vec<Open>>,
     next: u64,
@@ -65,17 +72,17 @@ struct Book {
 struct Open {
     number: u64,
     run: Uuid,
-    pulse: Arc<Pulse>,
+    liveness: Arc<Liveness>,
     ended: CancellationToken,
 }
 
-impl Book {
-    /// Whether this life may go on, given what was seen and who is connected. `true`: it is new.
+impl PeerTable {
+    /// Checks a peer's boot against the records and the open connections. Returns `true` if the boot is new.
     fn judge(&self, peer: &Hello) -> Result<bool, Refusal> {
         let is_new = lives::judge(&self.seen, peer)?;
         let Hello { name, storage, boot, run, .. } = peer;
         let others = self.open.get(storage).into_iter().flatten().filter(|open| open.run != *run);
-        if others.into_iter().any(|open| open.pulse.quiet() < ALIVE) {
+        if others.into_iter().any(|open| open.liveness.idle_time() < LIVENESS_WINDOW) {
             let reason = format!(
                 "{name} runs storage {storage} (start {boot}) while an earlier process on this storage is still connected: \
                  the disk was copied, or the machine was restored to an earlier state; stop this node and wipe its disk"
@@ -86,41 +93,41 @@ impl Book {
     }
 }
 
-/// The right to hold a connection; it ends when a newer life of the same storage comes.
+/// Permission to keep a connection open. It is revoked when a newer boot of the same storage is admitted.
 #[derive(Debug)]
 pub(super) struct Admission {
     gate: Arc<Gate>,
     storage: Uuid,
     number: u64,
-    /// Cancelled when the connection must end.
+    /// Cancelled when the connection must close.
     pub(super) ended: CancellationToken,
-    /// The other end closed or reset the connection.
-    closed_there: Cell<bool>,
+    /// Whether the peer closed or reset the connection.
+    closed_by_peer: Cell<bool>,
 }
 
 impl Admission {
-    /// Why it was ended, when the other end is to blame.
+    /// Returns the refusal for a revoked admission, or `None` if this node is shutting down.
     pub(super) fn refusal(&self) -> Option<Refusal> {
         let reason = "a newer start of the same storage is known: the disk was copied or restored, or the process was replaced";
         (!self.gate.closing.is_cancelled()).then(|| Refusal::new(Cause::OlderBoot, reason))
     }
 
-    /// The other end closed or reset the connection.
-    pub(super) fn closed_there(&self) {
-        self.closed_there.set(true);
+    /// Records that the peer closed or reset the connection.
+    pub(super) fn closed_by_peer(&self) {
+        self.closed_by_peer.set(true);
     }
 }
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        let mut book = self.gate.book();
-        if let Some(open) = book.open.get_mut(&self.storage) {
+        let mut peer_table = self.gate.peer_table();
+        if let Some(open) = peer_table.open.get_mut(&self.storage) {
             open.retain(|open| open.number != self.number);
             if open.is_empty() {
-                book.open.remove(&self.storage);
-                drop(book);
-                if self.closed_there.get() {
-                    self.gate.tell_gone(self.storage);
+                peer_table.open.remove(&self.storage);
+                drop(peer_table);
+                if self.closed_by_peer.get() {
+                    self.gate.notify_gone(self.storage);
                 }
             }
         }
@@ -128,7 +135,7 @@ impl Drop for Admission {
 }
 
 impl Gate {
-    /// A gate for the node that says this hello.
+    /// Creates a gate for the node described by `own`, and loads the boot records.
     pub(super) fn new(
         own: Hello,
         tls: Option<Tls>,
@@ -136,7 +143,7 @@ impl Gate {
         refusals: Refusals,
         metrics: Metrics,
     ) -> io::Result<Self> {
-        let book = Mutex::new(Book { seen: lives.load()?, ..Book::default() });
+        let peer_table = Mutex::new(PeerTable { seen: lives.load()?, ..PeerTable::default() });
         let cluster = watch::Sender::new(own.cluster);
         let closing = CancellationToken::new();
         Ok(Self {
@@ -147,71 +154,74 @@ impl Gate {
             metrics,
             closing,
             lives,
-            book,
+            peer_table,
             names: Mutex::default(),
             gone: Mutex::default(),
             saving: Arc::default(),
         })
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    fn peer_table(&self) -> MutexGuard<'_, PeerTable> {
+        self.peer_table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What this node says now.
+    /// Returns this node's hello for `class`, with the current cluster id.
     pub(super) fn hello(&self, class: Class) -> Hello {
         Hello { cluster: *self.cluster.borrow(), class: class_number(class), ..self.own.clone() }
     }
 
-    /// Tells when the cluster is another than the hello said, also when it is already.
-    pub(super) fn cluster_since(&self, said: Option<Uuid>) -> watch::Receiver<Option<Uuid>> {
+    /// Subscribes to changes of the cluster id. The receiver fires at once if the id already differs from the
+    /// one announced in the hello.
+    pub(super) fn cluster_since(&self, announced_cluster: Option<Uuid>) -> watch::Receiver<Option<Uuid>> {
         let mut cluster = self.cluster.subscribe();
-        if *cluster.borrow() != said {
+        if *cluster.borrow() != announced_cluster {
             cluster.mark_changed();
         }
         cluster
     }
 
-    /// From now on names are compared with those of the membership.
+    /// Sets the lookup that is used to check peers' names against the membership.
     pub(super) fn know(&self, names: Option<Names>) {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Notifies this from now on when the process of a node ended.
+    /// Sets the callback that runs when a peer closes its last connection, which suggests that its process
+    /// exited.
     pub(super) fn watch(&self, gone: Option<Gone>) {
         *self.gone.lock().unwrap_or_else(PoisonError::into_inner) = gone;
     }
 
-    fn tell_gone(&self, storage: Uuid) {
+    fn notify_gone(&self, storage: Uuid) {
         let gone = self.gone.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(gone) = gone.filter(|_| !self.closing.is_cancelled()) {
             gone(storage);
         }
     }
 
-    /// Whether this life could be admitted.
+    /// Checks whether the peer could be admitted, without recording its boot.
     pub(super) fn judge(&self, peer: &Hello) -> Result<(), Refusal> {
         self.compare_name(peer)?;
         self.make_room(peer.storage);
-        self.book().judge(peer).map(drop)
+        self.peer_table().judge(peer).map(drop)
     }
 
-    /// Forgets storages that are neither members nor connected, when there are too many. Nobody
-    /// is forgotten while it is not known who is a member.
+    /// Makes room for a new storage if the boot records are full. Removes the records of storages that are
+    /// neither members nor connected. Does nothing while the membership is unknown.
     fn make_room(&self, storage: Uuid) {
         let Some(names) = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
         if names(self.own.storage).is_none() {
             return;
         }
-        let mut book = self.book();
-        if book.seen.contains_key(&storage) || book.seen.len() < lives::MOST {
+        let mut peer_table = self.peer_table();
+        if peer_table.seen.contains_key(&storage) || peer_table.seen.len() < lives::MAX_STORAGES {
             return;
         }
-        let Book { seen, open, .. } = &mut *book;
+        let PeerTable { seen, open, .. } = &mut *peer_table;
         seen.retain(|storage, _| open.contains_key(storage) || names(*storage).is_some());
     }
 
-    /// A copy of a member's disk under a name of its own is no newer life of that member.
+    /// Refuses a peer that uses a member's storage under another name. Such a copied disk must not be
+    /// recorded as a restart of the member.
     fn compare_name(&self, peer: &Hello) -> Result<(), Refusal> {
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match names.and_then(|names| names(peer.storage)) {
@@ -227,53 +237,53 @@ impl Gate {
         }
     }
 
-    /// Admits a life, ends the connections of older ones and remembers it.
+    /// Admits a peer, records its boot and closes the connections of older processes on the same storage.
     pub(super) async fn admit(
         self: &Arc<Self>,
         peer: &Hello,
-        pulse: &Arc<Pulse>,
+        liveness: &Arc<Liveness>,
     ) -> Result<Admission, Refusal> {
         self.compare_name(peer)?;
         self.make_room(peer.storage);
-        let (admission, is_new) = self.enter(peer, pulse.clone())?;
+        let (admission, is_new) = self.enter(peer, liveness.clone())?;
         if is_new {
             self.save().await;
         }
         Ok(admission)
     }
 
-    fn enter(self: &Arc<Self>, peer: &Hello, pulse: Arc<Pulse>) -> Result<(Admission, bool), Refusal> {
-        let mut book = self.book();
-        let is_new = book.judge(peer)?;
+    fn enter(self: &Arc<Self>, peer: &Hello, liveness: Arc<Liveness>) -> Result<(Admission, bool), Refusal> {
+        let mut peer_table = self.peer_table();
+        let is_new = peer_table.judge(peer)?;
         if is_new {
-            book.seen.insert(peer.storage, Life { boot: peer.boot, run: peer.run });
+            peer_table.seen.insert(peer.storage, Life { boot: peer.boot, run: peer.run });
         }
-        let (number, ended) = (book.next, self.closing.child_token());
-        book.next += 1;
-        let open = book.open.entry(peer.storage).or_default();
+        let (number, ended) = (peer_table.next, self.closing.child_token());
+        peer_table.next += 1;
+        let open = peer_table.open.entry(peer.storage).or_default();
         for older in open.iter().filter(|open| open.run != peer.run) {
             debug!(name = %peer.name, storage = %peer.storage, boot = peer.boot,
                 "a member restarted: closing a connection of its previous process");
             older.ended.cancel();
         }
-        open.push(Open { number, run: peer.run, pulse, ended: ended.clone() });
+        open.push(Open { number, run: peer.run, liveness, ended: ended.clone() });
         let gate = Arc::clone(self);
-        Ok((Admission { gate, storage: peer.storage, number, ended, closed_there: Cell::new(false) }, is_new))
+        Ok((Admission { gate, storage: peer.storage, number, ended, closed_by_peer: Cell::new(false) }, is_new))
     }
 
-    /// Saves what was seen. What cannot be saved is known until the process ends.
+    /// Saves the boot records. If saving fails, they remain in memory until the process exits.
     async fn save(self: &Arc<Self>) {
         let gate = Arc::clone(self);
         let saved = tokio::spawn(async move {
             let _turn = gate.saving.lock().await;
-            let seen = gate.book().seen.clone();
+            let seen = gate.peer_table().seen.clone();
             gate.lives.save(seen).await
         });
-        let failed = match tokio::time::timeout(SAVED_WITHIN, saved).await {
+        let failed = match tokio::time::timeout(SAVE_TIMEOUT, saved).await {
             Ok(Ok(Ok(()))) => return,
             Ok(Ok(Err(error))) => error.to_string(),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("not saved within {SAVED_WITHIN:?}"),
+            Err(_) => format!("not saved within {SAVE_TIMEOUT:?}"),
         };
         self.metrics.unsaved_lives.inc();
         warn!(

@@ -1,4 +1,4 @@
-//! From a bare connection to one whose ends know each other.
+//! The handshake, which sets up TLS and verifies the identities of both nodes.
 //!
 //! ```text
 //! dialler   hello ─────▶
@@ -21,31 +21,32 @@ use tokio_util::codec::FramedRead;
 use uuid::Uuid;
 
 use crate::cluster::certificates::read_certificate;
-use crate::cluster::conversation::{Conversation, Counted, Pulse, Reader, Wire, Writer};
+use crate::cluster::conversation::{Connection, Counted, Liveness, Reader, Wire, Writer};
 use crate::cluster::frame::{Frame, FrameError, Frames, HELLO};
 use crate::cluster::gate::{Admission, Gate};
 use crate::cluster::hello::{Cause, Expected, Hello, Refusal};
 use crate::cluster::limits::Limits;
 use crate::cluster::metrics::By;
-use crate::cluster::refusals::Who;
+use crate::cluster::refusals::PeerInfo;
 use crate::cluster::tls;
 
-/// After a refusal, for it to arrive: closing at once could overtake it.
+/// How long a connection stays open after a refusal. Closing at once could discard the refusal before the
+/// peer reads it.
 const LINGER: Duration = Duration::from_secs(1);
-/// Bytes that are read after TLS failed, and thrown away.
-const MOST_AFTER_ALERT: u64 = 64 << 10;
+/// Maximum number of bytes to read and discard after a TLS failure.
+const MAX_DRAIN_BYTES: u64 = 64 << 10;
 
-/// A handshake that failed.
+/// The reason why a handshake failed.
 pub(super) enum Failure {
-    /// One side refused.
-    Refused(By, Refusal, Option<Parting>),
-    /// The connection broke.
+    /// One of the two nodes refused the other.
+    Refused(By, Refusal, Option<GracefulClose>),
+    /// The connection was closed, or an I/O error occurred.
     Broken(String),
 }
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        match tls::trouble(&error) {
+        match tls::as_refusal(&error) {
             Some((by, refusal)) => Self::Refused(by, refusal, None),
             None => Self::Broken(error.to_string()),
         }
@@ -67,8 +68,9 @@ impl From<FrameError> for Failure {
     }
 }
 
-/// What no member would say in a handshake: anybody scans ports.
-fn of_a_stranger(error: FrameError) -> Failure {
+/// Converts a frame error during the handshake. An oversized frame counts as malformed here, because it
+/// probably comes from a port scanner.
+fn handshake_frame_error(error: FrameError) -> Failure {
     match error {
         FrameError::Io(error) => error.into(),
         FrameError::TooLarge { .. } | FrameError::Malformed => {
@@ -77,76 +79,76 @@ fn of_a_stranger(error: FrameError) -> Failure {
     }
 }
 
-/// What is left to do on a refused connection: the refusal must arrive, and closing a connection
-/// with unread bytes could overtake it.
-pub(super) type Parting = BoxFuture<'static, ()>;
+/// A future that closes a refused connection gracefully. Closing a socket with unread data resets the
+/// connection, which could discard the refusal.
+pub(super) type GracefulClose = BoxFuture<'static, ()>;
 
-/// Tells the other side and waits a little for it to close.
-async fn part(mut reader: Reader, mut writer: Writer, refusal: Refusal) {
-    let said = async {
+/// Sends the refusal and waits up to `LINGER` for the peer to close.
+async fn send_refusal(mut reader: Reader, mut writer: Writer, refusal: Refusal) {
+    let closing = async {
         refusal.frame().write(&mut writer).await?;
         writer.shutdown().await?;
         while let Some(Ok(_)) = reader.next().await {}
         Ok::<_, io::Error>(())
     };
-    // Whoever does not listen learns no reason.
-    let _ = tokio::time::timeout(LINGER, said).await;
+    // Delivery of the refusal is best effort.
+    let _ = tokio::time::timeout(LINGER, closing).await;
 }
 
-/// TLS failed: its alert is on the way already.
-async fn part_in_tls(mut stream: impl Wire) {
-    let said = async {
+/// Closes the connection gracefully after a TLS failure. rustls has already sent the alert.
+async fn close_after_alert(mut stream: impl Wire) {
+    let closing = async {
         stream.shutdown().await?;
-        tokio::io::copy(&mut (&mut stream).take(MOST_AFTER_ALERT), &mut tokio::io::sink()).await
+        tokio::io::copy(&mut (&mut stream).take(MAX_DRAIN_BYTES), &mut tokio::io::sink()).await
     };
-    let _ = tokio::time::timeout(LINGER, said).await;
+    let _ = tokio::time::timeout(LINGER, closing).await;
 }
 
 fn failed_in_tls<S: Wire + 'static>((error, stream): (io::Error, S)) -> Failure {
     match Failure::from(error) {
         Failure::Refused(by, refusal, _) => {
-            Failure::Refused(by, refusal, Some(Box::pin(part_in_tls(stream))))
+            Failure::Refused(by, refusal, Some(Box::pin(close_after_alert(stream))))
         }
         broken @ Failure::Broken(_) => broken,
     }
 }
 
-/// One handshake under way.
+/// A handshake in progress.
 pub(super) struct Handshake<'a> {
     pub(super) gate: &'a Arc<Gate>,
     pub(super) limits: &'a Limits,
-    /// What is known of the other so far.
-    pub(super) who: &'a mut Who,
+    /// The peer's details for refusal reports, filled in as the handshake proceeds.
+    pub(super) peer_info: &'a mut PeerInfo,
 }
 
 struct Halves {
     reader: Reader,
     writer: Writer,
-    pulse: Arc<Pulse>,
-    /// The names in the other's certificate; `None` without TLS.
+    liveness: Arc<Liveness>,
+    /// The DNS names in the peer's certificate, or `None` without TLS.
     certified: Option<Vec<String>>,
 }
 
 impl Halves {
     fn of(wire: Box<dyn Wire>, certified: Option<Vec<String>>) -> Self {
-        let pulse = Pulse::new();
+        let liveness = Liveness::new();
         let (read, write) = split(wire);
         Self {
-            reader: FramedRead::new(Counted::new(read, pulse.clone()), Frames::up_to(HELLO)),
-            writer: Counted::new(write, pulse.clone()),
-            pulse,
+            reader: FramedRead::new(Counted::new(read, liveness.clone()), Frames::up_to(HELLO)),
+            writer: Counted::new(write, liveness.clone()),
+            liveness,
             certified,
         }
     }
 
     fn refuse(self, refusal: Refusal) -> Failure {
-        let parting = part(self.reader, self.writer, refusal.clone());
-        Failure::Refused(By::Us, refusal, Some(Box::pin(parting)))
+        let graceful_close = send_refusal(self.reader, self.writer, refusal.clone());
+        Failure::Refused(By::Us, refusal, Some(Box::pin(graceful_close)))
     }
 
     async fn next(&mut self) -> Result<Frame, Failure> {
         match self.reader.next().await {
-            Some(frame) => match frame.map_err(of_a_stranger)? {
+            Some(frame) => match frame.map_err(handshake_frame_error)? {
                 Frame::Refused(text) => Err(Failure::Refused(By::Them, Refusal::told(&text), None)),
                 frame => Ok(frame),
             },
@@ -162,25 +164,25 @@ impl Halves {
     }
 }
 
-/// What is read instead of a hello is mostly TLS, or its absence.
+/// Adds a hint to a malformed hello. The usual cause is that only one of the nodes uses TLS.
 fn hint(failure: Failure) -> Failure {
     match failure {
-        Failure::Refused(By::Us, Refusal { cause: Cause::Malformed, reason }, parting) => {
+        Failure::Refused(By::Us, Refusal { cause: Cause::Malformed, reason }, graceful_close) => {
             let reason = format!("{reason}; check that both nodes use TLS, or neither");
-            Failure::Refused(By::Us, Refusal::new(Cause::Malformed, reason), parting)
+            Failure::Refused(By::Us, Refusal::new(Cause::Malformed, reason), graceful_close)
         }
         other => other,
     }
 }
 
 impl Handshake<'_> {
-    /// From the side that dialled this member.
+    /// Runs the handshake on an outbound connection to `member`.
     pub(super) async fn dial<S: Wire + 'static>(
         self,
         stream: S,
         member: &Member,
         class: Class,
-    ) -> Result<Conversation, Failure> {
+    ) -> Result<Connection, Failure> {
         let mut halves = match &self.gate.tls {
             Some(tls) => {
                 let connecting = tls.connector().connect(tls::server_name(&member.name), stream);
@@ -194,8 +196,8 @@ impl Handshake<'_> {
             Ok(peer) => peer,
             Err(refusal) => return Err(halves.refuse(refusal)),
         };
-        self.who.name = Some(peer.name.clone());
-        self.who.storage = Some(peer.storage);
+        self.peer_info.name = Some(peer.name.clone());
+        self.peer_info.storage = Some(peer.storage);
         let expected = Expected {
             own: &own,
             certified: halves.certified.as_deref(),
@@ -205,7 +207,7 @@ impl Handshake<'_> {
         if let Err(refusal) = expected.check(&peer) {
             return Err(halves.refuse(refusal));
         }
-        let admission = match self.gate.admit(&peer, &halves.pulse).await {
+        let admission = match self.gate.admit(&peer, &halves.liveness).await {
             Ok(admission) => admission,
             Err(refusal) => return Err(halves.refuse(refusal)),
         };
@@ -213,8 +215,8 @@ impl Handshake<'_> {
         Ok(self.begin(halves, &peer, &own, admission))
     }
 
-    /// From the side that was dialled.
-    pub(super) async fn accept<S: Wire + 'static>(self, stream: S) -> Result<Conversation, Failure> {
+    /// Runs the handshake on an inbound connection.
+    pub(super) async fn accept<S: Wire + 'static>(self, stream: S) -> Result<Connection, Failure> {
         let mut halves = match &self.gate.tls {
             Some(tls) => {
                 let accepting = tls.acceptor().accept(stream).into_fallible();
@@ -226,8 +228,8 @@ impl Handshake<'_> {
             Ok(peer) => peer,
             Err(refusal) => return Err(halves.refuse(refusal)),
         };
-        self.who.name = Some(peer.name.clone());
-        self.who.storage = Some(peer.storage);
+        self.peer_info.name = Some(peer.name.clone());
+        self.peer_info.storage = Some(peer.storage);
         let Some(class) = peer.class() else {
             return Err(halves.refuse(Refusal::new(Cause::Malformed, "unknown connection class")));
         };
@@ -245,33 +247,33 @@ impl Handshake<'_> {
                     .refuse(Refusal::new(Cause::Malformed, "the frame after the hello is not a welcome")));
             }
         }
-        match self.gate.admit(&peer, &halves.pulse).await {
+        match self.gate.admit(&peer, &halves.liveness).await {
             Ok(admission) => Ok(self.begin(halves, &peer, &own, admission)),
             Err(refusal) => Err(halves.refuse(refusal)),
         }
     }
 
-    fn begin(&self, halves: Halves, peer: &Hello, own: &Hello, admission: Admission) -> Conversation {
-        let Halves { mut reader, mut writer, pulse, .. } = halves;
+    fn begin(&self, halves: Halves, peer: &Hello, own: &Hello, admission: Admission) -> Connection {
+        let Halves { mut reader, mut writer, liveness, .. } = halves;
         let class = own.class().expect("this node's hello names a class");
         *reader.decoder_mut() = Frames::up_to(self.limits.of(class).bytes);
         reader.get_mut().count = Some(self.gate.metrics.bytes(class, "in"));
         writer.count = Some(self.gate.metrics.bytes(class, "out"));
-        let address = self.who.address.clone();
-        Conversation {
+        let address = self.peer_info.address.clone();
+        Connection {
             reader,
             writer,
             peer: peer.caller(),
             class,
             admission,
-            pulse,
+            liveness,
             address,
-            said: own.cluster,
+            announced_cluster: own.cluster,
         }
     }
 }
 
-/// The names in the other's certificate.
+/// Reads the names in the peer's certificate and splits the TLS stream.
 fn secured<S: Wire + 'static>(stream: TlsStream<S>) -> Result<Halves, Failure> {
     let refused = |reason: String| Failure::Refused(By::Us, Refusal::new(Cause::Certificate, reason), None);
     let (_, session) = stream.get_ref();
@@ -279,12 +281,12 @@ fn secured<S: Wire + 'static>(stream: TlsStream<S>) -> Result<Halves, Failure> {
         .peer_certificates()
         .and_then(|chain| chain.first())
         .ok_or_else(|| refused("the peer presents no certificate".to_owned()))?;
-    let said = read_certificate(certificate)
+    let certificate_info = read_certificate(certificate)
         .map_err(|error| refused(format!("cannot read the peer's certificate: {error}")))?;
-    Ok(Halves::of(Box::new(stream), Some(said.names)))
+    Ok(Halves::of(Box::new(stream), Some(certificate_info.names)))
 }
 
-/// Whether plaintext with this address would be read by others.
+/// Returns the refusal for a plaintext connection with a non-loopback address.
 pub(super) fn plaintext_refusal(address: SocketAddr) -> Refusal {
     let reason = format!(
         "{address} is not a loopback address, and connections to other machines require TLS: \

@@ -1,4 +1,4 @@
-//! Who is at the other end, and whether it may stay.
+//! The hello message that identifies a node, the checks on it, and the reasons for refusing a peer.
 
 use std::fmt;
 
@@ -11,42 +11,41 @@ use uuid::Uuid;
 
 use crate::cluster::frame::{Frame, HELLO};
 
-/// The version of the protocol: of frames, hellos and what is in calls.
+/// The protocol version. It covers frames, hellos and the contents of calls.
 pub const PROTOCOL: u16 = 1;
 
-/// What both sides say first.
+/// A node's identity, sent as the first frame in each direction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The chain's name.
     pub chain_id: String,
     /// The hash of the chain's genesis.
     pub genesis: Hash,
-    /// The cluster, when it belongs to one already.
+    /// The cluster id, or `None` if the node has not joined a cluster yet.
     pub cluster: Option<Uuid>,
     /// The node's name.
     pub name: String,
-    /// The UUID of its storage.
+    /// The UUID of the node's storage.
     pub storage: Uuid,
-    /// How often that storage was opened: the number of its life.
+    /// The boot number: how many times the storage has been opened.
     pub boot: u64,
-    /// Random, of this process: tells apart two processes that live the same life.
+    /// A random process id, which distinguishes two processes with the same storage and boot number.
     pub run: Uuid,
-    /// What the connection is for; the dialler decides.
+    /// The wire number of the connection's class, chosen by the dialling node.
     pub class: u8,
 }
 
 impl Hello {
-    /// As a frame.
+    /// Encodes the hello as a frame.
     #[must_use]
     pub fn frame(&self) -> Frame {
         Frame::Hello { version: PROTOCOL, body: codec::encode(self).into() }
     }
 
-    /// Reads what the other side sent first.
+    /// Decodes the body of a hello frame.
     ///
     /// # Errors
     ///
-    /// Why it cannot stay.
+    /// Returns an error if the protocol version is unsupported or the body is malformed.
     pub fn read(version: u16, body: &Bytes) -> Result<Self, Refusal> {
         if version != PROTOCOL {
             return Err(Refusal::new(
@@ -60,13 +59,13 @@ impl Hello {
             .map_err(|error| Refusal::new(Cause::Malformed, format!("invalid hello: {error}")))
     }
 
-    /// What the class is, if it is one.
+    /// Returns the connection's class, or `None` if the number is unknown.
     #[must_use]
     pub fn class(&self) -> Option<Class> {
         Class::ALL.into_iter().find(|class| class_number(*class) == self.class)
     }
 
-    /// As the answering side knows it.
+    /// Converts the hello to the identity that accompanies this node's calls and replies.
     #[must_use]
     pub fn caller(&self) -> Caller {
         Caller {
@@ -79,7 +78,7 @@ impl Hello {
     }
 }
 
-/// The number of a class on the wire.
+/// Returns the wire number of `class`.
 pub(super) const fn class_number(class: Class) -> u8 {
     match class {
         Class::Urgent => 1,
@@ -88,42 +87,42 @@ pub(super) const fn class_number(class: Class) -> u8 {
     }
 }
 
-/// Why a handshake is refused; the label of the counter.
+/// The category of a refusal, also used as a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cause {
-    /// It speaks another version of the protocol.
+    /// The peer uses another protocol version.
     Version,
-    /// It is of another chain or another genesis.
+    /// The peer has another chain id or genesis.
     Chain,
-    /// It belongs to another cluster.
+    /// The peer belongs to another cluster.
     Cluster,
-    /// It is called other than expected, or than its certificate says.
+    /// The peer's name is unexpected, missing from its certificate, or the same as this node's.
     Name,
-    /// Its certificate is not accepted, or ours not by it.
+    /// One node rejected the other's certificate.
     Certificate,
-    /// It has another storage than the member that was called.
+    /// The peer's storage UUID differs from that of the dialled member.
     Storage,
-    /// It is this very process.
+    /// The node dialled itself.
     Itself,
-    /// Another process lives the same life: a copied disk.
+    /// Another process or member uses the same storage, so a disk was copied.
     Clone,
-    /// A newer life of its storage was seen: a restored or copied disk.
+    /// A later boot of the peer's storage is on record, so its disk was restored or copied.
     OlderBoot,
-    /// Too many different storages were seen.
+    /// The boot records are full.
     TooMany,
-    /// Without TLS from or to another machine.
+    /// The connection uses plaintext with a non-loopback address.
     Plaintext,
-    /// A member sent a frame over the limit: `block.max_bytes` differs.
+    /// A member sent a frame above the size limit.
     TooLarge,
-    /// Not this protocol.
+    /// The peer violated the protocol.
     Malformed,
-    /// It did not finish the handshake in time.
+    /// The handshake timed out.
     Slow,
-    /// It closed the connection in the handshake.
+    /// The peer closed the connection during the handshake.
     Closed,
-    /// There are too many connections.
+    /// A limit on inbound connections was reached.
     Full,
-    /// The other side named a cause that this version does not know.
+    /// The peer reported a cause that this version does not know.
     Other,
 }
 
@@ -148,7 +147,7 @@ impl Cause {
         Self::Other,
     ];
 
-    /// The word in logs and metrics.
+    /// Returns the label for logs and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -172,36 +171,35 @@ impl Cause {
         }
     }
 
-    /// Whether a person should know: not what any scanner of ports brings about.
+    /// Returns whether the cause is relevant to an operator. Causes typical of port scans are not.
     #[must_use]
     pub const fn is_telling(self) -> bool {
         !matches!(self, Self::Malformed | Self::Slow | Self::Closed)
     }
 }
 
-/// A refused handshake.
+/// The cause and explanation of a refused connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Why, in a word.
+    /// The category of the refusal.
     pub cause: Cause,
-    /// Why, in a sentence.
+    /// A human-readable explanation.
     pub reason: String,
 }
 
 impl Refusal {
-    /// A refusal.
     #[must_use]
     pub fn new(cause: Cause, reason: impl Into<String>) -> Self {
         Self { cause, reason: reason.into() }
     }
 
-    /// As the other side is told: text in every version of the protocol.
+    /// Encodes the refusal as a frame. The body is plain text in every protocol version.
     #[must_use]
     pub fn frame(&self) -> Frame {
         Frame::Refused(format!("{}: {}", self.cause.name(), self.reason))
     }
 
-    /// What the other side told.
+    /// Parses the text of a refusal frame from the peer.
     #[must_use]
     pub fn told(text: &str) -> Self {
         let known = text.split_once(": ").and_then(|(word, reason)| {
@@ -218,25 +216,25 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Whom a hello is compared with.
+/// The values against which a peer's hello is checked.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected<'a> {
-    /// This node.
+    /// This node's hello.
     pub own: &'a Hello,
-    /// The names in the other's certificate; `None` without TLS.
+    /// The DNS names in the peer's certificate, or `None` without TLS.
     pub certified: Option<&'a [String]>,
-    /// The name of the member that was dialled; empty: any.
+    /// The name of the dialled member. An empty name matches any peer.
     pub name: &'a str,
-    /// The storage of the member that was dialled; nil: any.
+    /// The storage UUID of the dialled member. The nil UUID matches any peer.
     pub storage: Uuid,
 }
 
 impl Expected<'_> {
-    /// Checks everything that needs no memory of earlier lives.
+    /// Runs all checks that do not need the boot records.
     ///
     /// # Errors
     ///
-    /// Why the other cannot stay.
+    /// Returns an error if the peer's name, chain, cluster, storage or class is not acceptable.
     pub fn check(&self, peer: &Hello) -> Result<(), Refusal> {
         let own = self.own;
         let refuse = |cause, reason| Err(Refusal::new(cause, reason));
@@ -389,20 +387,20 @@ mod tests {
     #[test]
     fn whatever_comes_reading_a_hello_does_not_panic() {
         let Frame::Hello { body, .. } = hello(2).frame() else { panic!("a hello is a hello") };
-        let mut chance = StdRng::seed_from_u64(5);
+        let mut rng = StdRng::seed_from_u64(5);
         for round in 0..20_000 {
             let mut bytes = body.to_vec();
             if round % 2 == 0 {
-                bytes.truncate(chance.random_range(0..bytes.len()));
+                bytes.truncate(rng.random_range(0..bytes.len()));
             }
-            for _ in 0..chance.random_range(0..4) {
+            for _ in 0..rng.random_range(0..4) {
                 if !bytes.is_empty() {
-                    let at = chance.random_range(0..bytes.len());
-                    bytes[at] = chance.random();
+                    let at = rng.random_range(0..bytes.len());
+                    bytes[at] = rng.random();
                 }
             }
             if round % 10 == 0 {
-                chance.fill_bytes(&mut bytes);
+                rng.fill_bytes(&mut bytes);
             }
             let _ = Hello::read(PROTOCOL, &bytes.into());
         }

@@ -1,4 +1,4 @@
-//! Connections of others: taken within limits, greeted, and answered.
+//! Inbound connections: accepts them within the limits, runs the handshake and serves their calls.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,26 +13,26 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tracing::{debug, warn};
 
-use crate::cluster::Shared;
-use crate::cluster::conversation::{Conversation, Item, Owned, write_all};
+use crate::cluster::TransportState;
+use crate::cluster::conversation::{Connection, Item, AbortOnDrop, write_all};
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::limits::Limits;
-use crate::cluster::metrics::{By, Held, Metrics};
+use crate::cluster::metrics::{By, GaugeGuard, Metrics};
 use crate::cluster::net::{Listen, Net};
 use crate::cluster::places::{InboundSlot, InboundSlots};
-use crate::cluster::refusals::Who;
+use crate::cluster::refusals::PeerInfo;
 
-/// Before accepting again after an error, such as too many open files.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The reply before a node serves calls, and after.
+/// Delay after an accept error, such as too many open files.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The denial reason while no call handler is installed.
 pub(super) const NOT_SERVING: &str = "this node is not serving calls now";
-/// Frames besides answers that may wait to be sent.
-const SPARE: usize = 8;
+/// Extra capacity of the write queue for control frames.
+const CONTROL_FRAME_SLOTS: usize = 8;
 
-/// Accepts until the transport closes.
-pub(super) async fn accept_all<N: Net>(shared: Arc<Shared<N>>, mut listener: N::Listener) {
+/// Accepts connections until the transport closes.
+pub(super) async fn accept_all<N: Net>(shared: Arc<TransportState<N>>, mut listener: N::Listener) {
     let places = InboundSlots::new(&shared.limits);
     let mut connections = JoinSet::new();
     loop {
@@ -44,17 +44,17 @@ pub(super) async fn accept_all<N: Net>(shared: Arc<Shared<N>>, mut listener: N::
         };
         let (stream, address) = match accepted {
             Ok(accepted) => accepted,
-            // That one is gone; the next one has nothing to do with it.
+            // This error affects only one connection, so no delay is needed.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
             Err(error) => {
                 warn!(%error, "cannot accept cluster connections: trying again");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
         let refused = |refusal: &Refusal| {
-            let who = Who { address: address.to_string(), ..Who::default() };
-            shared.gate.refusals.note(By::Us, refusal, who);
+            let peer_info = PeerInfo { address: address.to_string(), ..PeerInfo::default() };
+            shared.gate.refusals.note(By::Us, refusal, peer_info);
         };
         if shared.gate.tls.is_none() && !shared.net.is_private(address) {
             refused(&plaintext_refusal(address));
@@ -62,77 +62,77 @@ pub(super) async fn accept_all<N: Net>(shared: Arc<Shared<N>>, mut listener: N::
         }
         match places.take(address.ip()) {
             Ok(place) => {
-                connections.spawn(converse(shared.clone(), stream, address, place));
+                connections.spawn(handle_connection(shared.clone(), stream, address, place));
             }
             Err(reason) => refused(&Refusal::new(Cause::Full, reason)),
         }
     }
-    // Connections end by the same token; what is to be said to the others is said first.
+    // The same token stops the connection tasks. Give them time to flush their last frames.
     let ended = async { while connections.join_next().await.is_some() {} };
     if timeout(Duration::from_secs(1), ended).await.is_err() {
         connections.shutdown().await;
     }
 }
 
-/// One connection, from its handshake to its end.
-async fn converse<N: Net>(
-    shared: Arc<Shared<N>>,
+/// Runs the handshake on one inbound connection, then serves it until it ends.
+async fn handle_connection<N: Net>(
+    shared: Arc<TransportState<N>>,
     stream: N::Stream,
     address: SocketAddr,
     place: InboundSlot,
 ) {
-    let Shared { gate, limits, .. } = &*shared;
-    let mut who = Who { address: address.to_string(), ..Who::default() };
-    let handshake = Handshake { gate, limits, who: &mut who }.accept(stream);
-    let greeted = tokio::select! {
+    let TransportState { gate, limits, .. } = &*shared;
+    let mut peer_info = PeerInfo { address: address.to_string(), ..PeerInfo::default() };
+    let handshake = Handshake { gate, limits, peer_info: &mut peer_info }.accept(stream);
+    let outcome = tokio::select! {
         biased;
         () = gate.closing.cancelled() => return,
-        greeted = timeout(limits.handshake, handshake) => greeted,
-        () = place.needed.cancelled() => {
+        outcome = timeout(limits.handshake, handshake) => outcome,
+        () = place.evicted.cancelled() => {
             let refusal = Refusal::new(Cause::Full, "too many handshakes: dropped for a newer one");
-            return gate.refusals.note(By::Us, &refusal, who);
+            return gate.refusals.note(By::Us, &refusal, peer_info);
         }
     };
-    let (by, refusal, parting) = match greeted {
-        Ok(Ok(conversation)) => {
+    let (by, refusal, graceful_close) = match outcome {
+        Ok(Ok(connection)) => {
             place.keep();
-            return answer_all(shared, conversation).await;
+            return answer_all(shared, connection).await;
         }
-        Ok(Err(Failure::Refused(by, refusal, parting))) => (by, refusal, parting),
+        Ok(Err(Failure::Refused(by, refusal, graceful_close))) => (by, refusal, graceful_close),
         Ok(Err(Failure::Broken(reason))) => (By::Them, Refusal::new(Cause::Closed, reason), None),
         Err(_) => {
             let reason = format!("no handshake within {:?}", limits.handshake);
             (By::Us, Refusal::new(Cause::Slow, reason), None)
         }
     };
-    gate.refusals.note(by, &refusal, who);
-    if let Some(parting) = parting {
+    gate.refusals.note(by, &refusal, peer_info);
+    if let Some(graceful_close) = graceful_close {
         tokio::select! {
             biased;
-            () = place.needed.cancelled() => {}
-            () = parting => {}
+            () = place.evicted.cancelled() => {}
+            () = graceful_close => {}
         }
     }
 }
 
-/// A call being answered; counted while it lasts.
+/// The in-flight slot of an inbound call, held until the reply is written.
 struct Served {
     _permit: OwnedSemaphorePermit,
-    _counted: Held,
+    _counted: GaugeGuard,
 }
 
-/// Answers calls until the connection ends.
-async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) {
-    let Conversation { mut reader, writer, mut peer, class, admission, pulse, address, said } = conversation;
-    let Shared { gate, limits, .. } = &*shared;
+/// Serves calls until the connection ends.
+async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connection) {
+    let Connection { mut reader, writer, mut peer, class, admission, liveness, address, announced_cluster } = connection;
+    let TransportState { gate, limits, .. } = &*shared;
     let in_flight = limits.of(class).in_flight.max(1);
     let _open = Metrics::gauge(&gate.metrics.connections, class, "in");
     let places = Arc::new(Semaphore::new(in_flight));
-    let (out, items) = mpsc::channel::<Item<Served>>(in_flight + SPARE);
-    let writing = write_all(writer, items, pulse.clone(), limits.stall, |_| true);
-    let mut writing = Owned(tokio::spawn(writing));
+    let (out, items) = mpsc::channel::<Item<Served>>(in_flight + CONTROL_FRAME_SLOTS);
+    let writing = write_all(writer, items, liveness.clone(), limits.stall, |_| true);
+    let mut writing = AbortOnDrop(tokio::spawn(writing));
     let mut calls = JoinSet::new();
-    let mut cluster = gate.cluster_since(said);
+    let mut cluster = gate.cluster_since(announced_cluster);
     let mut tick = tokio::time::interval(limits.idle.max(Duration::from_millis(1)));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let refusal = loop {
@@ -140,8 +140,8 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
             biased;
             () = admission.ended.cancelled() => break admission.refusal(),
             halted = &mut writing.0 => {
-                if halted.ok().flatten().is_some_and(|halted| halted.closed_there) {
-                    admission.closed_there();
+                if halted.ok().flatten().is_some_and(|halted| halted.closed_by_peer) {
+                    admission.closed_by_peer();
                 }
                 break None;
             }
@@ -155,7 +155,7 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
                 continue;
             }
             _ = tick.tick() => {
-                if pulse.quiet() >= limits.idle * 3 {
+                if liveness.idle_time() >= limits.idle * 3 {
                     debug!(name = %peer.name, class = class.name(), "a member sends nothing: closing its connection");
                     break None;
                 }
@@ -164,7 +164,7 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
         };
         match frame {
             Some(Ok(Frame::Call { id, within, body })) => {
-                // Whoever asks for more than was agreed is not read until there is room.
+                // Backpressure: stop reading while the peer is at its in-flight limit.
                 let weight = u32::try_from(Limits::weight(body.len(), in_flight)).unwrap_or(1);
                 let permit = tokio::select! {
                     biased;
@@ -183,7 +183,7 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
                             Ok(body) => Frame::Answer { id, body },
                             Err(reason) => Frame::Denied { id, reason },
                         };
-                        // The connection has ended: nobody to answer.
+                        // Sending fails only if the connection has ended.
                         let _ = out.send(Item::Frame(frame, Some(served))).await;
                     }
                 });
@@ -196,7 +196,7 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
                 Err(refusal) => break Some(refusal),
             },
             Some(Ok(Frame::Refused(text))) => {
-                gate.refusals.note(By::Them, &Refusal::told(&text), who(&peer, &address));
+                gate.refusals.note(By::Them, &Refusal::told(&text), peer_info(&peer, &address));
                 break None;
             }
             Some(Ok(_)) => {
@@ -209,20 +209,20 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
                 Failure::Refused(_, refusal, _) => break Some(refusal),
                 Failure::Broken(reason) => {
                     debug!(name = %peer.name, class = class.name(), reason, "lost a connection from a member");
-                    admission.closed_there();
+                    admission.closed_by_peer();
                     break None;
                 }
             },
             None => {
-                admission.closed_there();
+                admission.closed_by_peer();
                 break None;
             }
         }
     };
-    // Nobody waits for what is still under way.
+    // Abort the running handlers, because their replies cannot be delivered.
     drop(calls);
     if let Some(refusal) = refusal {
-        gate.refusals.note(By::Us, &refusal, who(&peer, &address));
+        gate.refusals.note(By::Us, &refusal, peer_info(&peer, &address));
         let _ = out.try_send(Item::bare(refusal.frame()));
         drop(out);
         let _ = timeout(Duration::from_secs(1), &mut writing.0).await;
@@ -231,13 +231,13 @@ async fn answer_all<N: Net>(shared: Arc<Shared<N>>, conversation: Conversation) 
     }
 }
 
-fn who(peer: &Caller, address: &str) -> Who {
-    Who { address: address.to_owned(), name: Some(peer.name.clone()), storage: Some(peer.storage) }
+fn peer_info(peer: &Caller, address: &str) -> PeerInfo {
+    PeerInfo { address: address.to_owned(), name: Some(peer.name.clone()), storage: Some(peer.storage) }
 }
 
-/// The answer to a call, or why there is none; `None` when nobody waits for it any more.
+/// Runs the handler for one call. Returns the reply or a denial reason, or `None` if the call expired.
 async fn answer<N: Net>(
-    shared: Arc<Shared<N>>,
+    shared: Arc<TransportState<N>>,
     peer: Caller,
     class: Class,
     within: Duration,

@@ -1,4 +1,4 @@
-//! Making certificates, for clusters without an authority of their own.
+//! Certificate generation for clusters that have no existing certificate authority (CA).
 
 use std::time::Duration;
 
@@ -8,14 +8,13 @@ use rcgen::{
 };
 use zeroize::Zeroizing;
 
-/// A clock that is a day behind takes a new certificate too.
-const EARLIER: Duration = Duration::from_secs(24 * 3600);
+/// New certificates are backdated by this duration, so that a node with a slow clock accepts them.
+const BACKDATE: Duration = Duration::from_secs(24 * 3600);
 
-/// A certificate and its key, PEM.
+/// A certificate and its private key, both PEM-encoded.
 pub struct Pair {
-    /// The certificate.
     pub cert: String,
-    /// The key; wiped when dropped.
+    /// The private key, zeroed on drop.
     pub key: Zeroizing<String>,
 }
 
@@ -25,21 +24,21 @@ impl std::fmt::Debug for Pair {
     }
 }
 
-/// From when to when a certificate holds, seconds since the Unix epoch.
+/// The validity period of a certificate, in seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// The first second.
+    /// The first valid second.
     pub from: u64,
-    /// The last second.
+    /// The last valid second.
     pub to: u64,
 }
 
 impl Validity {
-    /// From a day ago for so many days.
+    /// Returns a period that starts one day before `now` and ends `days` days after `now`.
     #[must_use]
     pub fn days(now: u64, days: u32) -> Self {
         let to = now.saturating_add(u64::from(days) * 24 * 3600);
-        Self { from: now.saturating_sub(EARLIER.as_secs()), to }
+        Self { from: now.saturating_sub(BACKDATE.as_secs()), to }
     }
 
     fn set(self, params: &mut CertificateParams) {
@@ -49,16 +48,16 @@ impl Validity {
     }
 }
 
-/// Makes an authority.
+/// Generates a self-signed CA certificate and its key.
 ///
 /// # Errors
 ///
-/// What the library says.
+/// Returns an error if key generation or signing fails.
 pub fn make_authority(validity: Validity) -> Result<Pair, rcgen::Error> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
-    // Two authorities must not look alike: certificates name theirs.
+    // Certificates refer to their issuer by name, so each CA needs a unique name.
     let id = hex::encode(&key.public_key_raw()[1..9]);
     params.distinguished_name.push(DnType::CommonName, format!("baton cluster authority {id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -68,11 +67,12 @@ pub fn make_authority(validity: Validity) -> Result<Pair, rcgen::Error> {
     Ok(Pair { cert, key: Zeroizing::new(key.serialize_pem()) })
 }
 
-/// Makes a certificate for a node, signed by the authority.
+/// Generates a node certificate signed by `authority`, and its key.
 ///
 /// # Errors
 ///
-/// What the library says, for example that a name cannot be in a certificate.
+/// Returns an error if `authority` cannot be parsed, if a name is not valid in a certificate, or if signing
+/// fails.
 pub fn make_node(
     authority: &Pair,
     name: &str,
@@ -88,7 +88,7 @@ pub fn make_node(
     params.distinguished_name.push(DnType::CommonName, name);
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // Members dial and are dialled.
+    // Every member acts as both TLS server and TLS client.
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     validity.set(&mut params);

@@ -1,4 +1,4 @@
-//! How much connections may carry and how long things may take.
+//! Size limits, concurrency limits and timeouts of the cluster transport.
 
 use std::time::Duration;
 
@@ -8,61 +8,62 @@ use baton_messages::codec::MAX_ENCODED;
 /// Limits of one class of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClassLimits {
-    /// The largest request and answer, bytes.
+    /// Maximum size of a request or a reply, in bytes.
     pub bytes: usize,
-    /// Calls under way on one connection.
+    /// Maximum number of in-flight calls per connection.
     pub in_flight: usize,
-    /// Calls to one member that wait for others to end; further ones fail at once.
+    /// Maximum number of calls per member that wait for an in-flight slot. Further calls fail at once.
     pub waiting: usize,
-    /// When nothing at all came for so long although something should have, the connection is
-    /// given up. Half-way a ping goes out, so that slow work at the other end is no silence.
+    /// The connection is closed if a reply is awaited and no data arrives for this long. A ping is sent after
+    /// half the time, so that a slow handler does not cause a timeout.
     pub silence: Duration,
 }
 
 /// Limits of the transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Of [`Class::Urgent`].
+    /// Limits for [`Class::Urgent`].
     pub urgent: ClassLimits,
-    /// Of [`Class::Append`].
+    /// Limits for [`Class::Append`].
     pub append: ClassLimits,
-    /// Of [`Class::Bulk`].
+    /// Limits for [`Class::Bulk`].
     pub bulk: ClassLimits,
-    /// To connect, looking up the name included.
+    /// Connect timeout, including the DNS lookup.
     pub connect: Duration,
-    /// From the connection to the end of the handshake.
+    /// Handshake timeout.
     pub handshake: Duration,
-    /// Connections of others at once, those in their handshake included.
+    /// Maximum number of inbound connections, including pending handshakes.
     pub connections: usize,
-    /// Of them from one address; of IPv6 a network of 64 bits is one.
+    /// Maximum number of inbound connections per IPv4 address or IPv6 /64 network.
     pub per_address: usize,
-    /// Of them in their handshake; then the oldest one makes room.
+    /// Maximum number of pending inbound handshakes. A further connection evicts the oldest.
     pub handshakes: usize,
-    /// Of those from one address.
+    /// Maximum number of pending inbound handshakes per address.
     pub handshakes_per_address: usize,
-    /// An idle connection is tried after so long, and given up by the side that was dialled after
-    /// three times that without a word.
+    /// Idle time after which the dialling node sends a ping. The accepting node closes the connection after
+    /// three times this duration without data.
     pub idle: Duration,
-    /// A frame that is not sent within this ends the connection.
+    /// Timeout for writing one frame. The connection is closed when it expires.
     pub stall: Duration,
-    /// A member that was not called for so long is forgotten, with its connection.
+    /// Time without calls after which a link and its connection are dropped.
     pub forget: Duration,
 }
 
 impl Limits {
-    /// Of entries, history and snapshots: whatever can be decoded. It follows from no setting. What a chain
-    /// holds was made with the settings of others or of earlier, and forced transactions may be larger than
-    /// `block.max_bytes`: a block over the limit of one member would never reach it, and one over the
-    /// limits of all would end the chain.
-    const LARGEST: usize = MAX_ENCODED;
-    /// So many bytes of a call count as one of those that are under way on a connection.
-    const UNIT: usize = 16 << 20;
+    /// Size limit for log entries, block history and snapshots: the largest value that the codec can decode.
+    ///
+    /// The limit deliberately does not depend on `block.max_bytes`. Existing blocks may have been built with
+    /// a different setting, and forced transactions may exceed it. A block above one member's limit would
+    /// never reach that member, and a block above every member's limit would halt the chain.
+    const MAX_BODY_BYTES: usize = MAX_ENCODED;
+    /// A call occupies one additional in-flight slot per this many bytes.
+    const BYTES_PER_SLOT: usize = 16 << 20;
 
-    /// How many of the calls under way on a connection this one counts as: what all of them hold
-    /// together is bounded, too.
+    /// Returns the number of in-flight slots that a call of `bytes` bytes occupies. Weighting by size bounds
+    /// the memory that one connection can use.
     #[must_use]
     pub fn weight(bytes: usize, in_flight: usize) -> usize {
-        (bytes / Self::UNIT + 1).min(in_flight.max(1))
+        (bytes / Self::BYTES_PER_SLOT + 1).min(in_flight.max(1))
     }
 }
 
@@ -76,14 +77,14 @@ impl Default for Limits {
         };
         Self {
             urgent: class(64 << 10, 64, 256, 1_000),
-            append: class(Self::LARGEST, 8, 32, 3_000),
-            bulk: class(Self::LARGEST, 16, 64, 3_000),
+            append: class(Self::MAX_BODY_BYTES, 8, 32, 3_000),
+            bulk: class(Self::MAX_BODY_BYTES, 16, 64, 3_000),
             connect: Duration::from_secs(1),
             handshake: Duration::from_secs(2),
             connections: 256,
             per_address: 128,
             handshakes: 64,
-            // Five members on one machine that all come at once: three connections of each.
+            // Allows five members on one machine to open three connections each at the same time.
             handshakes_per_address: 16,
             idle: Duration::from_secs(5),
             stall: Duration::from_secs(30),
@@ -93,7 +94,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The limits of a class.
+    /// Returns the limits for `class`.
     #[must_use]
     pub const fn of(&self, class: Class) -> ClassLimits {
         match class {

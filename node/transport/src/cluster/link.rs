@@ -1,4 +1,5 @@
-//! Calls to one member in one class, over one connection that is made when it is needed.
+//! A link carries the calls of one class to one member. It limits their concurrency and passes them to a
+//! `Dialler` task, which connects on demand.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,53 +11,53 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::cluster::Shared;
+use crate::cluster::TransportState;
 use crate::cluster::dialler::Dialler;
 use crate::cluster::limits::ClassLimits;
-use crate::cluster::metrics::{Held, Metrics};
+use crate::cluster::metrics::{GaugeGuard, Metrics};
 use crate::cluster::net::Net;
 
 type Answer = Result<(Caller, Bytes), CallError>;
 
-/// A place among the calls under way.
+/// The in-flight slot that a call occupies.
 #[derive(Debug)]
 struct CallSlot {
     _permit: OwnedSemaphorePermit,
-    _counted: Held,
+    _counted: GaugeGuard,
 }
 
-/// A call on its way to the connection.
+/// A call queued for the `Dialler` task.
 pub(super) struct Request {
     pub(super) id: u64,
     pub(super) body: Bytes,
     pub(super) deadline: Instant,
-    pub(super) waiting: Waiting,
+    pub(super) waiting: PendingCall,
 }
 
-/// Somebody who waits for an answer.
+/// The reply channel and the slot of an unfinished call.
 #[derive(Debug)]
-pub(super) struct Waiting {
+pub(super) struct PendingCall {
     pub(super) answer: oneshot::Sender<Answer>,
     _place: CallSlot,
 }
 
-impl Waiting {
+impl PendingCall {
     pub(super) fn fail(self, error: &CallError) {
-        // Nobody waits any more: nobody to tell.
+        // Sending fails only if the caller has cancelled the call.
         let _ = self.answer.send(Err(error.clone()));
     }
 }
 
-/// Everybody who waits, by the number of the call.
+/// Calls that await a reply, by call id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pending(Arc<Mutex<BTreeMap<u64, Waiting>>>);
+pub(super) struct Pending(Arc<Mutex<BTreeMap<u64, PendingCall>>>);
 
 impl Pending {
-    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Waiting>> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, PendingCall>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn take(&self, id: u64) -> Option<Waiting> {
+    pub(super) fn take(&self, id: u64) -> Option<PendingCall> {
         self.lock().remove(&id)
     }
 
@@ -70,19 +71,19 @@ impl Pending {
     }
 }
 
-/// Removes a call whose future is dropped, so that its place is free again.
-struct Forgotten {
+/// A drop guard that removes a cancelled call from `Pending`, which frees its slot.
+struct CancelGuard {
     pending: Pending,
     id: u64,
 }
 
-impl Drop for Forgotten {
+impl Drop for CancelGuard {
     fn drop(&mut self) {
         drop(self.pending.take(self.id));
     }
 }
 
-/// The way to one member in one class.
+/// A handle for sending calls of one class to one member.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     name: Arc<str>,
@@ -103,8 +104,8 @@ impl std::fmt::Debug for Request {
 }
 
 impl Link {
-    /// A way to a member; its task is spawned.
-    pub(super) fn start<N: Net>(shared: &Arc<Shared<N>>, member: Member, class: Class) -> Self {
+    /// Creates a link and spawns its `Dialler` task.
+    pub(super) fn start<N: Net>(shared: &Arc<TransportState<N>>, member: Member, class: Class) -> Self {
         let limits = shared.limits.of(class);
         let (requests, received) = mpsc::channel(limits.in_flight.max(1));
         let pending = Pending::default();
@@ -124,18 +125,18 @@ impl Link {
         link
     }
 
-    /// Whether its task has ended.
+    /// Returns whether the `Dialler` task has exited.
     pub(super) fn is_over(&self) -> bool {
         self.requests.is_closed()
     }
 
-    /// Calls, and waits for the answer until the deadline; the caller cuts it off there.
+    /// Sends a call and waits for the reply. The caller must enforce `deadline` by dropping the future.
     pub(super) async fn call(&self, body: Bytes, deadline: Instant) -> Answer {
         let place = self.place().await?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        let _forgotten = Forgotten { pending: self.pending.clone(), id };
-        let request = Request { id, body, deadline, waiting: Waiting { answer, _place: place } };
+        let _cancel_guard = CancelGuard { pending: self.pending.clone(), id };
+        let request = Request { id, body, deadline, waiting: PendingCall { answer, _place: place } };
         let gone = || CallError::Unreachable(format!("the connection to {} was closed", self.name));
         self.requests.send(request).await.map_err(|_| gone())?;
         answered.await.map_err(|_| gone())?
@@ -164,7 +165,7 @@ impl Link {
     }
 }
 
-/// The name and the address of a member, as far as they are known.
+/// Formats a member's address and, if known, its name.
 pub(super) fn describe(member: &Member) -> String {
     match member.name.is_empty() {
         true => member.address.clone(),

@@ -1,9 +1,9 @@
-//! Which life of each storage was seen last.
+//! Detects copied or restored disks by recording the latest boot of each peer's storage.
 //!
-//! A storage counts how often it was opened. A copied or restored disk comes back with a number
-//! that was seen already, or a lower one; two processes on copies live the same number and differ
-//! in a random id of the process. Either would vote twice in a term (hazard A11), so only the
-//! newest life is spoken with, and it alone.
+//! A storage increments its boot number each time it is opened. A restored disk therefore reports a boot
+//! number that is not higher than the recorded one. Two processes on copies of one disk report the same boot
+//! number, but different random run ids. In both cases a member could vote twice in one term (hazard A11).
+//! The transport therefore accepts only one process per storage: the one with the latest boot.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -17,49 +17,50 @@ use uuid::Uuid;
 
 use crate::cluster::hello::{Cause, Hello, Refusal};
 
-/// The most storages that are remembered; a cluster meets a new one only when a disk is new.
-pub(super) const MOST: usize = 4096;
-/// The longest file that is read.
-const LONGEST: u64 = 4 << 20;
+/// Maximum number of recorded storages. A cluster gains a storage only when a new disk is used.
+pub(super) const MAX_STORAGES: usize = 4096;
+/// Maximum size of the file, in bytes.
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
-/// One life of a storage.
+/// One boot of a storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life {
-    /// Its number.
+    /// The boot number.
     pub boot: u64,
-    /// The process that lives it.
+    /// The random id of the process that opened the storage.
     pub run: Uuid,
 }
 
-/// The newest life of each storage.
+/// The latest boot of each storage, by storage UUID.
 pub type Seen = BTreeMap<Uuid, Life>;
 
-/// Where the lives that were seen outlast this process.
+/// A store that keeps the boot records across restarts.
 pub trait Lives: Send + Sync + 'static {
-    /// What was saved last; nothing the first time.
+    /// Loads the saved records. The result is empty if none have been saved.
     ///
     /// # Errors
     ///
-    /// When there is something that cannot be read.
+    /// Returns an error if saved records exist but cannot be read.
     fn load(&self) -> io::Result<Seen>;
 
-    /// Saves, durably and whole or not at all.
+    /// Saves the records durably and atomically.
     fn save(&self, seen: Seen) -> BoxFuture<'static, io::Result<()>>;
 }
 
-/// Whether this life may go on, given what was seen. `true`: it is new and should be remembered.
+/// Checks a peer's boot against the records. Returns `true` if the boot is new and should be recorded.
 ///
 /// # Errors
 ///
-/// A refusal of an older life, of a clone, and of one storage too many.
+/// Returns an error if the boot is older than the recorded one, if another process has the same boot number,
+/// or if the storage is unknown and the records are full.
 pub fn judge(seen: &Seen, peer: &Hello) -> Result<bool, Refusal> {
     let Hello { name, storage, boot, run, .. } = peer;
     let Some(life) = seen.get(storage) else {
-        if seen.len() < MOST {
+        if seen.len() < MAX_STORAGES {
             return Ok(true);
         }
         let reason =
-            format!("the refusing node knows {MOST} storages, the maximum: remove its config/lives.json");
+            format!("the refusing node knows {MAX_STORAGES} storages, the maximum: remove its config/lives.json");
         return Err(Refusal::new(Cause::TooMany, reason));
     };
     if *boot < life.boot {
@@ -80,7 +81,7 @@ pub fn judge(seen: &Seen, peer: &Hello) -> Result<bool, Refusal> {
     Ok(*boot > life.boot)
 }
 
-/// Remembers for as long as the process runs.
+/// An in-memory store, lost when the process exits.
 #[derive(Debug, Default)]
 pub struct MemoryLives(Mutex<Seen>);
 
@@ -95,14 +96,14 @@ impl Lives for MemoryLives {
     }
 }
 
-/// Remembers in a file: `config/lives.json` of the home.
+/// A store backed by a file, normally `config/lives.json` in the home directory.
 #[derive(Clone, Debug)]
 pub struct FileLives {
     path: PathBuf,
 }
 
 impl FileLives {
-    /// In this file; it need not exist yet.
+    /// Creates a store at `path`. The file does not need to exist yet.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into() }
@@ -115,10 +116,10 @@ impl Lives for FileLives {
         match std::fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Seen::new()),
             Err(error) => return Err(error),
-            Ok(file) if file.len() > LONGEST => {
+            Ok(file) if file.len() > MAX_FILE_BYTES => {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
-                    format!("the file has {} bytes, the limit is {LONGEST}", file.len()),
+                    format!("the file has {} bytes, the limit is {MAX_FILE_BYTES}", file.len()),
                 ));
             }
             Ok(_) => {}
@@ -138,8 +139,9 @@ impl Lives for FileLives {
     }
 }
 
-/// Writes a file beside the old one, makes it durable, and puts it in the old one's place. With
-/// the standard library's files: a write of tokio's ends in the background, and its error with it.
+/// Replaces a file atomically: writes a temporary file, syncs it and renames it.
+///
+/// Uses `std::fs` because tokio completes writes in the background, where their errors can be lost.
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let temporary = path.with_extension("json.new");
@@ -187,7 +189,7 @@ mod tests {
 
     #[test]
     fn there_is_an_end_to_how_many_storages_are_remembered() {
-        let full: Seen = (100..100 + MOST as u128)
+        let full: Seen = (100..100 + MAX_STORAGES as u128)
             .map(|storage| (Uuid::from_u128(storage), Life { boot: 1, run: Uuid::nil() }))
             .collect();
         assert_eq!(judge(&full, &peer(1, 1)).unwrap_err().cause, Cause::TooMany);
@@ -208,7 +210,7 @@ mod tests {
         assert_eq!(lives.load().unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 
-    /// Everything that is written to it is refused with `ENOSPC`, as on a full disk.
+    /// Every write to `/dev/full` fails with `ENOSPC`, which simulates a full disk.
     #[tokio::test]
     async fn a_full_disk_leaves_what_was_there() {
         let home = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What the transport counts and measures.
+//! Prometheus metrics of the cluster transport.
 
 use std::time::Duration;
 
@@ -12,58 +12,58 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::cluster::hello::Cause;
 
-/// The class of a connection.
+/// The label for a connection's class.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ClassLabel {
-    /// [`Class::name`].
+    /// The value of [`Class::name`].
     pub class: &'static str,
 }
 
-/// The class and the direction of a connection, or of bytes.
+/// Labels for class and direction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct WayLabels {
-    /// [`Class::name`].
+    /// The value of [`Class::name`].
     pub class: &'static str,
     /// `out` or `in`.
     pub way: &'static str,
 }
 
-/// How a call ended.
+/// Labels for a completed call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct CallLabels {
-    /// [`Class::name`].
+    /// The value of [`Class::name`].
     pub class: &'static str,
     /// `answered`, `unreachable`, `timed_out`, `refused`, `denied`, `too_large` or `dropped`.
     pub outcome: &'static str,
 }
 
-/// Who refused whom why.
+/// Labels for a refused handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct RefusedLabels {
-    /// [`By::name`].
+    /// The value of [`By::name`].
     pub by: &'static str,
-    /// [`Cause::name`].
+    /// The value of [`Cause::name`].
     pub cause: &'static str,
 }
 
-/// How a reload of certificates ended.
+/// The label for the outcome of a certificate reload.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ReloadLabels {
     /// `loaded` or `refused`.
     pub outcome: &'static str,
 }
 
-/// Who refused.
+/// The side that refused a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum By {
     /// This node.
     Us,
-    /// The other one, and told so.
+    /// The peer.
     Them,
 }
 
 impl By {
-    /// The word in logs and metrics.
+    /// Returns the label for logs and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -73,30 +73,30 @@ impl By {
     }
 }
 
-/// What the transport counts and measures.
+/// The metrics of the cluster transport.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    /// Open connections after their handshake.
+    /// Open connections that have completed the handshake.
     pub connections: Family<WayLabels, Gauge>,
-    /// Calls by how they ended.
+    /// Outbound calls, by outcome.
     pub calls: Family<CallLabels, Counter>,
-    /// Calls of others by how they ended: `answered`, `denied` or `expired`.
+    /// Inbound calls, by outcome: `answered`, `denied` or `expired`.
     pub served: Family<CallLabels, Counter>,
-    /// Bytes, before encryption.
+    /// Bytes sent and received, excluding TLS overhead.
     pub bytes: Family<WayLabels, Counter>,
-    /// Calls under way.
+    /// Calls in flight.
     pub in_flight: Family<WayLabels, Gauge>,
-    /// Calls that wait for others to end.
+    /// Calls waiting for an in-flight slot.
     pub waiting: Family<ClassLabel, Gauge>,
     pub failed_dials: Family<ClassLabel, Counter>,
     pub refused_handshakes: Family<RefusedLabels, Counter>,
-    /// Time from a call to its answer.
+    /// Time from the start of a call to its reply.
     pub round_trip: Family<ClassLabel, Histogram>,
-    /// Seconds until the own certificate runs out; negative afterwards, zero without TLS.
+    /// Seconds until this node's certificate expires. Negative after expiry, and zero without TLS.
     pub certificate_expiry: Gauge,
-    /// Reloads of certificates.
+    /// Certificate reloads, by outcome.
     pub reloads: Family<ReloadLabels, Counter>,
-    /// Saves of the lives that were seen which failed.
+    /// Failed attempts to save the boot records.
     pub unsaved_lives: Counter,
 }
 
@@ -121,7 +121,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Adds the metrics to a registry, all with the prefix `cluster`.
+    /// Registers the metrics with the prefix `cluster`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("cluster");
         registry.register("connections", "Open connections to and from members", self.connections.clone());
@@ -170,12 +170,12 @@ impl Metrics {
         self.failed_dials.get_or_create(&ClassLabel { class: class.name() }).inc();
     }
 
-    pub(super) fn gauge(family: &Family<WayLabels, Gauge>, class: Class, way: &'static str) -> Held {
-        Held::new(family.get_or_create_owned(&WayLabels { class: class.name(), way }))
+    pub(super) fn gauge(family: &Family<WayLabels, Gauge>, class: Class, way: &'static str) -> GaugeGuard {
+        GaugeGuard::new(family.get_or_create_owned(&WayLabels { class: class.name(), way }))
     }
 
-    pub(super) fn waits(&self, class: Class) -> Held {
-        Held::new(self.waiting.get_or_create_owned(&ClassLabel { class: class.name() }))
+    pub(super) fn waits(&self, class: Class) -> GaugeGuard {
+        GaugeGuard::new(self.waiting.get_or_create_owned(&ClassLabel { class: class.name() }))
     }
 
     pub(super) fn bytes(&self, class: Class, way: &'static str) -> Counter {
@@ -183,7 +183,7 @@ impl Metrics {
     }
 }
 
-/// The word for how a call ended.
+/// Returns the `outcome` label for the result of a call.
 pub(super) const fn outcome(result: Result<(), &CallError>) -> &'static str {
     match result {
         Ok(()) => "answered",
@@ -195,18 +195,18 @@ pub(super) const fn outcome(result: Result<(), &CallError>) -> &'static str {
     }
 }
 
-/// Something that is counted while it lasts.
+/// A guard that increments a gauge on creation and decrements it on drop.
 #[derive(Debug)]
-pub(super) struct Held(Gauge);
+pub(super) struct GaugeGuard(Gauge);
 
-impl Held {
+impl GaugeGuard {
     fn new(gauge: Gauge) -> Self {
         gauge.inc();
         Self(gauge)
     }
 }
 
-impl Drop for Held {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -1,4 +1,5 @@
-//! Connections as the transport needs them: real ones, and those of a simulation.
+//! The network interface of the transport, and its TCP implementation. Simulations provide their own
+//! implementation.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -12,55 +13,55 @@ use futures::future::{BoxFuture, Shared};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 
-/// A network on which addresses are dialled and bound.
+/// A network that can connect to and listen on `host:port` addresses.
 ///
-/// Addresses are `host:port`; a name is looked up at each dial, so that a member may move to
-/// another address behind its name (hazard S17).
+/// Host names are resolved on every dial, so a member can change its IP address and keep its name (hazard
+/// S17).
 pub trait Net: Send + Sync + 'static {
     /// A connection.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
-    /// A bound address.
+    /// A listening socket.
     type Listener: Listen<Stream = Self::Stream>;
 
-    /// Connects, and says to which address the name led.
+    /// Connects to `address`, and returns the stream and the resolved address.
     fn connect(&self, address: &str) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 
-    /// Binds; port zero takes a free one.
+    /// Listens on `address`. Port 0 selects a free port.
     fn bind(&self, address: &str) -> impl Future<Output = io::Result<Self::Listener>> + Send;
 
-    /// Whether connections with this address never leave the machine, so that nobody else can
-    /// read them or speak on them: the only ones allowed without TLS.
+    /// Returns whether traffic with `address` stays on this machine. Only such connections may use plaintext.
     fn is_private(&self, address: SocketAddr) -> bool {
         address.ip().to_canonical().is_loopback()
     }
 }
 
-/// A bound address that takes connections.
+/// A listening socket.
 pub trait Listen: Send + 'static {
     /// A connection.
     type Stream;
 
-    /// The next connection and where it comes from.
+    /// Accepts the next connection, and returns the stream and the peer's address.
     fn accept(&mut self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 
-    /// Where it listens.
+    /// Returns the bound address.
     ///
     /// # Errors
     ///
-    /// When the system does not say.
+    /// Returns an error if the operating system cannot report the address.
     fn local_address(&self) -> io::Result<SocketAddr>;
 }
 
-/// For each address of a name but the last one.
-const EACH: Duration = Duration::from_millis(300);
+/// Connect timeout for each resolved address of a host name, except the last.
+const PER_ADDRESS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// A name whose addresses are known is waited for no longer than this.
-const LOOKED_UP_WITHIN: Duration = Duration::from_millis(200);
+/// Maximum wait for a DNS lookup if cached addresses are available.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// TCP of the operating system.
+/// The operating system's TCP stack, with a DNS cache.
 ///
-/// A name server that is gone costs each look-up five seconds, more than a dial may take. So a look-up goes on
-/// when the dial is given up, for the next one, and what a name led to last is dialled while it takes.
+/// If the name server is down, a lookup takes five seconds, which exceeds the connect timeout. Lookups
+/// therefore run in the background and outlive a cancelled dial. When a lookup is slow or fails, the dial
+/// uses the cached addresses.
 #[derive(Clone, Debug, Default)]
 pub struct Tcp {
     names: Arc<Mutex<HashMap<String, Name>>>,
@@ -68,7 +69,7 @@ pub struct Tcp {
 
 type Found = Result<Vec<SocketAddr>, String>;
 
-/// What is known of a name.
+/// The cached addresses of a host name, and its running lookup.
 #[derive(Debug, Default)]
 struct Name {
     last: Vec<SocketAddr>,
@@ -92,7 +93,7 @@ impl Tcp {
         };
         let found = match last.is_empty() {
             true => looking.await,
-            false => match tokio::time::timeout(LOOKED_UP_WITHIN, looking).await {
+            false => match tokio::time::timeout(LOOKUP_TIMEOUT, looking).await {
                 Ok(Ok(found)) => Ok(found),
                 Ok(Err(_)) | Err(_) => Ok(last),
             },
@@ -128,11 +129,11 @@ impl Net for Tcp {
             let connecting = TcpStream::connect(candidate);
             let connected = match number + 1 == candidates.len() {
                 true => connecting.await,
-                false => tokio::time::timeout(EACH, connecting).await.unwrap_or_else(|late| Err(late.into())),
+                false => tokio::time::timeout(PER_ADDRESS_TIMEOUT, connecting).await.unwrap_or_else(|late| Err(late.into())),
             };
             match connected {
                 Ok(stream) => {
-                    // A frame is written whole: waiting for more of it only delays it.
+                    // Frames are written whole, so Nagle's algorithm would only add latency.
                     stream.set_nodelay(true)?;
                     return Ok((stream, candidate));
                 }
@@ -152,7 +153,7 @@ impl Listen for TcpListener {
 
     async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, peer) = TcpListener::accept(self).await?;
-        // One that is gone again fails in its handshake.
+        // If the peer has already disconnected, the handshake reports the error.
         let _ = stream.set_nodelay(true);
         Ok((stream, peer))
     }

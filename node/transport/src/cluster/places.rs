@@ -1,8 +1,9 @@
-//! The places for connections of others, so that strangers cannot keep members out.
+//! Limits inbound connections so that unauthenticated clients cannot lock members out.
 //!
-//! A connection that has not finished its handshake is anybody's, and holds its place only until
-//! somebody else needs it: the oldest one of the same network goes first, then the oldest of all. Whoever is a
-//! member is through within a few round trips; whoever says nothing makes room.
+//! Each inbound connection occupies a slot, and can be evicted until its handshake completes. If a network
+//! has too many pending handshakes, a new connection evicts the oldest one from that network. If the total is
+//! too high, it evicts the oldest one overall. Members finish the handshake within a few round trips, so
+//! eviction mostly affects idle clients.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -12,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::limits::Limits;
 
-/// The places for connections of others.
+/// The pool of slots for inbound connections.
 #[derive(Clone, Debug)]
 pub(super) struct InboundSlots(Arc<Mutex<State>>);
 
@@ -25,21 +26,22 @@ struct State {
     next: u64,
     open: usize,
     by_network: BTreeMap<IpAddr, usize>,
-    /// Connections in their handshake, the oldest first.
-    greeting: BTreeMap<u64, (IpAddr, CancellationToken)>,
+    /// Connections with a pending handshake, oldest first.
+    handshaking: BTreeMap<u64, (IpAddr, CancellationToken)>,
 }
 
-/// A place of a connection; given back when dropped.
+/// The slot of one inbound connection, released on drop.
 #[derive(Debug)]
 pub(super) struct InboundSlot {
     places: InboundSlots,
     network: IpAddr,
     number: u64,
-    /// Cancelled when somebody else needs the place. Not after the handshake.
-    pub(super) needed: CancellationToken,
+    /// Cancelled when the connection is evicted, which can happen only during the handshake.
+    pub(super) evicted: CancellationToken,
 }
 
-/// Whose address it is: one host can have all addresses of an IPv6 network of 64 bits.
+/// Returns the key for per-address limits: the IPv4 address, or the IPv6 /64 prefix. A single host can own a
+/// whole /64 network.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         v4 @ IpAddr::V4(_) => v4,
@@ -57,7 +59,7 @@ impl InboundSlots {
             next: 0,
             open: 0,
             by_network: BTreeMap::new(),
-            greeting: BTreeMap::new(),
+            handshaking: BTreeMap::new(),
         })))
     }
 
@@ -65,17 +67,17 @@ impl InboundSlots {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A place for a connection in its handshake; an older one may have to go for it.
+    /// Allocates a slot for a new connection, evicting an older pending handshake if necessary.
     pub(super) fn take(&self, address: IpAddr) -> Result<InboundSlot, &'static str> {
         let network = network(address);
         let mut state = self.state();
-        let same = state.greeting.iter().filter(|(_, (of, _))| *of == network);
+        let same = state.handshaking.iter().filter(|(_, (of, _))| *of == network);
         let same: Vec<u64> = same.map(|(number, _)| *number).collect();
         if let Some(oldest) = same.first().filter(|_| same.len() >= state.handshakes_per_network) {
-            state.end(*oldest);
-        } else if state.greeting.len() >= state.handshakes {
-            let oldest = state.greeting.keys().next().copied();
-            oldest.into_iter().for_each(|number| state.end(number));
+            state.evict(*oldest);
+        } else if state.handshaking.len() >= state.handshakes {
+            let oldest = state.handshaking.keys().next().copied();
+            oldest.into_iter().for_each(|number| state.evict(number));
         }
         if state.open >= state.connections {
             return Err("too many connections");
@@ -83,25 +85,25 @@ impl InboundSlots {
         if state.by_network.get(&network).is_some_and(|count| *count >= state.per_network) {
             return Err("too many connections from one address");
         }
-        let (number, needed) = (state.next, CancellationToken::new());
+        let (number, evicted) = (state.next, CancellationToken::new());
         state.next += 1;
         state.open += 1;
         *state.by_network.entry(network).or_default() += 1;
-        state.greeting.insert(number, (network, needed.clone()));
+        state.handshaking.insert(number, (network, evicted.clone()));
         drop(state);
-        Ok(InboundSlot { places: self.clone(), network, number, needed })
+        Ok(InboundSlot { places: self.clone(), network, number, evicted })
     }
 }
 
 impl State {
-    fn end(&mut self, number: u64) {
-        if let Some((network, needed)) = self.greeting.remove(&number) {
-            needed.cancel();
-            self.give_back(network);
+    fn evict(&mut self, number: u64) {
+        if let Some((network, evicted)) = self.handshaking.remove(&number) {
+            evicted.cancel();
+            self.release(network);
         }
     }
 
-    fn give_back(&mut self, network: IpAddr) {
+    fn release(&mut self, network: IpAddr) {
         self.open -= 1;
         if let Some(count) = self.by_network.get_mut(&network) {
             *count -= 1;
@@ -113,19 +115,19 @@ impl State {
 }
 
 impl InboundSlot {
-    /// The handshake is over: the place is kept until the connection ends.
+    /// Marks the handshake as complete, which protects the connection from eviction.
     pub(super) fn keep(&self) {
-        self.places.state().greeting.remove(&self.number);
+        self.places.state().handshaking.remove(&self.number);
     }
 }
 
 impl Drop for InboundSlot {
     fn drop(&mut self) {
         let mut state = self.places.state();
-        state.greeting.remove(&self.number);
-        // Whoever had to make room has given it back then.
-        if !self.needed.is_cancelled() {
-            state.give_back(self.network);
+        state.handshaking.remove(&self.number);
+        // Eviction has already released the slot of an evicted connection.
+        if !self.evicted.is_cancelled() {
+            state.release(self.network);
         }
     }
 }
@@ -149,7 +151,7 @@ mod tests {
     }
 
     fn over(places: &[InboundSlot]) -> Vec<bool> {
-        places.iter().map(|place| place.needed.is_cancelled()).collect()
+        places.iter().map(|place| place.evicted.is_cancelled()).collect()
     }
 
     #[test]
@@ -158,7 +160,7 @@ mod tests {
         let other = places.take(address("10.0.0.2")).unwrap();
         let all: Vec<_> = (0..4).map(|_| places.take(address("10.0.0.1")).unwrap()).collect();
         assert_eq!(over(&all), [true, false, false, false]);
-        assert!(!other.needed.is_cancelled());
+        assert!(!other.evicted.is_cancelled());
     }
 
     #[test]
@@ -175,7 +177,7 @@ mod tests {
         let member = places.take(address("10.0.0.1")).unwrap();
         member.keep();
         let others: Vec<_> = (0..5).map(|_| places.take(address("10.0.0.1")).unwrap()).collect();
-        assert!(!member.needed.is_cancelled());
+        assert!(!member.evicted.is_cancelled());
         assert_eq!(over(&others), [true, true, false, false, false]);
     }
 

@@ -1,4 +1,5 @@
-//! Telling people who was turned away: counted always, told once a minute.
+//! Reports refused handshakes. Every refusal is counted, but repeats are logged and audited at most once a
+//! minute.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,36 +13,36 @@ use uuid::Uuid;
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics};
 
-/// How long the same refusal of the same node is only counted.
-const QUIET: Duration = Duration::from_secs(60);
-/// The most nodes and causes that are told apart; beyond it all are one.
-const MOST: usize = 256;
+/// Minimum interval between two reports of the same refusal of the same node.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of distinct refusals to track. Further refusals share one entry.
+const MAX_KEYS: usize = 256;
 
-/// A handshake that failed for a reason a person should know.
+/// A refused handshake that is relevant to an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// Who refused: this node, or the other.
+    /// The side that refused.
     pub by: By,
-    /// Why, in a word. [`Cause::Closed`] never comes here.
+    /// The category of the refusal. Never [`Cause::Closed`].
     pub cause: Cause,
-    /// Why, in a sentence.
+    /// A human-readable explanation.
     pub reason: String,
-    /// The address at the other end.
+    /// The peer's address.
     pub address: String,
-    /// What the other is called, when it said so.
+    /// The peer's name, if known.
     pub name: Option<String>,
-    /// Its storage, when it said so.
+    /// The peer's storage UUID, if known.
     pub storage: Option<Uuid>,
-    /// How often the same happened since it was told last.
+    /// Number of identical refusals suppressed since the last report.
     pub repeated: u64,
 }
 
-/// Hears of refusals, at most once a minute of each; for the audit record.
+/// A callback that adds a refusal to the audit log. It runs at most once a minute for each distinct refusal.
 pub type Audit = Arc<dyn Fn(Refused) + Send + Sync>;
 
-/// Counts refusals and tells of them.
+/// Counts, logs and audits refusals.
 pub(super) struct Refusals {
-    told: Mutex<Told>,
+    limiter: Mutex<ReportLimiter>,
     audit: Option<Audit>,
     metrics: Metrics,
 }
@@ -52,9 +53,9 @@ impl fmt::Debug for Refusals {
     }
 }
 
-/// Who is refused, as far as it is known.
+/// The known details of the peer in a refused handshake.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Who {
+pub(super) struct PeerInfo {
     pub(super) address: String,
     pub(super) name: Option<String>,
     pub(super) storage: Option<Uuid>,
@@ -62,42 +63,42 @@ pub(super) struct Who {
 
 impl Refusals {
     pub(super) fn new(audit: Option<Audit>, metrics: Metrics) -> Self {
-        Self { told: Mutex::default(), audit, metrics }
+        Self { limiter: Mutex::default(), audit, metrics }
     }
 
-    /// It happened.
-    pub(super) fn note(&self, by: By, refusal: &Refusal, who: Who) {
+    /// Counts a refusal. Also logs and audits it if it is relevant to an operator and not a recent repeat.
+    pub(super) fn note(&self, by: By, refusal: &Refusal, peer_info: PeerInfo) {
         let cause = refusal.cause;
         self.metrics.refused(by, cause);
-        let (name, storage) = (who.name.as_deref().unwrap_or("unknown"), who.storage);
+        let (name, storage) = (peer_info.name.as_deref().unwrap_or("unknown"), peer_info.storage);
         if !cause.is_telling() {
-            debug!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %who.address, name,
+            debug!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
                 "cluster handshake failed");
             return;
         }
-        // A stranger has a new port each time; its host is what stays. Those without a name are one:
-        // they would fill the record, and what is in it is put aside when it is long.
-        let host = who.address.rsplit_once(':').map_or(&*who.address, |(host, _)| host);
-        let key = match &who.name {
+        // The key omits the port, which changes with every connection. Unnamed peers share one key per cause,
+        // because they could otherwise flood the audit log and rotate older events out.
+        let host = peer_info.address.rsplit_once(':').map_or(&*peer_info.address, |(host, _)| host);
+        let key = match &peer_info.name {
             Some(name) => format!("{} {} {host} {name}", by.name(), cause.name()),
             None => format!("{} {}", by.name(), cause.name()),
         };
-        let noted = self.told.lock().unwrap_or_else(PoisonError::into_inner).note(Instant::now(), key);
+        let noted = self.limiter.lock().unwrap_or_else(PoisonError::into_inner).note(Instant::now(), key);
         let Some(repeated) = noted else {
-            debug!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %who.address, name,
+            debug!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
                 "cluster handshake refused again");
             return;
         };
-        warn!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %who.address, name,
+        warn!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
             storage = storage.map(tracing::field::display), repeated, "cluster handshake refused");
-        // Anybody can fill the places for handshakes; that is no news of a member.
+        // Any client can exhaust the handshake slots, so `Full` is not audited.
         if let Some(audit) = self.audit.as_ref().filter(|_| cause != Cause::Full) {
             audit(Refused {
                 by,
                 cause,
                 reason: refusal.reason.clone(),
-                address: who.address,
-                name: who.name,
+                address: peer_info.address,
+                name: peer_info.name,
                 storage,
                 repeated,
             });
@@ -105,26 +106,27 @@ impl Refusals {
     }
 }
 
-/// What was told when, and how often it happened since.
+/// A rate limiter that holds, for each key, the time of the last report and the number of repeats since.
 #[derive(Debug, Default)]
-struct Told(BTreeMap<String, (Instant, u64)>);
+struct ReportLimiter(BTreeMap<String, (Instant, u64)>);
 
-impl Told {
-    /// How often it happened untold, when it is to be told now.
+impl ReportLimiter {
+    /// Records an occurrence. If a report is due, returns the number of repeats suppressed since the last
+    /// report.
     fn note(&mut self, now: Instant, key: String) -> Option<u64> {
-        if self.0.len() >= MOST {
-            self.0.retain(|_, (at, _)| now.saturating_duration_since(*at) < QUIET);
+        if self.0.len() >= MAX_KEYS {
+            self.0.retain(|_, (at, _)| now.saturating_duration_since(*at) < REPORT_INTERVAL);
         }
-        let key = if self.0.len() >= MOST && !self.0.contains_key(&key) { String::new() } else { key };
+        let key = if self.0.len() >= MAX_KEYS && !self.0.contains_key(&key) { String::new() } else { key };
         match self.0.get_mut(&key) {
-            Some((at, untold)) if now.saturating_duration_since(*at) < QUIET => {
-                *untold += 1;
+            Some((at, suppressed)) if now.saturating_duration_since(*at) < REPORT_INTERVAL => {
+                *suppressed += 1;
                 None
             }
             Some(entry) => {
-                let untold = entry.1;
+                let suppressed = entry.1;
                 *entry = (now, 0);
-                Some(untold)
+                Some(suppressed)
             }
             None => {
                 self.0.insert(key, (now, 0));
@@ -140,15 +142,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_same_refusal_is_told_once_a_minute_with_how_often_it_was() {
-        let mut told = Told::default();
+        let mut limiter = ReportLimiter::default();
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
-        assert_eq!(told.note(start, "a".to_owned()), Some(0));
-        assert_eq!(told.note(start, "b".to_owned()), Some(0), "another one is told at once");
-        assert_eq!(told.note(after(1), "a".to_owned()), None);
-        assert_eq!(told.note(after(59), "a".to_owned()), None);
-        assert_eq!(told.note(after(60), "a".to_owned()), Some(2));
-        assert_eq!(told.note(after(61), "a".to_owned()), None);
+        assert_eq!(limiter.note(start, "a".to_owned()), Some(0));
+        assert_eq!(limiter.note(start, "b".to_owned()), Some(0), "another one is told at once");
+        assert_eq!(limiter.note(after(1), "a".to_owned()), None);
+        assert_eq!(limiter.note(after(59), "a".to_owned()), None);
+        assert_eq!(limiter.note(after(60), "a".to_owned()), Some(2));
+        assert_eq!(limiter.note(after(61), "a".to_owned()), None);
     }
 
     #[tokio::test(start_paused = true)]
@@ -159,8 +161,8 @@ mod tests {
         let refusals = Refusals::new(Some(audit), Metrics::default());
         let refusal = Refusal::new(Cause::Certificate, "its certificate is not accepted");
         let note = |address: String, name: Option<&str>| {
-            let who = Who { address, name: name.map(str::to_owned), storage: None };
-            refusals.note(By::Us, &refusal, who);
+            let peer_info = PeerInfo { address, name: name.map(str::to_owned), storage: None };
+            refusals.note(By::Us, &refusal, peer_info);
         };
         for host in 0..=255 {
             note(format!("10.0.0.{host}:7"), None);
@@ -173,12 +175,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn strangers_without_number_do_not_fill_the_memory() {
-        let mut told = Told::default();
+        let mut limiter = ReportLimiter::default();
         let now = Instant::now();
-        let said = (0..10_000).filter(|number| told.note(now, number.to_string()).is_some()).count();
-        assert_eq!(said, MOST + 1);
-        assert!(told.0.len() <= MOST + 1);
-        told.note(now + QUIET, "later".to_owned());
-        assert_eq!(told.0.len(), 1);
+        let reported = (0..10_000).filter(|number| limiter.note(now, number.to_string()).is_some()).count();
+        assert_eq!(reported, MAX_KEYS + 1);
+        assert!(limiter.0.len() <= MAX_KEYS + 1);
+        limiter.note(now + REPORT_INTERVAL, "later".to_owned());
+        assert_eq!(limiter.0.len(), 1);
     }
 }

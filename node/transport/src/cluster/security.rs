@@ -1,4 +1,4 @@
-//! Certificates or plaintext: decided from the settings, before anything is opened.
+//! Chooses between TLS and plaintext from the settings, before any socket is opened.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -11,26 +11,26 @@ use crate::exit::ExitError;
 pub enum Security {
     /// Mutual TLS 1.3.
     Tls(Files),
-    /// Not at all, and only between addresses of this machine: for tests and development.
+    /// Plaintext, restricted to loopback addresses. Intended for tests and development.
     InsecureLoopback,
 }
 
-/// Why the settings name no protection.
+/// An invalid combination of `raft.tls.*` settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SecurityError {
-    /// Nothing is set.
+    /// Neither certificates nor `insecure_loopback` are configured.
     #[error(
         "a cluster needs certificates: set raft.tls.ca, raft.tls.cert and raft.tls.key (`baton tls ca` and \
          `baton tls node` create the files); raft.tls.insecure_loopback allows plaintext on loopback addresses"
     )]
     Nothing,
-    /// Some files are set and others are not.
+    /// Only some of the three files are configured. Holds the missing setting.
     #[error("{0} is not set: set all of raft.tls.ca, raft.tls.cert and raft.tls.key")]
     Incomplete(&'static str),
-    /// Both are set.
+    /// Certificates and `insecure_loopback` are both configured.
     #[error("raft.tls.insecure_loopback and certificates exclude each other: remove one of them")]
     Both,
-    /// An address is not of this machine.
+    /// Plaintext is configured with a non-loopback address.
     #[error(
         "{0} is not a loopback address: raft.tls.insecure_loopback is for clusters on one machine; \
          set raft.tls.ca, raft.tls.cert and raft.tls.key"
@@ -44,25 +44,25 @@ impl From<SecurityError> for ExitError {
     }
 }
 
-/// The settings `raft.tls.*`.
+/// The `raft.tls.*` settings. Relative paths are relative to the node's home directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// `raft.tls.ca`, inside the home unless absolute.
+    /// The CA certificate file.
     pub ca: Option<PathBuf>,
-    /// `raft.tls.cert`, inside the home unless absolute.
+    /// The node's certificate file.
     pub cert: Option<PathBuf>,
-    /// `raft.tls.key`, inside the home unless absolute.
+    /// The node's private key file.
     pub key: Option<PathBuf>,
-    /// `raft.tls.insecure_loopback`.
+    /// Whether plaintext is allowed on loopback addresses.
     pub insecure_loopback: bool,
 }
 
 impl TlsSettings {
-    /// The files, when all three are set.
+    /// Returns the three certificate files, or `None` if none is configured.
     ///
     /// # Errors
     ///
-    /// `Incomplete` when only some are set, `Both` when plaintext is allowed too.
+    /// Returns an error if only some files are configured, or if `insecure_loopback` is set as well.
     pub fn files(&self) -> Result<Option<Files>, SecurityError> {
         let files = match (&self.ca, &self.cert, &self.key) {
             (None, None, None) => return Ok(None),
@@ -79,13 +79,13 @@ impl TlsSettings {
         }
     }
 
-    /// How a cluster with these addresses (its own bind and advertised ones, the peers') is
-    /// protected.
+    /// Chooses TLS or plaintext. `addresses` are this node's bind and advertised addresses and the addresses
+    /// of its peers.
     ///
     /// # Errors
     ///
-    /// `SecurityError` when nothing is set, only a part, or plaintext with an address of another
-    /// machine.
+    /// Returns an error if the settings are missing, incomplete or contradictory, or if plaintext is
+    /// configured with a non-loopback address.
     pub fn choose<'a>(
         &self,
         addresses: impl IntoIterator<Item = &'a str>,
@@ -103,7 +103,7 @@ impl TlsSettings {
     }
 }
 
-/// Whether `host:port` names this machine and cannot name another one.
+/// Returns whether the host of `host:port` is `localhost` or a loopback IP address.
 fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -1,4 +1,4 @@
-//! Whole transports talk to each other: over a network of pipes in virtual time, and over TCP.
+//! Fixtures for testing complete transports, over in-memory pipes in virtual time or over TCP.
 
 mod calls;
 mod certificates;
@@ -20,31 +20,31 @@ use crate::cluster::metrics::{CallLabels, RefusedLabels, WayLabels};
 use crate::cluster::tls::Files;
 use wires::{Host, Wires};
 
-/// Seconds since the epoch at which tests begin.
+/// The initial wall-clock time of every test, in seconds since the Unix epoch.
 const NOW: u64 = 1_800_000_000;
 const DAY: u64 = 86_400;
 
-/// A wall clock that a test sets.
+/// A wall clock that a test controls. Holds the offset from `NOW`, in seconds.
 #[derive(Clone, Default)]
-struct Hand(Arc<AtomicU64>);
+struct ManualClock(Arc<AtomicU64>);
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn now(&self) -> Timestamp {
         Timestamp(NOW.wrapping_add(self.0.load(Ordering::Relaxed)) * 1_000_000_000)
     }
 }
 
-/// A node to be: what a test changes before it starts.
+/// A builder for a test node.
 #[derive(Clone)]
 struct Spec {
     config: Config,
     seed: u64,
-    clock: Hand,
+    clock: ManualClock,
     lives: Arc<dyn Lives>,
 }
 
 impl Spec {
-    /// A node called `n<number>` on an address of its own, without TLS.
+    /// Describes a node named `n<number>` with its own loopback address and no TLS.
     fn new(number: u8) -> Self {
         let identity = Identity {
             chain_id: "chain".to_owned(),
@@ -60,7 +60,7 @@ impl Spec {
             security: Security::InsecureLoopback,
             limits: Limits::default(),
         };
-        Self { config, seed: number.into(), clock: Hand::default(), lives: Arc::new(MemoryLives::default()) }
+        Self { config, seed: number.into(), clock: ManualClock::default(), lives: Arc::new(MemoryLives::default()) }
     }
 
     fn with(mut self, change: impl FnOnce(&mut Config)) -> Self {
@@ -72,7 +72,7 @@ impl Spec {
         self.with(|config| change(&mut config.identity))
     }
 
-    /// With certificates in a directory.
+    /// Enables TLS with the certificates in the directory `files`.
     fn certified(self, files: &Path) -> Self {
         self.with(|config| config.security = Security::Tls(files_in(files)))
     }
@@ -102,13 +102,13 @@ impl Spec {
         Ok(Node { cluster, member, told, metrics })
     }
 
-    /// On the network of pipes.
+    /// Starts the node on the in-memory network.
     async fn start(self, wires: &Wires) -> Node<Host> {
         let host = wires.host(&self.config.listen);
         self.listen(host).await.unwrap()
     }
 
-    /// On TCP, at a free port.
+    /// Starts the node on a free TCP port.
     async fn start_on_tcp(self) -> Node<Tcp> {
         self.with(|config| config.listen = "127.0.0.1:0".to_owned()).listen(Tcp::default()).await.unwrap()
     }
@@ -137,7 +137,7 @@ impl<N: Net> Node<N> {
         self.cluster.call(to.clone(), class, Bytes::copy_from_slice(body), within).await
     }
 
-    /// Answers with what it was asked, in front of it the caller's name.
+    /// Installs a handler that echoes each request, prefixed with the caller's name and the class.
     fn echo(&self) {
         self.cluster.serve(Some(Arc::new(|caller: Caller, class: Class, body: Bytes| {
             let answer = [caller.name.as_bytes(), class.name().as_bytes(), &body].concat();
@@ -145,7 +145,7 @@ impl<N: Net> Node<N> {
         })));
     }
 
-    /// Answers after a time.
+    /// Installs a handler that echoes each request after `pause`.
     fn answer_after(&self, pause: Duration) {
         self.cluster.serve(Some(Arc::new(move |_, _, body: Bytes| {
             Box::pin(async move {
@@ -187,7 +187,7 @@ impl<N: Net> Node<N> {
     }
 }
 
-/// Two nodes that echo, on pipes.
+/// Starts two echoing nodes on the in-memory network.
 async fn two(wires: &Wires) -> (Node<Host>, Node<Host>) {
     let (one, two) = (Spec::new(1).start(wires).await, Spec::new(2).start(wires).await);
     one.echo();
@@ -199,12 +199,13 @@ fn files_in(directory: &Path) -> Files {
     Files { ca: directory.join("ca.pem"), cert: directory.join("node.pem"), key: directory.join("node.key") }
 }
 
-/// An authority that is good for the tests' time.
+/// Creates a CA that is valid for the whole test.
 fn authority() -> Pair {
     make_authority(Validity { from: NOW - 10 * DAY, to: NOW + 1000 * DAY }).unwrap()
 }
 
-/// Puts a node's certificates into a directory. Good from a day ago for so many days.
+/// Writes a node's TLS files to `directory`. The certificate is valid from one day before `NOW` until `days`
+/// days after it.
 fn certify(authority: &Pair, name: &str, directory: &Path, days: u64) {
     use std::os::unix::fs::PermissionsExt;
     let pair = make_node(authority, name, &[], Validity { from: NOW - DAY, to: NOW + days * DAY }).unwrap();
@@ -216,7 +217,7 @@ fn certify(authority: &Pair, name: &str, directory: &Path, days: u64) {
     std::fs::set_permissions(&files.key, std::fs::Permissions::from_mode(0o600)).unwrap();
 }
 
-/// Until something holds, at most for so long.
+/// Waits until `holds` returns true. Panics after ten seconds.
 async fn until(what: &str, holds: impl Fn() -> bool) {
     let looked = async {
         while !holds() {

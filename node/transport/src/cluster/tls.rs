@@ -1,9 +1,8 @@
-//! Mutual TLS 1.3: who is who, proven by certificates of one authority.
+//! Mutual TLS 1.3 between members, with certificate reloading.
 //!
-//! Both sides show a certificate that the authority in `raft.tls.ca` signed, with the node's name
-//! among its DNS names; the handshake compares it with the name in the hello. The three files are
-//! read again when they change, so certificates are renewed without a restart (hazard S18).
-//! Connections that are open stay open.
+//! Each node presents a certificate signed by the certificate authority (CA) in `raft.tls.ca`. The node name
+//! in its hello must be one of the certificate's DNS names. The CA, certificate and key files are reloaded
+//! when they change, so renewal needs no restart (hazard S18). A reload does not affect open connections.
 
 use std::fmt;
 use std::io;
@@ -24,74 +23,73 @@ use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics, ReloadLabels};
 use crate::exit::{ExitCode, ExitError};
 
-/// Files that were refused are tried again after this.
-const AGAIN: Duration = Duration::from_secs(300);
-/// Before the certificate runs out, a warning a day.
-const EARLY: i64 = 14 * 24 * 3600;
+/// Delay before invalid files are tried again even though they have not changed.
+const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(300);
+/// A daily warning starts this many seconds before the certificate expires.
+const EXPIRY_WARNING_SECS: i64 = 14 * 24 * 3600;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// Where the certificates are.
+/// The paths of the three PEM files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
-    /// Certificates of the authorities that sign nodes, PEM.
+    /// The trusted CA certificates.
     pub ca: PathBuf,
-    /// This node's certificate and what leads from it to the authority, PEM.
+    /// This node's certificate, followed by any intermediate certificates.
     pub cert: PathBuf,
-    /// Its key, PEM; readable by its owner only.
+    /// This node's private key. Only the file's owner may have access.
     pub key: PathBuf,
 }
 
-/// Why there is no TLS.
+/// An error in the certificate files.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A file does not hold what it should.
+    /// A file has invalid content.
     #[error("{} contains no valid {what}: {reason}", path.display())]
     Content {
-        /// The file.
         path: PathBuf,
-        /// What it should hold.
+        /// The expected kind of content.
         what: &'static str,
-        /// Why it does not.
+        /// The parse error.
         reason: String,
     },
-    /// Certificate and key do not go together.
+    /// The key does not match the certificate.
     #[error("certificate {} and key {} do not match: {reason}", cert.display(), key.display())]
     Mismatch {
-        /// The certificate.
+        /// The certificate file.
         cert: PathBuf,
         key: PathBuf,
-        /// What rustls says.
+        /// The error from rustls.
         reason: String,
     },
-    /// No other node would accept the certificate.
+    /// The certificate fails verification against the CA, so other members would reject it.
     #[error("the certificate {} is not valid with the authority {}: {reason}", cert.display(), ca.display())]
     Untrusted {
-        /// The certificate.
+        /// The certificate file.
         cert: PathBuf,
-        /// The authority.
+        /// The CA file.
         ca: PathBuf,
         reason: String,
     },
-    /// The certificate, or its authority's, begins later than this machine's clock says.
+    /// The node or CA certificate is not valid yet according to this machine's clock.
     #[error(
         "the certificate {} is not valid yet with the authority {}: {reason}; check this machine's clock, or wait",
         cert.display(), ca.display()
     )]
     NotYet {
-        /// The certificate.
+        /// The certificate file.
         cert: PathBuf,
-        /// The authority.
+        /// The CA file.
         ca: PathBuf,
-        /// From when, and what the clock says.
+        /// The error from rustls, with the start of validity and the current time.
         reason: String,
     },
-    /// The certificate is another node's.
+    /// The certificate does not contain this node's name.
     #[error("the certificate {} is for {names}, this node is {node:?}: `baton tls node {node}` creates one for it", cert.display())]
     Name {
-        /// The certificate.
+        /// The certificate file.
         cert: PathBuf,
         names: String,
         /// The node's name.
@@ -106,10 +104,10 @@ impl From<TlsError> for ExitError {
 }
 
 impl TlsError {
-    /// With which code a process ends for it.
+    /// Returns the process exit code for this error.
     pub(super) const fn exit_code(&self) -> ExitCode {
         match self {
-            // The clock of a machine that has just started may be set in a moment.
+            // Shortly after a machine boots, its clock may not be synchronised yet.
             Self::NotYet { .. } => ExitCode::RetryLater,
             Self::File(_)
             | Self::Content { .. }
@@ -120,16 +118,16 @@ impl TlsError {
     }
 }
 
-/// Checks the files as a start does; nothing is kept.
+/// Runs the startup checks on the files and discards the result.
 ///
 /// # Errors
 ///
-/// What other members would refuse.
+/// Returns an error if a file is unreadable or invalid, or if other members would reject the certificate.
 pub fn check(files: &Files, node: &str, world: &World) -> Result<(), TlsError> {
     load(files, node, world).map(drop)
 }
 
-/// The certificates in use.
+/// The active TLS configuration, reloaded when its files change.
 pub(super) struct Tls {
     files: Files,
     node: String,
@@ -140,7 +138,7 @@ pub(super) struct Tls {
 
 struct State {
     loaded: Loaded,
-    /// The files that were refused when they were looked at last, and when that was.
+    /// The stamps of the files that last failed to load, and the time of that attempt.
     refused: Option<(Stamps, Instant)>,
     warned: Option<Instant>,
 }
@@ -152,7 +150,7 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Reads and checks the files: what another member would refuse is refused here, at the start.
+    /// Loads and validates the files. A certificate that other members would reject fails here, at startup.
     pub(super) fn open(files: Files, node: &str, world: World, metrics: Metrics) -> Result<Self, TlsError> {
         let loaded = load(&files, node, &world)?;
         let state = State { loaded, refused: None, warned: None };
@@ -165,14 +163,15 @@ impl Tls {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the files again if they are others, and tells how long the certificate lasts. Blocks
-    /// as long as the disk does; connections are made with what was read before.
-    pub(super) fn look(&self) {
+    /// Reloads the files if they have changed, and updates the expiry metric.
+    ///
+    /// Blocks on disk I/O. Meanwhile, new connections use the previous certificates.
+    pub(super) fn reload_if_changed(&self) {
         let current = stamps(&self.files);
         let is_due = {
             let state = self.lock();
-            // A certificate that is not good yet is good later, and the same file then.
-            let tried = |(stamps, at): &(Stamps, Instant)| *stamps == current && at.elapsed() < AGAIN;
+            // Retry unchanged files periodically, because a certificate may become valid later.
+            let tried = |(stamps, at): &(Stamps, Instant)| *stamps == current && at.elapsed() < RELOAD_RETRY_INTERVAL;
             current != state.loaded.stamps && !state.refused.as_ref().is_some_and(tried)
         };
         if is_due {
@@ -185,7 +184,7 @@ impl Tls {
                     state.refused = None;
                     "loaded"
                 }
-                // Somebody may be in the middle of replacing them; the next change is looked at.
+                // The operator may still be replacing the files. The next change triggers another reload.
                 Err(error) => {
                     warn!(%error, "cannot use the changed cluster certificates: keeping the old ones");
                     state.refused = Some((current, Instant::now()));
@@ -202,7 +201,7 @@ impl Tls {
         let left = state.loaded.ends.saturating_sub(now);
         self.metrics.certificate_expiry.set(left);
         let due = state.warned.is_none_or(|warned| warned.elapsed() >= DAY);
-        if left < EARLY && due {
+        if left < EXPIRY_WARNING_SECS && due {
             state.warned = Some(Instant::now());
             let path = self.files.cert.display();
             match left {
@@ -216,26 +215,27 @@ impl Tls {
         }
     }
 
-    /// For a connection to be made.
+    /// Returns the connector for an outbound connection.
     pub(super) fn connector(&self) -> TlsConnector {
         self.lock().loaded.client.clone().into()
     }
 
-    /// For a connection that was accepted.
+    /// Returns the acceptor for an inbound connection.
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         self.lock().loaded.server.clone().into()
     }
 }
 
-/// What a dialler calls the other side. The certificate is checked against the hello's name.
+/// Returns the TLS server name for dialling `member`, or a placeholder if `member` is not a valid host name.
+/// The certificate is checked against the name in the hello instead of this one.
 pub(super) fn server_name(member: &str) -> ServerName<'static> {
     ServerName::try_from(member.to_owned())
         .or_else(|_| ServerName::try_from("member.invalid"))
         .expect("it is a name of a host")
 }
 
-/// Who refused and why, when an error of a connection is about TLS.
-pub(super) fn trouble(error: &io::Error) -> Option<(By, Refusal)> {
+/// Converts a TLS error to a refusal and the side that refused. Returns `None` for other I/O errors.
+pub(super) fn as_refusal(error: &io::Error) -> Option<(By, Refusal)> {
     use rustls::AlertDescription as Alert;
     use rustls::Error as Tls;
     let tls = error.get_ref()?.downcast_ref::<Tls>()?;

@@ -1,4 +1,5 @@
-//! What the swarm speaks: gossip as ev-node has it, both exchanges, identify, ping, the DHT.
+//! The swarm's protocols: ev-node-compatible gossip, header and data exchange, snapshots, identify, ping and
+//! the DHT.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,20 +20,22 @@ use libp2p::{StreamProtocol, allow_block_list, connection_limits, identify, kad,
 use super::codec::Codec;
 use super::snapshots;
 
-/// Any answer, ours or a peer's, is over after this.
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// Streams of one exchange and one connection at a time.
+/// Timeout for inbound and outbound exchange requests.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of concurrent streams per exchange protocol and connection.
 const MAX_STREAMS: usize = 16;
-/// What may come in at once: the reader may hold a whole message and the beginning of the next.
+/// Size limit of the gossip reader, in bytes. Its buffer may hold one complete message and the start of the
+/// next.
 const MAX_RECEIVED: usize = MAX_PUBSUB_RPC + (1 << 20);
-/// Messages that wait for one peer at the most; older ones than this many seconds are dropped.
+/// Maximum number of gossip messages queued for one peer. Messages older than `QUEUE_FOR` are dropped.
 const QUEUE: usize = 256;
 const QUEUE_FOR: Duration = Duration::from_secs(5);
-/// A message that comes again within this is a copy. Four times as short as in Go: every message with
-/// a signature is remembered, and a peer may send many thousand a second. What was judged before is
-/// known again by what it holds, for longer.
-const REMEMBER: Duration = Duration::from_secs(30);
-/// Connections: ev-node keeps up to 192.
+/// How long message ids are cached to detect duplicates.
+///
+/// This is a quarter of the Go default, because every signed message is cached and a peer can send thousands
+/// per second. The actor recognises previously validated messages by their content for longer.
+const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(30);
+/// Connection limits. For comparison, ev-node keeps up to 192 connections.
 const MAX_INCOMING: u32 = 96;
 const MAX_OUTGOING: u32 = 64;
 
@@ -46,16 +49,16 @@ pub(super) struct Behaviour {
     pub(super) gossip: Gossip,
     pub(super) headers: request_response::Behaviour<Codec>,
     pub(super) data: Toggle<request_response::Behaviour<Codec>>,
-    /// Light nodes have no state.
+    /// Disabled on light nodes, which have no state.
     pub(super) snapshots: Toggle<snapshots::Behaviour>,
     pub(super) kad: Toggle<kad::Behaviour<MemoryStore>>,
 }
 
-/// Gossip about this chain only: what topics peers subscribe to is remembered, and they may subscribe
-/// to any number.
+/// Gossip restricted to this chain's topics. Without the filter, a peer could exhaust the memory by
+/// subscribing to arbitrary topics.
 pub(super) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;
 
-/// The services of a node, in the order in which their messages are published.
+/// Returns the node's services, in the order in which their messages are published.
 pub(super) const fn services(headers_only: bool) -> &'static [Service] {
     match headers_only {
         true => &[Service::Headers],
@@ -63,7 +66,8 @@ pub(super) const fn services(headers_only: bool) -> &'static [Service] {
     }
 }
 
-/// The identity of a message as Go computes it: the raw publisher id, then the raw number.
+/// Computes the message id like the Go implementation: the raw publisher id, followed by the big-endian
+/// sequence number.
 fn message_id(message: &gossipsub::Message) -> MessageId {
     let mut id = message.source.map(|source| source.to_bytes()).unwrap_or_default();
     id.extend_from_slice(&message.sequence_number.unwrap_or_default().to_be_bytes());
@@ -77,7 +81,7 @@ fn gossip(chain_id: &str, keypair: &Keypair, services: &[Service]) -> Result<Gos
         .validate_messages()
         .message_id_fn(message_id)
         .max_transmit_size(MAX_RECEIVED)
-        .duplicate_cache_time(REMEMBER)
+        .duplicate_cache_time(DUPLICATE_CACHE_TIME)
         .connection_handler_queue_len(QUEUE)
         .publish_queue_duration(QUEUE_FOR)
         .forward_queue_duration(QUEUE_FOR)
@@ -94,26 +98,25 @@ fn gossip(chain_id: &str, keypair: &Keypair, services: &[Service]) -> Result<Gos
     Ok(gossip)
 }
 
-/// The topic of a service.
+/// Returns the gossip topic of a service.
 pub(super) fn topic(service: Service, chain_id: &str) -> IdentTopic {
     IdentTopic::new(service.topic(chain_id))
 }
 
 fn exchange(service: Service, chain_id: &str) -> Result<request_response::Behaviour<Codec>, String> {
     let config = request_response::Config::default()
-        .with_request_timeout(ANSWER_WITHIN)
+        .with_request_timeout(REQUEST_TIMEOUT)
         .with_max_concurrent_streams(MAX_STREAMS);
     let both_ways = request_response::ProtocolSupport::Full;
     Ok(request_response::Behaviour::with_codec(Codec, [(protocol(service, chain_id)?, both_ways)], config))
 }
 
-/// The exchange protocol of a service.
+/// Returns the name of a service's exchange protocol.
 pub(super) fn protocol(service: Service, chain_id: &str) -> Result<StreamProtocol, String> {
     StreamProtocol::try_from_owned(service.exchange_protocol(chain_id)).map_err(|error| error.to_string())
 }
 
-/// A DHT server for the peers of this chain: of what strangers want stored only their being on
-/// this chain is taken.
+/// Creates the DHT server. It stores only the provider records that announce peers of this chain.
 fn dht(keypair: &Keypair) -> kad::Behaviour<MemoryStore> {
     let mut config = kad::Config::new(StreamProtocol::new(KAD_PROTOCOL));
     config
@@ -133,7 +136,7 @@ fn dht(keypair: &Keypair) -> kad::Behaviour<MemoryStore> {
 }
 
 impl Behaviour {
-    /// What a node of this chain with these services speaks.
+    /// Creates the protocols for a node that offers `services` on the given chain.
     pub(super) fn new(
         chain_id: &str,
         keypair: &Keypair,
@@ -164,7 +167,7 @@ impl Behaviour {
         })
     }
 
-    /// The exchange of a service; `None` where this node has not that service.
+    /// Returns the exchange behaviour of a service, or `None` if this node does not offer the service.
     pub(super) fn exchange(&mut self, service: Service) -> Option<&mut request_response::Behaviour<Codec>> {
         match service {
             Service::Headers => Some(&mut self.headers),
@@ -173,7 +176,7 @@ impl Behaviour {
     }
 }
 
-/// What the gossip protocol calls a verdict.
+/// Converts the actor's verdict to a gossipsub validation result.
 pub(super) const fn acceptance(verdict: Verdict) -> MessageAcceptance {
     match verdict {
         Verdict::Accept => MessageAcceptance::Accept,
@@ -182,7 +185,7 @@ pub(super) const fn acceptance(verdict: Verdict) -> MessageAcceptance {
     }
 }
 
-/// Names what waits for an answer of the actor.
+/// A generator of tokens, which identify the messages and requests that await the actor's response.
 #[derive(Debug, Default)]
 pub(super) struct Tokens(u64);
 
@@ -193,12 +196,12 @@ impl Tokens {
     }
 }
 
-/// Messages, and questions, that wait for the actor's word.
+/// Maximum number of entries in each table that awaits the actor's responses.
 const MAX_TOKENS: usize = 1024;
 
-/// Takes the oldest out when there are as many as may wait: a new one finds a place in any case,
-/// however many words of the actor were lost.
-pub(super) fn oldest_of_too_many<T>(waiting: &mut BTreeMap<Token, T>) -> Option<T> {
+/// Removes and returns the oldest entry if the table is full. A new entry therefore always fits, even if
+/// responses from the actor were lost.
+pub(super) fn evict_if_full<T>(waiting: &mut BTreeMap<Token, T>) -> Option<T> {
     let full = waiting.len() >= MAX_TOKENS;
     full.then(|| waiting.pop_first()).flatten().map(|(_, oldest)| oldest)
 }
@@ -211,7 +214,7 @@ mod tests {
     fn pending_requests_are_bounded_and_the_oldest_are_forgotten() {
         let (mut tokens, mut waiting, mut forgotten) = (Tokens::default(), BTreeMap::new(), vec![]);
         for number in 0..3 * MAX_TOKENS {
-            forgotten.extend(oldest_of_too_many(&mut waiting));
+            forgotten.extend(evict_if_full(&mut waiting));
             waiting.insert(tokens.next(), number);
         }
         assert_eq!(waiting.len(), MAX_TOKENS);

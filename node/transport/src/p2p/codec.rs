@@ -1,6 +1,6 @@
-//! Requests and responses of the exchange on a stream (wire section 6.5).
+//! The stream codec of the exchange protocol, by which peers request headers and block data.
 //!
-//! Everything that comes in is bounded before it is read: a request, a frame, a whole answer.
+//! Requests, single frames and complete replies all have size limits. See `docs/wire.md` for the format.
 
 use std::io;
 
@@ -13,12 +13,12 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 use libp2p::request_response;
 
-/// The longest request: a hash, or two numbers.
+/// Maximum size of a request, in bytes. A request holds only a hash or two numbers.
 const MAX_REQUEST: usize = 1024;
-/// Bytes read at a time.
+/// Size of the read buffer, in bytes.
 const CHUNK: usize = 64 << 10;
 
-/// The codec of both services.
+/// The codec for both the header and the data service.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Codec;
 
@@ -26,7 +26,7 @@ fn malformed(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
-/// Reads frames, of which none is longer than a limit.
+/// A reader of length-prefixed frames with a size limit.
 struct Frames<'a, T> {
     stream: &'a mut T,
     received: BytesMut,
@@ -38,7 +38,7 @@ impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
         Self { stream, received: BytesMut::new(), limit }
     }
 
-    /// The next message; `None` at the end of the stream between two of them.
+    /// Reads the next message. Returns `None` if the stream ends at a frame boundary.
     async fn next(&mut self) -> io::Result<Option<BytesMut>> {
         let mut chunk = vec![0; CHUNK.min(self.limit + 10)];
         loop {
@@ -59,7 +59,7 @@ impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
     fn split(&mut self) -> io::Result<Option<BytesMut>> {
         let framed = split_frame(&self.received).map_err(malformed)?;
         let Some(framed) = framed else {
-            // The length of a frame says soon enough that it is too long.
+            // Reject an incomplete frame once it exceeds the limit plus the longest length prefix (10 bytes).
             let too_long = self.received.len() > self.limit + 10;
             return if too_long { Err(malformed("a frame is too long")) } else { Ok(None) };
         };
@@ -76,7 +76,7 @@ impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
 impl request_response::Codec for Codec {
     type Protocol = StreamProtocol;
     type Request = HeaderRequest;
-    /// Empty: the stream is reset.
+    /// The items of a reply. Writing an empty list resets the stream.
     type Response = Vec<HeaderResponse>;
 
     async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<HeaderRequest>
@@ -100,7 +100,7 @@ impl request_response::Codec for Codec {
                 Ok(None) if responses.is_empty() => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(None) => return Ok(responses),
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(error),
-                // What came before it is as good as a short answer.
+                // Treat the items received before the error as a short reply.
                 Err(_) if !responses.is_empty() => return Ok(responses),
                 Err(error) => return Err(error),
             };

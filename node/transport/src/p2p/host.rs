@@ -1,7 +1,8 @@
-//! The loop between the swarm and the actor.
+//! The task that drives the libp2p swarm for the p2p actor.
 //!
-//! The swarm runs in a task of its own. Commands and events go through bounded channels: while the
-//! actor is behind, gossip is ignored first, then the swarm waits, and so do the peers.
+//! The task receives `Command`s from the actor and sends `Event`s to it, both through bounded channels. If
+//! the actor falls behind, the task first drops gossip. If the event channel still fills up, the task stops
+//! polling the swarm, which applies backpressure to the peers.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
@@ -28,43 +29,43 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
-use super::answering::Answering;
-use super::behaviour::{Behaviour, BehaviourEvent, Tokens, acceptance, oldest_of_too_many, protocol, topic};
-use super::waiting::Waiting;
+use super::answering::ReplyBudget;
+use super::behaviour::{Behaviour, BehaviourEvent, Tokens, acceptance, evict_if_full, protocol, topic};
+use super::waiting::GossipBudget;
 use crate::p2p::peer_of;
 
-/// Commands that wait for the swarm at the most.
+/// Capacity of the command channel.
 pub(super) const COMMANDS: usize = 1024;
-/// Events that wait for the actor at the most.
+/// Capacity of the event channel.
 pub(super) const EVENTS: usize = 1024;
-/// Gossip is ignored when fewer places for events are left.
-const GOSSIP_LEAVES: usize = EVENTS / 2;
-/// Addresses of one peer that are taken.
+/// Gossip is dropped when the event channel has fewer free slots than this.
+const RESERVED_EVENT_SLOTS: usize = EVENTS / 2;
+/// Maximum number of addresses accepted from one peer.
 const MAX_ADDRESSES: usize = 16;
-/// The longest name of a program that is taken.
+/// Maximum length of a peer's agent string, in characters.
 const MAX_AGENT: usize = 64;
 
-/// What the adapter counts.
+/// The metrics of the network adapter.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Messages handed to at least one peer.
+    /// Published messages that were sent to at least one peer.
     pub published: Counter,
-    /// Messages that no peer took.
+    /// Published messages that could not be sent to any peer.
     pub unpublished: Counter,
-    /// Gossip that was ignored because the actor was behind.
+    /// Gossip messages dropped because the actor was behind.
     pub shed: Counter,
-    /// Bytes of gossip that wait for the actor.
+    /// Bytes of gossip that the actor has not processed yet.
     pub waiting_bytes: Gauge,
-    /// Bytes of answers on their way to peers.
+    /// Bytes of replies that are being sent to peers.
     pub answering_bytes: Gauge,
-    /// Answers for which there was no room.
+    /// Replies dropped because the reply budget was exhausted.
     pub unanswered: Counter,
-    /// Messages and questions that were forgotten because the actor never came back on them.
+    /// Gossip messages and requests evicted before the actor responded to them.
     pub forgotten: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `p2p`.
     pub fn register(&self, registry: &mut Registry) {
         let p2p = registry.sub_registry_with_prefix("p2p");
         p2p.register("published_messages", "Messages sent to at least one peer", self.published.clone());
@@ -91,7 +92,7 @@ impl Metrics {
     }
 }
 
-/// The actor's end of the commands.
+/// The actor's sender for the command channel.
 #[derive(Debug)]
 pub(super) struct Handle(pub(super) mpsc::Sender<Command>);
 
@@ -101,25 +102,25 @@ impl Network for Handle {
     }
 }
 
-/// A question of a peer that waits for the actor's answer.
-struct Question {
+/// An inbound exchange request that awaits the actor's reply.
+struct PendingExchange {
     service: Service,
     id: InboundRequestId,
     peer: PeerId,
     channel: ResponseChannel<Vec<HeaderResponse>>,
 }
 
-/// A request for a part of a snapshot that waits for the actor's answer.
-struct Wanted {
+/// An inbound snapshot request that awaits the actor's reply.
+struct PendingSnapshot {
     id: InboundRequestId,
     peer: PeerId,
     channel: ResponseChannel<SnapshotAnswer>,
 }
 
-/// An answer on its way, of the exchange or of the protocol for snapshots.
-type Way = (Option<Service>, InboundRequestId);
+/// Identifies a reply that is being sent. The service is `None` for the snapshot protocol.
+type ReplyKey = (Option<Service>, InboundRequestId);
 
-/// The loop.
+/// The state of the swarm task.
 pub(super) struct Host {
     pub(super) swarm: Swarm<Behaviour>,
     pub(super) chain_id: String,
@@ -127,18 +128,18 @@ pub(super) struct Host {
     pub(super) commands: mpsc::Receiver<Command>,
     pub(super) events: mpsc::Sender<Event>,
     pub(super) metrics: Metrics,
-    /// What must not be lost and found no place.
+    /// Events that did not fit into the channel and must not be dropped.
     backlog: VecDeque<Event>,
     topics: BTreeMap<TopicHash, Service>,
     tokens: Tokens,
     gossip: BTreeMap<Token, (MessageId, PeerId)>,
-    waiting: Waiting,
-    asked: BTreeMap<Token, Question>,
-    /// Answers on their way: who reads slowly keeps them in memory.
-    answering: Answering<Way>,
-    asks: HashMap<(Service, OutboundRequestId), (AskId, Instant)>,
-    wanted: BTreeMap<Token, Wanted>,
-    snapshot_asks: HashMap<OutboundRequestId, AskId>,
+    waiting: GossipBudget,
+    pending_exchanges: BTreeMap<Token, PendingExchange>,
+    /// The budget for unsent replies, which stay in memory until the peer reads them.
+    answering: ReplyBudget<ReplyKey>,
+    outbound_requests: HashMap<(Service, OutboundRequestId), (AskId, Instant)>,
+    pending_snapshots: BTreeMap<Token, PendingSnapshot>,
+    outbound_snapshot_requests: HashMap<OutboundRequestId, AskId>,
 }
 
 impl Host {
@@ -157,21 +158,21 @@ impl Host {
             services,
             commands,
             events,
-            waiting: Waiting::shown_by(metrics.waiting_bytes.clone()),
+            waiting: GossipBudget::with_gauge(metrics.waiting_bytes.clone()),
             metrics,
             backlog: VecDeque::new(),
             topics,
             tokens: Tokens::default(),
             gossip: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            answering: Answering::default(),
-            asks: HashMap::new(),
-            wanted: BTreeMap::new(),
-            snapshot_asks: HashMap::new(),
+            pending_exchanges: BTreeMap::new(),
+            answering: ReplyBudget::default(),
+            outbound_requests: HashMap::new(),
+            pending_snapshots: BTreeMap::new(),
+            outbound_snapshot_requests: HashMap::new(),
         }
     }
 
-    /// Runs until the actor is gone.
+    /// Runs until the actor closes its channels.
     pub(super) async fn run(mut self) {
         let events = self.events.clone();
         loop {
@@ -185,14 +186,14 @@ impl Host {
                 }
                 command = self.commands.recv() => {
                     let Some(command) = command else { return };
-                    self.obey(command);
+                    self.handle_command(command);
                 }
-                event = self.swarm.select_next_some(), if self.backlog.is_empty() => self.hear(event),
+                event = self.swarm.select_next_some(), if self.backlog.is_empty() => self.on_swarm_event(event),
             }
         }
     }
 
-    fn say(&mut self, event: Event) {
+    fn emit(&mut self, event: Event) {
         if !self.backlog.is_empty() {
             return self.backlog.push_back(event);
         }
@@ -201,7 +202,7 @@ impl Host {
         }
     }
 
-    pub(super) fn obey(&mut self, command: Command) {
+    pub(super) fn handle_command(&mut self, command: Command) {
         match command {
             Command::Publish(messages) => {
                 for (service, data) in messages {
@@ -244,28 +245,29 @@ impl Host {
                 let exchange = self.swarm.behaviour_mut().exchange(service);
                 let failure = match (connected, exchange) {
                     (Some(to), Some(exchange)) => {
-                        let asked = exchange.send_request(&to, request);
-                        self.asks.insert((service, asked), (id, Instant::now()));
+                        let outbound_id = exchange.send_request(&to, request);
+                        self.outbound_requests.insert((service, outbound_id), (id, Instant::now()));
                         return;
                     }
                     (_, None) => AskFailure::Unsupported,
                     (None, _) => AskFailure::Closed,
                 };
-                self.say(Event::Answered { id, outcome: Err(failure), took: Duration::ZERO });
+                self.emit(Event::Answered { id, outcome: Err(failure), took: Duration::ZERO });
             }
             Command::Answer { token, answer } => {
-                if let Some(question) = self.asked.remove(&token) {
+                if let Some(question) = self.pending_exchanges.remove(&token) {
                     self.answer(question, answer.unwrap_or_default());
                 }
             }
             Command::AskSnapshot { id, peer, request } => self.ask_snapshot(id, &peer, request),
             Command::AnswerSnapshot { token, answer } => {
-                if let Some(wanted) = self.wanted.remove(&token) {
-                    self.answer_snapshot(wanted, answer);
+                if let Some(pending) = self.pending_snapshots.remove(&token) {
+                    self.answer_snapshot(pending, answer);
                 }
             }
             Command::Dial { peer, addresses } => {
-                // Configured, or a member of this node's cluster: strangers do not take its place, whoever dials.
+                // Only seeds and cluster members are dialled with explicit addresses. Exempt them from the
+                // connection limits in both directions, so that unknown peers cannot lock them out.
                 if let Some(known) = parse(&peer).filter(|_| !addresses.is_empty()) {
                     self.swarm.behaviour_mut().limits.bypass_peer_id(&known);
                 }
@@ -294,9 +296,9 @@ impl Host {
         }
     }
 
-    /// Sends an answer; without room for it the question is dropped, which ends its stream.
-    fn answer(&mut self, question: Question, answer: Vec<HeaderResponse>) {
-        let Question { service, id, peer, channel } = question;
+    /// Sends an exchange reply. If the reply budget is exhausted, drops the request, which ends its stream.
+    fn answer(&mut self, question: PendingExchange, answer: Vec<HeaderResponse>) {
+        let PendingExchange { service, id, peer, channel } = question;
         let bytes = answer.iter().map(|response| response.body.len()).sum();
         if !self.answering.begin((Some(service), id), peer, bytes) {
             debug!(%peer, bytes, "dropping a reply: too many are being sent");
@@ -306,29 +308,29 @@ impl Host {
         let exchange = self.swarm.behaviour_mut().exchange(service);
         let sent = exchange.is_some_and(|exchange| exchange.send_response(channel, answer).is_ok());
         if !sent {
-            // The peer has given up meanwhile.
+            // The peer has already abandoned the request.
             self.answering.end(&(Some(service), id));
         }
-        self.show_answering();
+        self.update_reply_gauge();
     }
 
     fn ask_snapshot(&mut self, id: AskId, peer: &Peer, request: SnapshotRequest) {
         let connected = parse(peer).filter(|peer| self.swarm.is_connected(peer));
         let failure = match (connected, self.swarm.behaviour_mut().snapshots.as_mut()) {
             (Some(to), Some(snapshots)) => {
-                let asked = snapshots.send_request(&to, request);
-                self.snapshot_asks.insert(asked, id);
+                let outbound_id = snapshots.send_request(&to, request);
+                self.outbound_snapshot_requests.insert(outbound_id, id);
                 return;
             }
             (_, None) => AskFailure::Unsupported,
             (None, _) => AskFailure::Closed,
         };
-        self.say(Event::SnapshotAnswered { id, outcome: Err(failure) });
+        self.emit(Event::SnapshotAnswered { id, outcome: Err(failure) });
     }
 
-    /// Sends a part of a snapshot. Without room for it the peer gets `Busy`.
-    fn answer_snapshot(&mut self, wanted: Wanted, answer: SnapshotAnswer) {
-        let Wanted { id, peer, channel } = wanted;
+    /// Sends a snapshot reply, or `Busy` if the reply budget is exhausted.
+    fn answer_snapshot(&mut self, pending_snapshot: PendingSnapshot, answer: SnapshotAnswer) {
+        let PendingSnapshot { id, peer, channel } = pending_snapshot;
         let bytes = match &answer {
             SnapshotAnswer::Chunk(Some(chunk)) => chunk.len(),
             SnapshotAnswer::Chunk(None) | SnapshotAnswer::Offers(_) | SnapshotAnswer::Busy => 0,
@@ -340,19 +342,19 @@ impl Host {
         if !sent {
             self.answering.end(&(None, id));
         }
-        self.show_answering();
+        self.update_reply_gauge();
     }
 
-    fn hear_snapshots(&mut self, event: request_response::Event<SnapshotRequest, SnapshotAnswer>) {
+    fn on_snapshot_event(&mut self, event: request_response::Event<SnapshotRequest, SnapshotAnswer>) {
         match event {
             request_response::Event::Message { peer, message, .. } => match message {
                 request_response::Message::Request { request_id: id, request, channel } => {
-                    if oldest_of_too_many(&mut self.wanted).is_some() {
+                    if evict_if_full(&mut self.pending_snapshots).is_some() {
                         self.metrics.forgotten.inc();
                     }
                     let token = self.tokens.next();
-                    self.wanted.insert(token, Wanted { id, peer, channel });
-                    self.say(Event::SnapshotAsked { token, peer: peer_of(&peer), request });
+                    self.pending_snapshots.insert(token, PendingSnapshot { id, peer, channel });
+                    self.emit(Event::SnapshotAsked { token, peer: peer_of(&peer), request });
                 }
                 request_response::Message::Response { request_id, response } => {
                     self.end_snapshot_ask(request_id, Ok(response));
@@ -364,27 +366,27 @@ impl Host {
             request_response::Event::InboundFailure { peer, request_id, error, .. } => {
                 debug!(%peer, %error, "cannot send a part of a snapshot");
                 self.answering.end(&(None, request_id));
-                self.show_answering();
+                self.update_reply_gauge();
             }
             request_response::Event::ResponseSent { request_id, .. } => {
                 self.answering.end(&(None, request_id));
-                self.show_answering();
+                self.update_reply_gauge();
             }
         }
     }
 
     fn end_snapshot_ask(&mut self, request: OutboundRequestId, outcome: Result<SnapshotAnswer, AskFailure>) {
-        if let Some(id) = self.snapshot_asks.remove(&request) {
-            self.say(Event::SnapshotAnswered { id, outcome });
+        if let Some(id) = self.outbound_snapshot_requests.remove(&request) {
+            self.emit(Event::SnapshotAnswered { id, outcome });
         }
     }
 
     fn end_answer(&mut self, service: Service, id: InboundRequestId) {
         self.answering.end(&(Some(service), id));
-        self.show_answering();
+        self.update_reply_gauge();
     }
 
-    fn show_answering(&self) {
+    fn update_reply_gauge(&self) {
         self.metrics.answering_bytes.set(i64::try_from(self.answering.bytes()).unwrap_or(i64::MAX));
     }
 
@@ -397,15 +399,15 @@ impl Host {
             false => options.addresses(addresses).build(),
         };
         if let Err(error) = self.swarm.dial(options) {
-            self.say(Event::DialFailed { peer: peer.clone(), reason: error.to_string() });
+            self.emit(Event::DialFailed { peer: peer.clone(), reason: error.to_string() });
         }
     }
 
-    /// Says in the DHT that this node is on the chain, and asks who else is.
+    /// Announces this node in the DHT as a peer of the chain, and looks up the other peers.
     fn discover(&mut self) {
         let key = RecordKey::new(&rendezvous_key(&self.chain_id));
         let Some(kad) = self.swarm.behaviour_mut().kad.as_mut() else { return };
-        // Nobody is known yet: whoever connects makes the next attempt succeed.
+        // Bootstrapping fails while no peer is known. A later attempt succeeds once a peer has connected.
         if kad.bootstrap().is_err() {
             return;
         }
@@ -420,16 +422,16 @@ impl Host {
         gossip.report_message_validation_result(id, from, acceptance(verdict));
     }
 
-    fn hear(&mut self, event: SwarmEvent<BehaviourEvent>) {
+    fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
-                // What the DHT tells others about this node.
+                // The DHT advertises external addresses to other peers.
                 self.swarm.add_external_address(address.clone());
-                self.say(Event::Listening(self.with_id(address)));
+                self.emit(Event::Listening(self.with_id(address)));
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.swarm.remove_external_address(&address);
-                self.say(Event::NotListening(self.with_id(address)));
+                self.emit(Event::NotListening(self.with_id(address)));
             }
             SwarmEvent::ListenerClosed { reason, .. } => warn!(?reason, "p2p has stopped listening"),
             SwarmEvent::ListenerError { error, .. } => debug!(%error, "cannot accept a connection"),
@@ -438,20 +440,20 @@ impl Host {
             {
                 let address = endpoint.get_remote_address().to_string();
                 let outbound = endpoint.is_dialer();
-                self.say(Event::Connected { peer: peer_of(&peer_id), address, outbound });
+                self.emit(Event::Connected { peer: peer_of(&peer_id), address, outbound });
             }
             SwarmEvent::ConnectionClosed { peer_id, num_established, cause, .. } => {
                 if let Some(ConnectionError::IO(error)) = &cause {
                     debug!(peer = %peer_id, %error, "lost a connection");
                 }
                 if num_established == 0 {
-                    self.say(Event::Disconnected(peer_of(&peer_id)));
+                    self.emit(Event::Disconnected(peer_of(&peer_id)));
                 }
             }
             SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
-                self.say(Event::DialFailed { peer: peer_of(&peer), reason: error.to_string() });
+                self.emit(Event::DialFailed { peer: peer_of(&peer), reason: error.to_string() });
             }
-            SwarmEvent::Behaviour(event) => self.hear_behaviour(event),
+            SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
             _ => {}
         }
     }
@@ -460,47 +462,47 @@ impl Host {
         address.with(Protocol::P2p(*self.swarm.local_peer_id())).to_string()
     }
 
-    fn hear_behaviour(&mut self, event: BehaviourEvent) {
+    fn on_behaviour_event(&mut self, event: BehaviourEvent) {
         match event {
-            BehaviourEvent::Gossip(event) => self.hear_gossip(event),
-            BehaviourEvent::Headers(event) => self.hear_exchange(Service::Headers, event),
-            BehaviourEvent::Data(event) => self.hear_exchange(Service::Data, event),
-            BehaviourEvent::Snapshots(event) => self.hear_snapshots(event),
+            BehaviourEvent::Gossip(event) => self.on_gossip_event(event),
+            BehaviourEvent::Headers(event) => self.on_exchange_event(Service::Headers, event),
+            BehaviourEvent::Data(event) => self.on_exchange_event(Service::Data, event),
+            BehaviourEvent::Snapshots(event) => self.on_snapshot_event(event),
             BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
-                self.hear_identity(peer_id, info);
+                self.on_identify(peer_id, info);
             }
-            BehaviourEvent::Kad(event) => self.hear_dht(event),
+            BehaviourEvent::Kad(event) => self.on_dht_event(event),
             BehaviourEvent::Limits(never) => match never {},
             BehaviourEvent::Blocked(never) => match never {},
             BehaviourEvent::Identify(_) | BehaviourEvent::Ping(_) => {}
         }
     }
 
-    fn hear_gossip(&mut self, event: gossipsub::Event) {
+    fn on_gossip_event(&mut self, event: gossipsub::Event) {
         match event {
             gossipsub::Event::Message { propagation_source, message_id, message } => {
                 let Some(service) = self.topics.get(&message.topic).copied() else { return };
-                let full = self.events.capacity() < GOSSIP_LEAVES || !self.backlog.is_empty();
+                let full = self.events.capacity() < RESERVED_EVENT_SLOTS || !self.backlog.is_empty();
                 let data = if full { None } else { self.waiting.take(propagation_source, message.data) };
                 let Some(data) = data else {
                     self.metrics.shed.inc();
                     return self.report(&message_id, &propagation_source, Verdict::Ignore);
                 };
-                // The actor's word on the oldest was lost, or is late beyond any use.
-                if let Some((id, from)) = oldest_of_too_many(&mut self.gossip) {
+                // Evict the oldest message: the actor's verdict on it was lost or is too late to matter.
+                if let Some((id, from)) = evict_if_full(&mut self.gossip) {
                     self.metrics.forgotten.inc();
                     self.report(&id, &from, Verdict::Ignore);
                 }
                 let token = self.tokens.next();
                 self.gossip.insert(token, (message_id, propagation_source));
                 let peer = peer_of(&propagation_source);
-                // Messages are taken only with the signature of their source.
+                // Gossip validation requires the publisher's signature, so `source` is authentic.
                 let publisher = message.source.as_ref().map_or_else(|| peer.clone(), peer_of);
-                self.say(Event::Gossip { token, peer, publisher, service, data });
+                self.emit(Event::Gossip { token, peer, publisher, service, data });
             }
-            gossipsub::Event::Subscribed { peer_id, topic } => self.hear_subscription(&peer_id, &topic, true),
+            gossipsub::Event::Subscribed { peer_id, topic } => self.on_subscription(&peer_id, &topic, true),
             gossipsub::Event::Unsubscribed { peer_id, topic } => {
-                self.hear_subscription(&peer_id, &topic, false);
+                self.on_subscription(&peer_id, &topic, false);
             }
             gossipsub::Event::SlowPeer { peer_id, .. } => {
                 debug!(peer = %peer_id, "a peer is too slow for the messages");
@@ -509,13 +511,13 @@ impl Host {
         }
     }
 
-    fn hear_subscription(&mut self, peer: &PeerId, topic: &TopicHash, on: bool) {
+    fn on_subscription(&mut self, peer: &PeerId, topic: &TopicHash, on: bool) {
         if let Some(service) = self.topics.get(topic).copied() {
-            self.say(Event::Subscribed { peer: peer_of(peer), service, on });
+            self.emit(Event::Subscribed { peer: peer_of(peer), service, on });
         }
     }
 
-    fn hear_exchange(
+    fn on_exchange_event(
         &mut self,
         service: Service,
         event: request_response::Event<baton_messages::wire::exchange::HeaderRequest, Vec<HeaderResponse>>,
@@ -523,13 +525,13 @@ impl Host {
         match event {
             request_response::Event::Message { peer, message, .. } => match message {
                 request_response::Message::Request { request_id: id, request, channel } => {
-                    // Its dropped channel ends the stream.
-                    if oldest_of_too_many(&mut self.asked).is_some() {
+                    // Evicting the oldest request drops its response channel, which ends the stream.
+                    if evict_if_full(&mut self.pending_exchanges).is_some() {
                         self.metrics.forgotten.inc();
                     }
                     let token = self.tokens.next();
-                    self.asked.insert(token, Question { service, id, peer, channel });
-                    self.say(Event::Asked { token, peer: peer_of(&peer), service, request });
+                    self.pending_exchanges.insert(token, PendingExchange { service, id, peer, channel });
+                    self.emit(Event::Asked { token, peer: peer_of(&peer), service, request });
                 }
                 request_response::Message::Response { request_id, response } => {
                     self.answered(service, request_id, Ok(response));
@@ -552,21 +554,21 @@ impl Host {
         request: OutboundRequestId,
         outcome: Result<Vec<HeaderResponse>, AskFailure>,
     ) {
-        if let Some((id, since)) = self.asks.remove(&(service, request)) {
-            self.say(Event::Answered { id, outcome, took: since.elapsed() });
+        if let Some((id, since)) = self.outbound_requests.remove(&(service, request)) {
+            self.emit(Event::Answered { id, outcome, took: since.elapsed() });
         }
     }
 
-    pub(super) fn hear_identity(&mut self, peer: PeerId, info: identify::Info) {
-        let speaks = |name: &str| info.protocols.iter().any(|protocol| protocol.as_ref() == name);
+    pub(super) fn on_identify(&mut self, peer: PeerId, info: identify::Info) {
+        let supports = |name: &str| info.protocols.iter().any(|protocol| protocol.as_ref() == name);
         let serves = self.services.iter().all(|service| {
-            protocol(*service, &self.chain_id).is_ok_and(|protocol| speaks(protocol.as_ref()))
+            protocol(*service, &self.chain_id).is_ok_and(|protocol| supports(protocol.as_ref()))
         });
         let addresses: Vec<Multiaddr> = info.listen_addrs.iter().take(MAX_ADDRESSES).cloned().collect();
-        if speaks(KAD_PROTOCOL)
+        if supports(KAD_PROTOCOL)
             && let Some(kad) = self.swarm.behaviour_mut().kad.as_mut()
         {
-            // A peer may say every second where else it is.
+            // A peer can announce new addresses at any time, so limit the total stored for it.
             let known = kad.kbucket(peer).and_then(|bucket| {
                 let entry = bucket.iter().find(|entry| *entry.node.key.preimage() == peer)?;
                 Some(entry.node.value.len())
@@ -577,10 +579,10 @@ impl Host {
         }
         let agent = info.agent_version.chars().take(MAX_AGENT).collect();
         let addresses = addresses.iter().map(ToString::to_string).collect();
-        self.say(Event::Identified { peer: peer_of(&peer), agent, addresses, serves });
+        self.emit(Event::Identified { peer: peer_of(&peer), agent, addresses, serves });
     }
 
-    fn hear_dht(&mut self, event: kad::Event) {
+    fn on_dht_event(&mut self, event: kad::Event) {
         match event {
             kad::Event::InboundRequest { request: InboundRequest::AddProvider { record: Some(record) } } => {
                 if record.key == RecordKey::new(&rendezvous_key(&self.chain_id))
@@ -597,7 +599,7 @@ impl Host {
                 let own = *self.swarm.local_peer_id();
                 for peer in providers.into_iter().filter(|peer| *peer != own) {
                     debug!(%peer, "found a peer of this chain in the DHT");
-                    self.say(Event::Discovered { peer: peer_of(&peer) });
+                    self.emit(Event::Discovered { peer: peer_of(&peer) });
                 }
             }
             _ => {}

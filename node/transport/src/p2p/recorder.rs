@@ -1,5 +1,7 @@
-//! Records what a running node of ev-node gossips and answers, byte for byte, for the vectors of the
-//! messages crate (`messages/tests/vectors/evnode-frames.json`). docs/interop.md says how.
+//! Records the raw gossip and exchange replies of a running ev-node, to generate test vectors.
+//!
+//! The vectors are stored in `messages/tests/vectors/evnode-frames.json`. See `docs/interop.md` for
+//! instructions.
 #![allow(clippy::print_stdout, reason = "what it prints is what it is for")]
 
 use std::io;
@@ -13,7 +15,7 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, StreamExt};
 use libp2p::gossipsub::{
     self, DataTransform, MessageAuthenticity, RawMessage, TopicHash, WhitelistSubscriptionFilter,
 };
-use libp2p::request_response::{self, Message as Spoken, ProtocolSupport};
+use libp2p::request_response::{self, Message as ExchangeMessage, ProtocolSupport};
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, StreamProtocol, Swarm, SwarmBuilder, identify, noise, tcp, yamux};
 use prost::Message;
@@ -21,10 +23,10 @@ use tokio::time::timeout;
 
 use super::behaviour::{protocol, services, topic};
 
-/// Gossiped messages of each service that are kept.
-const KEPT: usize = 6;
+/// Number of gossip messages to record per service.
+const MESSAGES_PER_SERVICE: usize = 6;
 
-/// Frames as they are.
+/// A codec that passes bytes through unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 struct Raw;
 
@@ -65,7 +67,7 @@ impl request_response::Codec for Raw {
     }
 }
 
-/// libp2p's pubsub message, as Go encodes it.
+/// The libp2p pubsub message, in the encoding of the Go implementation.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct PubsubMessage {
     #[prost(bytes = "vec", optional, tag = "1")]
@@ -82,11 +84,11 @@ struct PubsubMessage {
     key: Option<Vec<u8>>,
 }
 
-/// Keeps every message whose signature was right.
+/// A gossip transform that records every message with a valid signature.
 #[derive(Clone, Default)]
-struct Keep(Arc<Mutex<Vec<PubsubMessage>>>);
+struct GossipRecorder(Arc<Mutex<Vec<PubsubMessage>>>);
 
-impl DataTransform for Keep {
+impl DataTransform for GossipRecorder {
     fn inbound_transform(&self, raw: RawMessage) -> io::Result<gossipsub::Message> {
         let RawMessage { source, data, sequence_number, topic, signature, key, .. } = raw;
         self.0.lock().unwrap().push(PubsubMessage {
@@ -108,12 +110,12 @@ impl DataTransform for Keep {
 #[derive(NetworkBehaviour)]
 struct Listener {
     identify: identify::Behaviour,
-    gossip: gossipsub::Behaviour<Keep, WhitelistSubscriptionFilter>,
+    gossip: gossipsub::Behaviour<GossipRecorder, WhitelistSubscriptionFilter>,
     headers: request_response::Behaviour<Raw>,
     data: request_response::Behaviour<Raw>,
 }
 
-fn listener(chain: &str, keep: &Keep) -> Swarm<Listener> {
+fn listener(chain: &str, keep: &GossipRecorder) -> Swarm<Listener> {
     let topics: Vec<_> = services(false).iter().map(|service| topic(*service, chain)).collect();
     let raw = |service| {
         let protocols = [(protocol(service, chain).unwrap(), ProtocolSupport::Outbound)];
@@ -151,7 +153,7 @@ async fn a_running_node_is_recorded() {
     let address: Multiaddr =
         std::env::var("BATON_RECORD").expect("BATON_RECORD is an address").parse().unwrap();
     let chain = std::env::var("BATON_RECORD_CHAIN").expect("BATON_RECORD_CHAIN is a chain");
-    let keep = Keep::default();
+    let keep = GossipRecorder::default();
     let mut swarm = listener(&chain, &keep);
     swarm.dial(address).unwrap();
     let requests = [
@@ -162,7 +164,7 @@ async fn a_running_node_is_recorded() {
     let mut open = vec![];
     let (mut answers, mut asked) = (vec![], false);
     let recording = async {
-        while answers.len() < 2 * requests.len() || keep.0.lock().unwrap().len() < 2 * KEPT {
+        while answers.len() < 2 * requests.len() || keep.0.lock().unwrap().len() < 2 * MESSAGES_PER_SERVICE {
             let event = swarm.select_next_some().await;
             let SwarmEvent::Behaviour(event) = event else { continue };
             match event {
@@ -199,13 +201,13 @@ async fn a_running_node_is_recorded() {
 
 type Open = (&'static str, request_response::OutboundRequestId, Vec<u8>);
 
-/// The frames of a question and its answer.
+/// Pairs a response with its request, and returns the service and both frames.
 fn answer(
     service: &'static str,
     open: &[Open],
-    message: Spoken<Vec<u8>, Vec<u8>>,
+    message: ExchangeMessage<Vec<u8>, Vec<u8>>,
 ) -> Option<(&'static str, Vec<u8>, Vec<u8>)> {
-    let Spoken::Response { request_id, response } = message else { return None };
+    let ExchangeMessage::Response { request_id, response } = message else { return None };
     let asked = open.iter().find(|(of, id, _)| (*of, *id) == (service, request_id));
     asked.map(|(_, _, frame)| (service, frame.clone(), response))
 }

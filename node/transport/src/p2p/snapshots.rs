@@ -1,6 +1,7 @@
-//! The protocol for snapshots on a stream: one encoded request, one encoded answer, each up to the end of the stream.
+//! The libp2p protocol for state snapshots.
 //!
-//! Everything that comes in is bounded before it is read.
+//! Each stream carries one request and one reply, each delimited by the end of the stream. All reads have a
+//! size limit.
 
 use std::io;
 use std::time::Duration;
@@ -13,36 +14,36 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 use serde::de::DeserializeOwned;
 
-/// An answer is over after this. A chunk of a MiB takes that long at 0.5 Mbit/s.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-/// Streams of one connection at a time, in both directions.
+/// Request timeout, long enough to transfer a 1 MiB chunk at 0.5 Mbit/s.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of concurrent streams per connection, inbound and outbound together.
 const MAX_STREAMS: usize = 8;
 
-/// What the swarm speaks.
+/// The request-response behaviour for snapshots.
 pub(super) type Behaviour = request_response::Behaviour<Codec>;
 
-/// The protocol of a chain.
+/// Creates the snapshot behaviour for a chain.
 pub(super) fn behaviour(chain_id: &str) -> Result<Behaviour, String> {
     let protocol = StreamProtocol::try_from_owned(snapshot::protocol(chain_id));
     let protocol = protocol.map_err(|error| error.to_string())?;
     let config = request_response::Config::default()
-        .with_request_timeout(ANSWER_WITHIN)
+        .with_request_timeout(REQUEST_TIMEOUT)
         .with_max_concurrent_streams(MAX_STREAMS);
     let both_ways = request_response::ProtocolSupport::Full;
     Ok(Behaviour::with_codec(Codec, [(protocol, both_ways)], config))
 }
 
-/// Encodes requests and answers with the codec of the cluster.
+/// Encodes requests and replies with `baton_messages::codec`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Codec;
 
-async fn read<T: DeserializeOwned>(io: &mut (impl AsyncRead + Unpin + Send), most: usize) -> io::Result<T> {
+async fn read<T: DeserializeOwned>(io: &mut (impl AsyncRead + Unpin + Send), max_bytes: usize) -> io::Result<T> {
     let mut bytes = vec![];
-    io.take(most as u64 + 1).read_to_end(&mut bytes).await?;
+    io.take(max_bytes as u64 + 1).read_to_end(&mut bytes).await?;
     let malformed = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
     match bytes.len() {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        length if length > most => Err(malformed(format!("more than {most} bytes"))),
+        length if length > max_bytes => Err(malformed(format!("more than {max_bytes} bytes"))),
         _ => codec::decode(&bytes).map_err(|error| malformed(error.to_string())),
     }
 }

@@ -1,4 +1,4 @@
-//! Real swarms on loopback.
+//! Tests of the network adapter with real swarms on the loopback interface.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::behaviour::{Behaviour, BehaviourEvent, topic};
 use super::host::Host;
 use super::{Config, Error, Metrics, open, peer_id};
 
-/// One swarm, seen from where its actor would be.
+/// A running swarm, with the test in the role of the actor.
 struct Swarm {
     id: PeerId,
     address: String,
@@ -71,7 +71,7 @@ impl Swarm {
         timeout(Duration::from_secs(60), waiting).await.expect("it happens within a minute")
     }
 
-    /// Dials another one and waits until each knows that the other listens to gossip.
+    /// Dials `other` and waits until each swarm has seen the other's gossip subscriptions.
     async fn connect(&mut self, other: &mut Self) {
         self.dial(other);
         let (own, others) = (self.id.clone(), other.id.clone());
@@ -94,15 +94,15 @@ impl Swarm {
         self.tell(Command::Dial { peer, addresses });
     }
 
-    async fn heard(&mut self, verdict: Verdict) -> (PeerId, Service, Bytes) {
-        let (token, heard) = self
+    async fn next_gossip(&mut self, verdict: Verdict) -> (PeerId, Service, Bytes) {
+        let (token, gossip) = self
             .until(|event| match event {
                 Event::Gossip { token, peer, service, data, .. } => Some((token, (peer, service, data))),
                 _ => None,
             })
             .await;
         self.tell(Command::Judge { token, verdict });
-        heard
+        gossip
     }
 
     fn ask(&mut self, id: u64, peer: &PeerId, service: Service, request: HeaderRequest) {
@@ -129,7 +129,8 @@ impl Swarm {
     }
 }
 
-/// Two hosts that have headers only serve each other; one that has both sees neither as fit to be asked.
+/// Two header-only hosts serve each other. A host that also needs block data does not consider them usable
+/// sources.
 #[tokio::test]
 async fn a_host_of_headers_hears_serves_and_asks_for_no_data() {
     let light =
@@ -158,7 +159,7 @@ async fn a_host_of_headers_hears_serves_and_asks_for_no_data() {
     let mut expected = vec![(others.clone(), Service::Headers), (wholes, Service::Headers)];
     expected.sort();
     assert_eq!(both, expected, "of topics that it has not it hears nothing");
-    // Whoever asks it for data learns that it speaks no such protocol, and so does it itself.
+    // Data requests fail as unsupported, both to and from a header-only host.
     whole.ask(1, &own, Service::Data, HeaderRequest::Head);
     assert_eq!(whole.answered().await, (AskId(1), Err(AskFailure::Unsupported)));
     one.ask(2, &others, Service::Data, HeaderRequest::Head);
@@ -182,11 +183,11 @@ async fn gossip_goes_on_where_it_was_accepted_and_in_order() {
     let data = (Service::Data, Bytes::from_static(b"its data"));
     one.tell(Command::Publish(vec![headers(b"refused"), headers(b"a header"), data.clone()]));
     for verdict in [Verdict::Reject, Verdict::Accept, Verdict::Accept] {
-        assert_eq!(middle.heard(verdict).await.0, one.id);
+        assert_eq!(middle.next_gossip(verdict).await.0, one.id);
     }
-    let (from, service, bytes) = last.heard(Verdict::Accept).await;
+    let (from, service, bytes) = last.next_gossip(Verdict::Accept).await;
     assert_eq!((from, (service, bytes)), (middle.id.clone(), headers(b"a header")));
-    let (_, service, bytes) = last.heard(Verdict::Accept).await;
+    let (_, service, bytes) = last.next_gossip(Verdict::Accept).await;
     assert_eq!((service, bytes), data);
 }
 
@@ -196,8 +197,8 @@ async fn the_largest_message_that_ev_node_takes_is_carried() {
     one.connect(&mut other).await;
     let largest = Bytes::from(vec![7; MAX_PUBSUB_RPC - 1024]);
     one.tell(Command::Publish(vec![(Service::Data, largest.clone()), headers(b"after it")]));
-    assert_eq!(other.heard(Verdict::Accept).await.2, largest);
-    assert_eq!(other.heard(Verdict::Accept).await.2, headers(b"after it").1);
+    assert_eq!(other.next_gossip(Verdict::Accept).await.2, largest);
+    assert_eq!(other.next_gossip(Verdict::Accept).await.2, headers(b"after it").1);
 }
 
 #[tokio::test]
@@ -235,7 +236,7 @@ async fn a_question_is_answered_reset_or_not_understood() {
     foreign.tell(Command::Discover);
 }
 
-/// Peers that ask for much at once and take their time would have all of it kept for them.
+/// Without a limit, a peer that sends many requests and reads slowly would keep all replies in memory.
 #[tokio::test]
 async fn unread_replies_are_bounded_and_reading_them_frees_room() {
     let (mut client, mut server) = (Swarm::on("c", 1).await, Swarm::on("c", 2).await);
@@ -264,7 +265,7 @@ async fn unread_replies_are_bounded_and_reading_them_frees_room() {
     }
 }
 
-/// Nobody takes what comes; whoever sends it sends as much as it can.
+/// The sender floods a receiver that does not process its events.
 #[tokio::test]
 async fn unprocessed_gossip_is_bounded_in_bytes_and_resumes_once_read() {
     let metrics = Metrics::default();
@@ -281,14 +282,14 @@ async fn unprocessed_gossip_is_bounded_in_bytes_and_resumes_once_read() {
     timeout(Duration::from_secs(60), shed).await.expect("there is an end to what is kept");
     assert_eq!(metrics.waiting_bytes.get(), 8 << 20, "two of them, since all are of one peer");
     for _ in 0..2 {
-        assert_eq!(receiver.heard(Verdict::Ignore).await.2, large);
+        assert_eq!(receiver.next_gossip(Verdict::Ignore).await.2, large);
     }
     assert_eq!(metrics.waiting_bytes.get(), 0);
-    // What is on its way still may take the place of what comes now.
+    // Large messages still in transit may crowd out the new message, so retry.
     let heard = async {
         loop {
             sender.tell(Command::Publish(vec![headers(b"after it")]));
-            if receiver.heard(Verdict::Accept).await.2 == headers(b"after it").1 {
+            if receiver.next_gossip(Verdict::Accept).await.2 == headers(b"after it").1 {
                 return;
             }
         }
@@ -296,15 +297,15 @@ async fn unprocessed_gossip_is_bounded_in_bytes_and_resumes_once_read() {
     timeout(Duration::from_secs(60), heard).await.expect("it hears again");
 }
 
-/// A swarm that takes turns with another one, since nothing else drives it.
-fn alone(seed: u8, discovers: bool) -> libp2p::Swarm<Behaviour> {
+/// Creates a swarm without a background task. The test must poll it.
+fn unspawned_swarm(seed: u8, discovers: bool) -> libp2p::Swarm<Behaviour> {
     let key = super::keypair(&FileKey::from_seed(&[seed; 32]));
     super::swarm("c", &key, discovers, super::behaviour::services(false)).unwrap()
 }
 
 #[tokio::test]
 async fn topics_of_other_chains_are_not_stored_per_peer() {
-    let mut victim = alone(1, false);
+    let mut victim = unspawned_swarm(1, false);
     victim.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap()).unwrap();
     let mut hostile = SwarmBuilder::with_new_identity()
         .with_tokio()
@@ -328,7 +329,8 @@ async fn topics_of_other_chains_are_not_stored_per_peer() {
                     _ => {}
                 },
                 event = hostile.select_next_some() => {
-                    // It knows of the victim's topics, so the victim hears of its own.
+                    // The victim's subscriptions have arrived, so gossip between the two swarms is
+                    // established.
                     if matches!(event, SwarmEvent::Behaviour(gossipsub::Event::Subscribed { .. })) {
                         for number in 0..1_000 {
                             let foreign = gossipsub::IdentTopic::new(format!("{number} of somebody else"));
@@ -350,7 +352,7 @@ async fn a_peer_that_says_ever_new_addresses_fills_no_table() {
     let (_commands, commands) = mpsc::channel(1);
     let (events, mut heard) = mpsc::channel(1024);
     let mut host = Host::new(
-        alone(1, true),
+        unspawned_swarm(1, true),
         "c".to_owned(),
         super::behaviour::services(false),
         commands,
@@ -370,7 +372,7 @@ async fn a_peer_that_says_ever_new_addresses_fills_no_table() {
             observed_addr: "/ip4/127.0.0.1/tcp/1".parse().unwrap(),
             signed_peer_record: None,
         };
-        host.hear_identity(peer, info);
+        host.on_identify(peer, info);
     }
     let kad = host.swarm.behaviour_mut().kad.as_mut().expect("it discovers");
     let bucket = kad.kbucket(peer).expect("it is another");
@@ -384,10 +386,10 @@ async fn strangers_take_no_place_of_a_peer_that_this_node_knows() {
     let (_commands, commands) = mpsc::channel(1);
     let (events, _heard) = mpsc::channel(16);
     let services = super::behaviour::services(false);
-    let mut host = Host::new(alone(1, true), "c".to_owned(), services, commands, events, Metrics::default());
+    let mut host = Host::new(unspawned_swarm(1, true), "c".to_owned(), services, commands, events, Metrics::default());
     let peer = |seed| super::keypair(&FileKey::from_seed(&[seed; 32])).public().to_peer_id();
     for (seed, addresses) in [(2, vec!["/ip4/127.0.0.1/tcp/1".to_owned()]), (3, vec![])] {
-        host.obey(Command::Dial { peer: PeerId::from(&*peer(seed).to_string()), addresses });
+        host.handle_command(Command::Dial { peer: PeerId::from(&*peer(seed).to_string()), addresses });
     }
     let limits = &host.swarm.behaviour().limits;
     assert!(limits.is_bypassed(&peer(2)), "it is configured, or a member");
@@ -403,7 +405,7 @@ async fn a_banned_peer_is_disconnected_and_refused_until_unbanned() {
     one.until(gone).await;
     other.until(gone).await;
     other.dial(&one);
-    // The connection is made and closed again, or the dial fails: in both cases it is over.
+    // The ban either closes the new connection or makes the dial fail.
     other
         .until(|event| matches!(event, Event::Disconnected(_) | Event::DialFailed { .. }).then_some(()))
         .await;
@@ -445,7 +447,7 @@ async fn nodes_of_a_chain_find_each_other_through_one_that_both_know() {
     one.tell(Command::Discover);
     let looked_for = one.id.clone();
     let mut found = false;
-    // Whoever looks before the other has announced itself looks again.
+    // Retry, because a lookup can run before the announcement has arrived.
     for _ in 0..20 {
         other.tell(Command::Discover);
         let looking = other.until(|event| match event {

@@ -1,7 +1,7 @@
-//! How much gossip may wait for the actor.
+//! Limits the memory used by gossip that the actor has not processed yet.
 //!
-//! A message counts while its payload is in memory, whoever holds it. Nobody's messages take all the
-//! room: whoever floods is ignored first, and the others are heard.
+//! A message counts against the limits until the last reference to its payload is dropped. Each peer has its
+//! own limit, so a flooding peer cannot crowd out other peers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use bytes::Bytes;
 use libp2p::PeerId;
 use prometheus_client::metrics::gauge::Gauge;
 
-/// Bytes of all messages that wait.
-const MOST: usize = 32 << 20;
-/// Bytes of those that one peer forwarded; more than the largest message.
-const MOST_OF_ONE: usize = 8 << 20;
-/// How many of them.
-const MESSAGES_OF_ONE: usize = 256;
-/// Peers of whom nothing waits are forgotten when there are so many.
-const PEERS: usize = 128;
+/// Maximum total size of pending messages, in bytes.
+const MAX_TOTAL_BYTES: usize = 32 << 20;
+/// Maximum size of pending messages from one peer, in bytes. It exceeds the size of the largest message.
+const MAX_PEER_BYTES: usize = 8 << 20;
+/// Maximum number of pending messages from one peer.
+const MAX_PEER_MESSAGES: usize = 256;
+/// Number of tracked peers at which peers without pending messages are removed.
+const PRUNE_THRESHOLD: usize = 128;
 
-/// What somebody has waiting.
+/// The number and size of pending messages, for one peer or in total.
 #[derive(Debug, Default)]
-struct Share {
+struct Usage {
     messages: AtomicUsize,
     bytes: AtomicUsize,
 }
 
-impl Share {
+impl Usage {
     fn has_room(&self, messages: usize, bytes: usize, more: usize) -> bool {
         let waiting = self.bytes.load(Ordering::Relaxed);
         self.messages.load(Ordering::Relaxed) < messages && (waiting == 0 || waiting + more <= bytes)
@@ -44,21 +44,21 @@ impl Share {
     }
 }
 
-/// A payload that gives its room back when it is dropped.
-struct Held {
+/// A payload that releases its share of the budget on drop.
+struct ChargedPayload {
     payload: Vec<u8>,
-    all: Arc<Share>,
-    of_peer: Arc<Share>,
+    all: Arc<Usage>,
+    of_peer: Arc<Usage>,
     gauge: Gauge,
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for ChargedPayload {
     fn as_ref(&self) -> &[u8] {
         &self.payload
     }
 }
 
-impl Drop for Held {
+impl Drop for ChargedPayload {
     fn drop(&mut self) {
         let bytes = self.payload.len();
         self.all.remove(bytes);
@@ -67,30 +67,30 @@ impl Drop for Held {
     }
 }
 
-/// The messages that wait.
+/// The memory budget for pending gossip.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
-    all: Arc<Share>,
-    peers: HashMap<PeerId, Arc<Share>>,
+pub(super) struct GossipBudget {
+    all: Arc<Usage>,
+    peers: HashMap<PeerId, Arc<Usage>>,
     gauge: Gauge,
 }
 
-impl Waiting {
-    /// Nothing waits; the gauge shows the bytes that do.
-    pub(super) fn shown_by(gauge: Gauge) -> Self {
+impl GossipBudget {
+    /// Creates an unused budget that reports the pending bytes to `gauge`.
+    pub(super) fn with_gauge(gauge: Gauge) -> Self {
         Self { gauge, ..Self::default() }
     }
 
-    /// Takes a message that a peer forwarded. `None`: there is no room for it now.
+    /// Charges a message from `peer` to the budget. Returns `None` if the message does not fit.
     pub(super) fn take(&mut self, peer: PeerId, payload: Vec<u8>) -> Option<Bytes> {
         let bytes = payload.len();
-        if self.peers.len() >= PEERS && !self.peers.contains_key(&peer) {
+        if self.peers.len() >= PRUNE_THRESHOLD && !self.peers.contains_key(&peer) {
             self.peers.retain(|_, share| share.messages.load(Ordering::Relaxed) > 0);
         }
         let of_peer = Arc::clone(self.peers.entry(peer).or_default());
-        // How many there are of all is bounded by the places for events.
-        let room = self.all.has_room(usize::MAX, MOST, bytes)
-            && of_peer.has_room(MESSAGES_OF_ONE, MOST_OF_ONE, bytes);
+        // The capacity of the event channel already limits the total number of messages.
+        let room = self.all.has_room(usize::MAX, MAX_TOTAL_BYTES, bytes)
+            && of_peer.has_room(MAX_PEER_MESSAGES, MAX_PEER_BYTES, bytes);
         if !room {
             return None;
         }
@@ -98,7 +98,7 @@ impl Waiting {
         all.add(bytes);
         of_peer.add(bytes);
         self.gauge.inc_by(i64::try_from(bytes).unwrap_or(i64::MAX));
-        Some(Bytes::from_owner(Held { payload, all, of_peer, gauge: self.gauge.clone() }))
+        Some(Bytes::from_owner(ChargedPayload { payload, all, of_peer, gauge: self.gauge.clone() }))
     }
 }
 
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn what_waits_is_bounded_by_bytes_and_nobody_takes_all_the_room() {
-        let mut waiting = Waiting::default();
+        let mut waiting = GossipBudget::default();
         let peers: Vec<PeerId> = (0..6).map(|_| PeerId::random()).collect();
         let taken: Vec<Vec<Bytes>> = peers
             .iter()
@@ -129,21 +129,21 @@ mod tests {
 
     #[test]
     fn small_messages_are_limited_per_peer_but_a_large_one_fits() {
-        let mut waiting = Waiting::default();
+        let mut waiting = GossipBudget::default();
         let (one, other) = (PeerId::random(), PeerId::random());
         let taken: Vec<Bytes> = (0..1000).filter_map(|_| waiting.take(one, vec![1])).collect();
-        assert_eq!(taken.len(), MESSAGES_OF_ONE);
+        assert_eq!(taken.len(), MAX_PEER_MESSAGES);
         assert!(waiting.take(other, vec![1; 9 * MIB]).is_some(), "one is always let through");
     }
 
     #[test]
     fn peers_of_whom_nothing_waits_are_forgotten() {
-        let mut waiting = Waiting::default();
+        let mut waiting = GossipBudget::default();
         let held = waiting.take(PeerId::random(), vec![1]);
-        for _ in 0..10 * PEERS {
+        for _ in 0..10 * PRUNE_THRESHOLD {
             assert!(waiting.take(PeerId::random(), vec![1]).is_some());
         }
-        assert!(waiting.peers.len() <= PEERS, "{}", waiting.peers.len());
+        assert!(waiting.peers.len() <= PRUNE_THRESHOLD, "{}", waiting.peers.len());
         drop(held);
     }
 }

@@ -1,4 +1,4 @@
-//! Calls: who answers, how many at once, and how they end when the connection does.
+//! Tests of calls: replies, concurrency limits, timeouts and connection failures.
 
 use super::*;
 
@@ -28,7 +28,7 @@ async fn calls_of_every_class_work_in_both_directions_over_tls() {
         assert_eq!((one.connections(class, "out"), one.connections(class, "in")), (1, 1));
         assert_eq!(one.calls(class, "answered"), 1);
     }
-    // One connection serves any number of calls.
+    // Further calls reuse the connection.
     for _ in 0..100 {
         one.call(&two.member, Class::Urgent, b"x").await.unwrap();
     }
@@ -58,8 +58,8 @@ async fn a_large_append_on_a_slow_line_does_not_delay_heartbeats() {
         heartbeats += 1;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // Eight seconds for four megabytes there and back, longer than a silence may last: a slow line
-    // is not a dead one.
+    // The 4 MiB round trip takes eight seconds, which exceeds the `silence` timeout. A slow connection must
+    // not be treated as dead.
     assert!(append.await.unwrap() > Duration::from_secs(8));
     assert!(heartbeats > 100);
 }
@@ -72,7 +72,7 @@ async fn what_is_over_the_limit_of_its_class_is_not_sent() {
     let refused = one.call(&two.member, Class::Urgent, &vec![0; limit + 1]).await;
     assert_eq!(refused, Err(CallError::TooLarge { bytes: limit + 1, limit }));
     assert_eq!(wires.dials(), 0);
-    // The echo adds the caller's name: now it is the answer that is too large.
+    // The request fits, but the echo adds the caller's name, so the reply exceeds the limit.
     let denied = one.call(&two.member, Class::Urgent, &vec![0; limit]).await;
     assert!(
         matches!(&denied, Err(CallError::Denied(reason)) if reason.contains(&limit.to_string())),
@@ -198,7 +198,7 @@ async fn a_dead_connection_is_closed_after_a_timeout_and_reopened() {
     wires.cut();
     let cut = Instant::now();
     let mut last = None;
-    // Heartbeats as a leader sends them.
+    // Simulate a leader's heartbeats.
     for _ in 0..40 {
         last = Some(one.call_within(&two.member, Class::Urgent, b"x", short()).await.unwrap_err());
     }
@@ -209,7 +209,7 @@ async fn a_dead_connection_is_closed_after_a_timeout_and_reopened() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert!(cut.elapsed() > Duration::from_secs(1));
-    // At worst a dial had begun just before: it takes its second.
+    // In the worst case, a dial started just before the network healed and needs 1 s to time out.
     assert!(healed.elapsed() < Duration::from_millis(1100), "{:?}", healed.elapsed());
 }
 
@@ -251,7 +251,7 @@ async fn while_a_member_is_down_calls_fail_fast_and_dials_are_few() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let dials = wires.dials() - before;
-    // Urgent ones every 50 ms, appends with growing pauses.
+    // Urgent calls redial every 50 ms, and appends back off exponentially.
     assert!(calls > 3000 && (150..250).contains(&dials), "{calls} calls, {dials} dials");
 }
 
@@ -271,7 +271,7 @@ async fn a_restarted_member_is_reachable_by_the_next_heartbeat() {
         tokio::time::sleep(Duration::from_millis(50)).await;
         let (caller, _) = one.call(&member, Class::Urgent, b"x").await.unwrap();
         assert_eq!(caller.boot, boot);
-        // The connection is made before it is needed again.
+        // Stop the member, so that the next iteration can restart it.
         again.cluster.close();
     }
 }

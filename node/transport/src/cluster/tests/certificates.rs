@@ -1,4 +1,4 @@
-//! TLS: who is accepted, and certificates that are renewed.
+//! Tests of certificate validation and renewal.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -22,8 +22,9 @@ async fn refused_start(spec: Spec) -> TlsError {
     }
 }
 
-/// The second calls the first over TLS and is refused for this reason of rustls; both know the cause.
-async fn parted(one: Spec, two: Spec, by: By, why: &str) {
+/// Asserts that a call from `two` to `one` is refused with a rustls error containing `why`, and that both
+/// nodes report it.
+async fn assert_refused(one: Spec, two: Spec, by: By, why: &str) {
     let wires = Wires::new();
     let (one, two) = (one.start(&wires).await, two.start(&wires).await);
     one.echo();
@@ -41,13 +42,13 @@ async fn a_certificate_of_another_authority_is_refused_on_both_sides() {
     certify(&authority(), "n1", &directory(&home, "n1"), 100);
     certify(&authority(), "n2", &directory(&home, "n2"), 100);
     let spec = |number: u8| Spec::new(number).certified(&directory(&home, &format!("n{number}")));
-    // The dialler sees the other's certificate first.
-    parted(spec(1), spec(2), By::Us, "UnknownIssuer").await;
-    // It trusts the other's authority, the other does not trust its.
+    // The dialling node verifies the peer's certificate first, so it is the one that refuses.
+    assert_refused(spec(1), spec(2), By::Us, "UnknownIssuer").await;
+    // Now n2 trusts the CA of n1, but n1 does not trust the CA of n2.
     let both = [directory(&home, "n1"), directory(&home, "n2")]
         .map(|node| std::fs::read_to_string(node.join("ca.pem")).unwrap());
     std::fs::write(directory(&home, "n2").join("ca.pem"), both.concat()).unwrap();
-    parted(spec(1), spec(2), By::Them, "UnknownCA").await;
+    assert_refused(spec(1), spec(2), By::Them, "UnknownCA").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,8 +60,8 @@ async fn an_expired_certificate_is_refused_on_both_sides() {
     let (one, two) =
         (Spec::new(1).certified(&directory(&home, "n1")), Spec::new(2).certified(&directory(&home, "n2")));
     one.clock.0.store(11 * DAY, Ordering::Relaxed);
-    parted(one.clone(), two.clone(), By::Them, "CertificateExpired").await;
-    parted(two, one, By::Us, "expired").await;
+    assert_refused(one.clone(), two.clone(), By::Them, "CertificateExpired").await;
+    assert_refused(two, one, By::Us, "expired").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,7 +74,7 @@ async fn a_node_name_that_differs_from_its_certificate_is_refused() {
     let one = Spec::new(1).certified(&directory(&home, "n1")).start(&wires).await;
     one.echo();
     let three = Spec::new(3).certified(&directory(&home, "n3")).start(&wires).await;
-    // A node of the cluster that passes itself off as another one.
+    // n3 has a valid certificate and impersonates n2.
     let mut posing = three.cluster.shared.gate.hello(Class::Urgent);
     posing.name = "n2".to_owned();
     let tls = three.cluster.shared.gate.tls.as_ref().unwrap();
@@ -120,15 +121,15 @@ async fn certificates_are_renewed_without_a_restart() {
     two.call(&one.member, Class::Urgent, b"x").await.unwrap();
     assert_eq!(one.metrics.certificate_expiry.get(), 5 * i64::try_from(DAY).unwrap());
 
-    // The time of the certificates is over; what is connected stays, nothing new is.
+    // The certificates expire. The open connection still works, but new connections are refused.
     clocks.iter().for_each(|clock| clock.0.store(6 * DAY, Ordering::Relaxed));
     two.call(&one.member, Class::Urgent, b"x").await.unwrap();
     assert!(matches!(two.call(&one.member, Class::Append, b"x").await, Err(CallError::Refused(_))));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(one.metrics.certificate_expiry.get(), -i64::try_from(DAY).unwrap());
 
-    // Certificates of another authority, while half of the files are the old ones: refused, and
-    // the old ones stay.
+    // Install certificates from a new CA, but keep the old key. The reload fails, and the old certificates
+    // remain in use.
     let new = authority();
     let key = std::fs::read(directory(&home, "n1").join("node.key")).unwrap();
     certify(&new, "n1", &directory(&home, "n1"), 100);
@@ -157,7 +158,7 @@ async fn a_certificate_that_is_not_good_yet_is_used_when_it_is() {
     let spec = Spec::new(1).certified(&own);
     let clock = spec.clock.clone();
     let one = spec.start(&Wires::new()).await;
-    // The next one is put in place a day early.
+    // Install the next certificate one day before it becomes valid.
     let validity = Validity { from: NOW + DAY, to: NOW + 100 * DAY };
     let pair = make_node(&authority, "n1", &[], validity).unwrap();
     std::fs::write(own.join("node.pem"), pair.cert).unwrap();
@@ -177,13 +178,13 @@ fn startup_retries_a_future_certificate_but_not_an_expired_one() {
     let own = directory(&home, "n1");
     certify(&authority(), "n1", &own, 100);
     let code_at = |offset: i64| {
-        let now = Hand(Arc::new(AtomicU64::new(offset.cast_unsigned())));
+        let now = ManualClock(Arc::new(AtomicU64::new(offset.cast_unsigned())));
         let refused = tls::check(&files_in(&own), "n1", &World::new(Arc::new(now), 0));
         refused.err().map(|error| ExitError::from(error).code)
     };
     let day = i64::try_from(DAY).unwrap();
     assert_eq!(code_at(0), None);
-    // A machine that has just started may not know the time yet.
+    // Shortly after a machine boots, its clock may not be synchronised yet.
     assert_eq!(code_at(-2 * day), Some(ExitCode::RetryLater), "the node's begins later");
     assert_eq!(code_at(-20 * day), Some(ExitCode::RetryLater), "the authority's too");
     assert_eq!(code_at(200 * day), Some(ExitCode::Config));
@@ -235,7 +236,7 @@ async fn certificates_are_read_however_they_were_saved() {
     certify(&authority(), "n1", &node, 100);
     for name in ["ca.pem", "node.pem", "node.key"] {
         let clean = std::fs::read_to_string(node.join(name)).unwrap();
-        // Copied out of a YAML file on Windows.
+        // Simulate a copy from a YAML file on Windows: indentation, CRLF and a byte order mark.
         let saved: String = clean.lines().map(|line| format!("    {line}\r\n")).collect();
         std::fs::write(node.join(name), format!("\u{feff}{saved}")).unwrap();
     }

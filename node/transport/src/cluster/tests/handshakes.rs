@@ -1,16 +1,16 @@
-//! Who is turned away, and that both sides know why.
+//! Tests that incompatible peers are refused and that both nodes report the reason.
 
 use super::*;
 use crate::cluster::metrics::By;
 
-/// The second node calls the first, and the first the second; both are told of the refusal, by
-/// whoever found it.
-async fn parted(one: Spec, two: Spec, cause: Cause, named: &str) {
+/// Calls in both directions, and asserts that both nodes report each refusal with `cause` and a reason
+/// containing `named`.
+async fn assert_refused(one: Spec, two: Spec, cause: Cause, named: &str) {
     let wires = Wires::new();
     let (one, two) = (one.start(&wires).await, two.start(&wires).await);
     one.echo();
     two.echo();
-    // By address, as a node that joins: the storage is not known.
+    // Dial by address only, like a joining node that does not know the peer's name or storage.
     let called =
         |node: &Node<Host>| Member { name: String::new(), storage: Uuid::nil(), ..node.member.clone() };
     for (from, to) in [(&two, &one), (&one, &two)] {
@@ -18,7 +18,7 @@ async fn parted(one: Spec, two: Spec, cause: Cause, named: &str) {
         let Err(CallError::Refused(reason)) = &refused else { panic!("{cause:?}: {refused:?}") };
         assert!(reason.contains(named), "{cause:?}: {reason}");
         tokio::time::sleep(Duration::from_millis(10)).await;
-        // The side that was dialled finds it first.
+        // The accepting node checks the hello first, so it is the one that refuses.
         assert_eq!(from.told().last(), Some(&(By::Them, cause)));
         assert_eq!(to.told().last(), Some(&(By::Us, cause)));
         assert_eq!((from.refusals(By::Them, cause), to.refusals(By::Us, cause)), (1, 1));
@@ -34,20 +34,20 @@ async fn parted(one: Spec, two: Spec, cause: Cause, named: &str) {
 async fn another_chain_genesis_or_cluster_is_refused_with_the_reason() {
     let other = |change: fn(&mut Identity)| Spec::new(2).identity(change);
     let chain = other(|identity| identity.chain_id = "other".to_owned());
-    parted(Spec::new(1), chain, Cause::Chain, "\"other\"").await;
+    assert_refused(Spec::new(1), chain, Cause::Chain, "\"other\"").await;
     let genesis = other(|identity| identity.genesis = Hash::of(b"other"));
-    parted(Spec::new(1), genesis, Cause::Chain, &Hash::of(b"other").to_string()).await;
+    assert_refused(Spec::new(1), genesis, Cause::Chain, &Hash::of(b"other").to_string()).await;
     let cluster = other(|identity| identity.cluster = Some(Uuid::from_u128(78)));
-    parted(Spec::new(1), cluster, Cause::Cluster, &Uuid::from_u128(78).to_string()).await;
+    assert_refused(Spec::new(1), cluster, Cause::Cluster, &Uuid::from_u128(78).to_string()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_duplicate_name_or_a_copied_disk_is_refused_with_a_remedy() {
     let same_name = Spec::new(2).identity(|identity| identity.name = "n1".to_owned());
-    parted(Spec::new(1), same_name, Cause::Name, "raft.node_id").await;
+    assert_refused(Spec::new(1), same_name, Cause::Name, "raft.node_id").await;
     let own = Spec::new(1).config.identity.storage;
     let copy = Spec::new(2).identity(|identity| identity.storage = own);
-    parted(Spec::new(1), copy, Cause::Clone, &own.to_string()).await;
+    assert_refused(Spec::new(1), copy, Cause::Clone, &own.to_string()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,7 +78,7 @@ async fn a_caller_refuses_a_member_with_another_storage_or_name() {
     one.call(&two.member, Class::Append, b"x").await.unwrap();
 }
 
-fn life(number: u8, boot: u64, run: u64) -> Spec {
+fn spec_at_boot(number: u8, boot: u64, run: u64) -> Spec {
     Spec { seed: run, ..Spec::new(number).identity(|identity| identity.boot = boot) }
 }
 
@@ -87,17 +87,17 @@ async fn a_second_process_with_the_same_life_is_refused_whoever_calls() {
     let wires = Wires::new();
     let one = Spec::new(1).start(&wires).await;
     one.echo();
-    let original = life(2, 5, 20).start(&wires).await;
+    let original = spec_at_boot(2, 5, 20).start(&wires).await;
     original.echo();
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
     let elsewhere = |spec: Spec| spec.with(|config| config.listen = "127.0.0.9:100".to_owned());
-    let clone = elsewhere(life(2, 5, 21)).start(&wires).await;
+    let clone = elsewhere(spec_at_boot(2, 5, 21)).start(&wires).await;
     let refused = clone.call(&one.member, Class::Urgent, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     let refused = one.call(&clone.member, Class::Append, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     tokio::time::sleep(Duration::from_millis(10)).await;
-    // Told once of the same node, counted twice.
+    // Both refusals are counted, but only the first is audited.
     assert_eq!((one.told(), one.refusals(By::Us, Cause::Clone)), (vec![(By::Us, Cause::Clone)], 2));
     assert_eq!(clone.refusals(By::Them, Cause::Clone), 2);
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
@@ -108,11 +108,11 @@ async fn a_newer_life_is_refused_while_an_earlier_one_is_alive() {
     let wires = Wires::new();
     let one = Spec::new(1).start(&wires).await;
     one.echo();
-    let original = life(2, 5, 20).start(&wires).await;
+    let original = spec_at_boot(2, 5, 20).start(&wires).await;
     original.echo();
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
-    // A snapshot of its disk is started elsewhere, and opened once more than the original.
-    let copy = life(2, 6, 21).with(|config| config.listen = "127.0.0.9:100".to_owned());
+    // Start a copy of the disk at another address, with a higher boot number than the original.
+    let copy = spec_at_boot(2, 6, 21).with(|config| config.listen = "127.0.0.9:100".to_owned());
     let copy = copy.start(&wires).await;
     copy.echo();
     let refused = copy.call(&one.member, Class::Urgent, b"x").await;
@@ -129,14 +129,14 @@ async fn a_newer_boot_of_a_member_disconnects_and_bars_the_older_one() {
     let wires = Wires::new();
     let one = Spec::new(1).start(&wires).await;
     one.echo();
-    let older = life(2, 5, 20).start(&wires).await;
+    let older = spec_at_boot(2, 5, 20).start(&wires).await;
     older.echo();
     older.call(&one.member, Class::Urgent, b"x").await.unwrap();
     one.call(&older.member, Class::Urgent, b"x").await.unwrap();
-    // Its machine went without a word; it is started anew before its connections are given up.
+    // Simulate a machine failure: the member sends nothing, and restarts before its old connections time out.
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert_eq!(one.connections(Class::Urgent, "in"), 1);
-    let newer = life(2, 6, 21).with(|config| config.listen = "127.0.0.9:100".to_owned());
+    let newer = spec_at_boot(2, 6, 21).with(|config| config.listen = "127.0.0.9:100".to_owned());
     let newer = newer.start(&wires).await;
     newer.echo();
     newer.call(&one.member, Class::Urgent, b"x").await.unwrap();
@@ -164,7 +164,7 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
     one.echo();
     let storage = Spec::new(2).config.identity.storage;
     one.cluster.know(Some(Arc::new(move |asked| (asked == storage).then(|| "n2".to_owned()))));
-    let copy = life(4, 6, 21).identity(|identity| identity.storage = storage).start(&wires).await;
+    let copy = spec_at_boot(4, 6, 21).identity(|identity| identity.storage = storage).start(&wires).await;
     copy.echo();
     let by_address = Member { name: String::new(), storage: Uuid::nil(), ..copy.member.clone() };
     for refused in
@@ -172,8 +172,8 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
     {
         assert!(matches!(&refused, Err(CallError::Refused(reason)) if reason.contains("n2")), "{refused:?}");
     }
-    // The member itself comes back in the very life that the copy claimed.
-    let original = life(2, 6, 20).start(&wires).await;
+    // The real member is still admitted with the boot number that the copy claimed.
+    let original = spec_at_boot(2, 6, 20).start(&wires).await;
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }
 
@@ -197,7 +197,7 @@ async fn boot_records_of_non_members_are_dropped_when_there_are_many() {
     one.cluster.know(Some(Arc::new(names)));
     tokio::time::sleep(Duration::from_secs(1)).await;
     two.call(&one.member, Class::Urgent, b"x").await.unwrap();
-    let older = life(5, 2, 50).identity(|identity| identity.storage = member).start(&wires).await;
+    let older = spec_at_boot(5, 2, 50).identity(|identity| identity.storage = member).start(&wires).await;
     let refused = older.call(&one.member, Class::Urgent, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     assert_eq!(one.told().last(), Some(&(By::Us, Cause::OlderBoot)), "a member is not forgotten");
@@ -207,7 +207,7 @@ async fn boot_records_of_non_members_are_dropped_when_there_are_many() {
 async fn lives_are_remembered_after_a_restart() {
     let home = tempfile::tempdir().unwrap();
     let lives: Arc<dyn Lives> = Arc::new(FileLives::new(home.path().join("lives.json")));
-    let newer = life(2, 6, 21).start_on_tcp().await;
+    let newer = spec_at_boot(2, 6, 21).start_on_tcp().await;
     {
         let one = Spec { lives: lives.clone(), ..Spec::new(1) }.start_on_tcp().await;
         one.echo();
@@ -216,7 +216,7 @@ async fn lives_are_remembered_after_a_restart() {
     let again = Spec::new(1).identity(|identity| identity.boot = 2);
     let one = Spec { lives, seed: 99, ..again }.start_on_tcp().await;
     one.echo();
-    let older = life(2, 5, 20).start_on_tcp().await;
+    let older = spec_at_boot(2, 5, 20).start_on_tcp().await;
     let refused = older.call(&one.member, Class::Urgent, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     assert_eq!(one.told(), [(By::Us, Cause::OlderBoot)]);
@@ -284,7 +284,7 @@ async fn a_node_that_joins_a_cluster_says_so_on_open_connections() {
 #[tokio::test(start_paused = true)]
 async fn joining_a_cluster_during_a_handshake_is_reported_after_it() {
     let wires = Wires::new();
-    // A hello takes a fifth of a second.
+    // At this rate, sending a hello takes about 200 ms.
     wires.set_rate(600);
     let one = Spec::new(1).start(&wires).await;
     one.echo();

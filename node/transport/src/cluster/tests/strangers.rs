@@ -1,4 +1,4 @@
-//! What anybody can send to the port, and what goes out in plaintext.
+//! Tests of invalid input, connection floods, plaintext restrictions and listening on real sockets.
 
 use baton_messages::codec::{MAX_BLOCK_BYTES, MAX_ENCODED};
 use rand::SeedableRng;
@@ -8,11 +8,11 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::cluster::metrics::By;
 
-/// Reads until the other end closes.
+/// Reads until the peer closes the connection.
 async fn closed(stream: &mut TcpStream) -> Vec<u8> {
     let mut seen = vec![];
     let read = tokio::time::timeout(Duration::from_secs(10), stream.read_to_end(&mut seen)).await;
-    // A reset is a close too.
+    // A connection reset also counts as a close.
     let _ = read.expect("the other end closes in time");
     seen
 }
@@ -23,9 +23,9 @@ async fn garbage_and_too_long_frames_are_dropped_and_counted() {
     certify(&authority(), "n1", &home.path().join("n1"), 100);
     let plain = Spec::new(1).start_on_tcp().await;
     let secret = Spec::new(1).certified(&home.path().join("n1")).start_on_tcp().await;
-    let mut chance = StdRng::seed_from_u64(1);
+    let mut rng = StdRng::seed_from_u64(1);
     let mut random = vec![0xff; 4096];
-    chance.fill_bytes(&mut random[1..]);
+    rng.fill_bytes(&mut random[1..]);
     let own_kind = hello::Refusal::new(Cause::Chain, "x").frame();
     let mut refusal = vec![];
     own_kind.write(&mut refusal).await.unwrap();
@@ -42,8 +42,8 @@ async fn garbage_and_too_long_frames_are_dropped_and_counted() {
             let mut stream = TcpStream::connect(&node.member.address).await.unwrap();
             stream.write_all(bytes).await.unwrap();
             stream.shutdown().await.unwrap();
-            let said = closed(&mut stream).await;
-            assert!(said.len() < 200, "{}", String::from_utf8_lossy(&said));
+            let received = closed(&mut stream).await;
+            assert!(received.len() < 200, "{}", String::from_utf8_lossy(&received));
             until("counted", || {
                 let counted = [Cause::Malformed, Cause::Slow, Cause::Closed]
                     .map(|cause| node.refusals(By::Us, cause) + node.refusals(By::Them, cause));
@@ -95,7 +95,7 @@ async fn strangers_in_any_number_keep_no_member_from_connecting() {
     }
     tokio::time::sleep(Duration::from_millis(10)).await;
     assert_eq!(one.refusals(By::Us, Cause::Full), 92);
-    // The places are full of those who say nothing; a member that comes now gets one.
+    // Idle clients hold all handshake slots, but a member can still connect by evicting one.
     two.call(&one.member, Class::Urgent, b"x").await.unwrap();
     two.call(&one.member, Class::Append, b"x").await.unwrap();
     two.call(&one.member, Class::Bulk, b"x").await.unwrap();
@@ -110,7 +110,7 @@ async fn a_member_violating_the_protocol_is_disconnected() {
     let (one, two) = two(&wires).await;
     let breaks: [Vec<u8>; 2] = [
         vec![0, 0, 0, 1, 99],
-        // An answer nobody asked for.
+        // An `Answer` frame, which the dialling node must never send.
         vec![0, 0, 0, 9, 5, 0, 0, 0, 0, 0, 0, 0, 0],
     ];
     for bytes in breaks {
@@ -120,13 +120,13 @@ async fn a_member_violating_the_protocol_is_disconnected() {
         frame::Frame::Welcome.write(&mut stream).await.unwrap();
         stream.write_all(&bytes).await.unwrap();
         let mut frames = tokio_util::codec::FramedRead::new(stream, frame::Frames::up_to(frame::HELLO));
-        let mut said = vec![];
+        let mut received = vec![];
         while let Some(Ok(frame)) = futures::StreamExt::next(&mut frames).await {
-            said.push(frame);
+            received.push(frame);
         }
         assert!(
-            matches!(&said[..], [frame::Frame::Hello { .. }, frame::Frame::Refused(text)] if text.starts_with("malformed")),
-            "{said:?}"
+            matches!(&received[..], [frame::Frame::Hello { .. }, frame::Frame::Refused(text)] if text.starts_with("malformed")),
+            "{received:?}"
         );
     }
     assert_eq!(one.refusals(By::Us, Cause::Malformed), 2);
@@ -152,8 +152,8 @@ async fn a_block_size_limit_mismatch_is_reported_to_both_operators() {
     );
 }
 
-/// A forced transaction may be larger than `block.max_bytes`, and what a chain holds was made with the
-/// settings of others: the largest block there can be is understood by everybody.
+/// Every member must accept the largest possible block. Forced transactions may exceed `block.max_bytes`, and
+/// existing blocks may have been built with a different setting.
 #[tokio::test(start_paused = true)]
 async fn members_with_other_block_sizes_understand_each_other() {
     let wires = Wires::new();
@@ -170,7 +170,7 @@ async fn members_with_other_block_sizes_understand_each_other() {
 #[tokio::test(start_paused = true)]
 async fn plaintext_off_the_machine_is_refused_on_every_way() {
     let wires = Wires::new();
-    // To listen.
+    // Listening is refused.
     let outside =
         |number: u8| Spec::new(number).with(|config| config.listen = format!("10.0.0.{number}:100"));
     let host = wires.host("10.0.0.1:100");
@@ -179,7 +179,7 @@ async fn plaintext_off_the_machine_is_refused_on_every_way() {
         matches!(refused, ListenError::Plaintext(_)) && refused.to_string().contains("baton tls"),
         "{refused}"
     );
-    // To call.
+    // Outbound connections are refused.
     let one = Spec::new(1).start(&wires).await;
     let stranger = wires.host("10.0.0.2:100");
     let _listening = stranger.bind("10.0.0.2:100").await.unwrap();
@@ -189,7 +189,7 @@ async fn plaintext_off_the_machine_is_refused_on_every_way() {
         matches!(&refused, Err(CallError::Refused(reason)) if reason.contains("raft.tls.ca")),
         "{refused:?}"
     );
-    // To be called.
+    // Inbound connections are refused.
     let (mut stream, _) = stranger.connect(&one.member.address).await.unwrap();
     assert_eq!(stream.read(&mut [0; 10]).await.unwrap(), 0);
     assert_eq!(one.refusals(By::Us, Cause::Plaintext), 2);
@@ -225,7 +225,7 @@ async fn a_member_that_restarts_at_its_port_is_reached_again_over_tls() {
             config.identity.boot = boot;
             config.listen = member.address.clone();
         });
-        // The port is free a moment after.
+        // The old listener releases the port asynchronously, so retry.
         running = loop {
             match again.clone().listen(Tcp::default()).await {
                 Ok(node) => break node,
@@ -233,7 +233,7 @@ async fn a_member_that_restarts_at_its_port_is_reached_again_over_tls() {
                 Err(error) => panic!("{error}"),
             }
         };
-        // A dial may have failed in between: the next one is at most 50 ms away.
+        // A dial may have failed during the restart. Wait out the 50 ms backoff of urgent calls.
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
 }

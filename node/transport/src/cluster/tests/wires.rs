@@ -1,4 +1,4 @@
-//! A network of pipes: in memory, in virtual time, and it can be cut.
+//! An in-memory network for tests in virtual time, with rate limits and partitions.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,18 +11,18 @@ use tokio::sync::{mpsc, watch};
 
 use crate::cluster::net::{Listen, Net};
 
-/// The bytes that are on their way in one direction.
+/// Buffer size of each pipe direction, in bytes.
 const BUFFER: usize = 64 << 10;
 
-/// The network.
+/// A network of in-memory pipes.
 #[derive(Clone)]
 pub(super) struct Wires(Arc<Mutex<State>>);
 
 struct State {
     listeners: BTreeMap<SocketAddr, mpsc::Sender<(DuplexStream, SocketAddr)>>,
-    /// Nothing passes any more. What was connected stays so, and dead.
+    /// Whether the network is partitioned. Existing connections then stay open but deliver nothing.
     cut: watch::Sender<bool>,
-    /// Bytes per second of each direction of each connection; zero: no limit.
+    /// Bandwidth per connection and direction, in bytes per second. Zero means unlimited.
     rate: usize,
     dials: usize,
 }
@@ -33,7 +33,7 @@ impl Wires {
         Self(Arc::new(Mutex::new(State { listeners: BTreeMap::new(), cut, rate: 0, dials: 0 })))
     }
 
-    /// What the host with this address sees of it.
+    /// Returns the network interface of the host at `address`.
     pub(super) fn host(&self, address: &str) -> Host {
         Host { wires: self.clone(), address: address.parse().unwrap() }
     }
@@ -46,18 +46,18 @@ impl Wires {
         self.0.lock().unwrap().dials
     }
 
-    /// From now on nothing passes and nobody is told.
+    /// Stops all traffic without closing any connection.
     pub(super) fn cut(&self) {
         self.0.lock().unwrap().cut.send_replace(true);
     }
 
-    /// New connections pass again; those from before stay dead.
+    /// Lets new connections work again. Connections from before the partition remain dead.
     pub(super) fn heal(&self) {
         self.0.lock().unwrap().cut = watch::Sender::new(false);
     }
 }
 
-/// One host's network.
+/// One host's network interface.
 #[derive(Clone)]
 pub(super) struct Host {
     wires: Wires,
@@ -143,6 +143,6 @@ async fn pump(
             return;
         }
     }
-    // Dead, not closed: neither end learns of it.
+    // Keep the pipes open, so that neither end sees a close.
     std::future::pending::<()>().await;
 }
