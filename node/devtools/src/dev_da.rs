@@ -1,8 +1,8 @@
-//! A DA layer for development: Celestia's JSON-RPC on one port, blocks in one file.
+//! A DA server for development. It serves Celestia's JSON-RPC API and stores its blocks in one file.
 //!
-//! It answers as ev-node's local-da does (wire section 5.6), over HTTP POST and WebSocket at any
-//! path, without authentication. Differences: blocks survive a restart, a submission is stored
-//! whole or not at all, commitments are checked, and delays and failures can be ordered.
+//! Like ev-node's `local-da`, it accepts HTTP POST and WebSocket requests on any path, without
+//! authentication. Unlike `local-da`, it keeps blocks across restarts, stores each submission atomically,
+//! verifies commitments, and can inject delays and failures.
 
 use std::future::Future;
 use std::io;
@@ -42,39 +42,39 @@ mod rpc;
 mod socket;
 mod store;
 
-/// The longest request, as go-jsonrpc has it.
+/// Maximum request size in bytes, the same as in go-jsonrpc.
 const MAX_REQUEST: usize = 100 << 20;
-/// How long a client may take to send a request.
-const REQUEST_WITHIN: Duration = Duration::from_secs(60);
-/// Connections at the same time, WebSockets not counted. More wait in the listener's queue.
-const CONNECTIONS: usize = 256;
-/// WebSocket connections at the same time.
-const SOCKETS: usize = 256;
-/// Bytes of HTTP requests in memory at the same time.
-const BODIES: usize = 4 * MAX_REQUEST;
-/// HTTP requests being worked on at the same time.
-const REQUESTS: usize = 16;
-/// How long running requests may take to end after the sign to stop.
-const STOP_WITHIN: Duration = Duration::from_secs(2);
+/// Timeout for receiving a request.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum number of HTTP connections, excluding WebSockets. Further connections wait in the listen backlog.
+const MAX_CONNECTIONS: usize = 256;
+/// Maximum number of WebSocket connections.
+const MAX_WEBSOCKETS: usize = 256;
+/// Maximum total size of the HTTP request bodies in memory, in bytes.
+const MAX_BUFFERED_BODY_BYTES: usize = 4 * MAX_REQUEST;
+/// Maximum number of HTTP requests processed concurrently.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// Grace period for running requests at shutdown.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How a dev DA layer behaves.
+/// The configuration of the dev DA server.
 #[derive(Clone, Debug)]
 pub struct DevDaConfig {
-    /// Where it listens; port 0 takes a free one.
+    /// The listen address. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// The directory of the block file, made when it is missing. `None` forgets everything at
-    /// the end.
+    /// The directory of the block file, created if missing. With `None`, blocks are lost when the server
+    /// stops.
     pub home: Option<PathBuf>,
-    /// The time between empty blocks. Every submission makes a block of its own at once.
+    /// The interval between empty blocks. In addition, each submission creates its own block at once.
     pub block_time: Duration,
-    /// The largest blob, in bytes.
+    /// Maximum blob size, in bytes.
     pub max_blob_size: usize,
-    /// The mean delay of each request. Each delay is between half and one and a half of it.
+    /// The mean delay added to each request. Each delay is between 0.5 and 1.5 times this value.
     pub latency: Duration,
-    /// The share of requests that fail, from 0 to 1. Some submissions "fail" after their blobs
-    /// were stored, as it happens in life.
+    /// The fraction of requests that fail, from 0 to 1. As on a real DA layer, some submissions report an
+    /// error although their blobs were stored.
     pub error_rate: f64,
-    /// Delays and failures are the same for the same seed and order of requests.
+    /// The random seed. The same seed and request order produce the same delays and failures.
     pub seed: u64,
 }
 
@@ -92,55 +92,51 @@ impl Default for DevDaConfig {
     }
 }
 
-/// Why there is no dev DA layer.
+/// An error that prevents the dev DA server from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum DevDaError {
-    /// A value makes no sense.
+    /// A setting is out of range.
     #[error("{key} is {value}, allowed is {rule}")]
     Config {
         /// The name of the setting.
         key: &'static str,
-        /// What it is.
+        /// The configured value.
         value: String,
-        /// What it must be.
+        /// The allowed range.
         rule: &'static str,
     },
-    /// The port cannot be had.
+    /// Binding the listen address failed.
     #[error("cannot listen on {address}: {source}; choose another port, or stop the process that uses it")]
     Listen {
         address: SocketAddr,
-        /// What the system says.
+        /// The error from the operating system.
         source: io::Error,
     },
-    /// The file cannot be read or written.
+    /// The block file cannot be read or written.
     #[error("cannot use the block file {path}: {source}")]
     Store {
-        /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The error from the operating system.
         source: io::Error,
     },
-    /// The file is something else.
+    /// The file does not start with the magic number of a block file.
     #[error("{path} is not a block file of the dev DA layer; choose another home directory")]
     NotOurs {
-        /// The file.
         path: PathBuf,
     },
-    /// Another process has it open.
+    /// Another process has locked the block file.
     #[error("{path} is in use by another process; stop that process or choose another home directory")]
     InUse {
-        /// The file.
         path: PathBuf,
     },
-    /// A block in the middle cannot be read.
+    /// A block other than the last one is corrupt.
     #[error(
         "{path} is damaged at byte {offset}, and more blocks follow; restore the file from a copy, or move it away \
          to start with an empty DA layer"
     )]
     Damaged {
-        /// The file.
         path: PathBuf,
-        /// Where the damaged block starts.
+        /// The byte offset of the corrupt block.
         offset: u64,
     },
 }
@@ -159,17 +155,17 @@ impl From<DevDaError> for ExitError {
     }
 }
 
-/// A dev DA layer that has its port and its file, and does not run yet.
+/// A dev DA server that has bound its port and opened its block file, but is not serving yet.
 pub struct DevDa {
     listener: TcpListener,
     address: SocketAddr,
     block_time: Duration,
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     stop: watch::Sender<bool>,
 }
 
-/// What all requests share.
-struct Shared {
+/// State shared by all requests.
+struct ServerState {
     store: Store,
     faults: Faults,
     max_blob_size: usize,
@@ -179,14 +175,14 @@ struct Shared {
     stop: watch::Receiver<bool>,
 }
 
-impl Shared {
-    /// Waits for the sign to stop.
+impl ServerState {
+    /// Waits for the shutdown signal.
     async fn stopped(&self) {
-        // An error means that the server is gone, which is the same.
+        // An error means that the server was dropped, which also counts as shutdown.
         let _ = self.stop.clone().wait_for(|stop| *stop).await;
     }
 
-    /// Runs what reads or writes the file.
+    /// Runs file I/O on the blocking pool.
     #[allow(clippy::disallowed_methods, reason = "a server of its own, never part of a simulation")]
     async fn off_thread<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match tokio::task::spawn_blocking(work).await {
@@ -196,11 +192,11 @@ impl Shared {
     }
 }
 
-/// Opens the file and the port. Blocks are made and requests answered once it is served.
+/// Opens the block file and binds the port. Call `serve` to start producing blocks and handling requests.
 ///
 /// # Errors
 ///
-/// A setting that makes no sense, a file that cannot be used, a port that is taken.
+/// Returns an error if a setting is out of range, if the block file is unusable, or if binding fails.
 pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
     check(&config)?;
     let store = Store::open(config.home.as_deref())?;
@@ -208,13 +204,13 @@ pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
     let listener = TcpListener::bind(config.listen).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
     let (stop, stopped) = watch::channel(false);
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(ServerState {
         store,
         faults: Faults::new(config.latency, config.error_rate, config.seed),
         max_blob_size: config.max_blob_size,
-        bodies: Budget::new(BODIES),
-        requests: Semaphore::new(REQUESTS),
-        sockets: Arc::new(Semaphore::new(SOCKETS)),
+        bodies: Budget::new(MAX_BUFFERED_BODY_BYTES),
+        requests: Semaphore::new(MAX_CONCURRENT_REQUESTS),
+        sockets: Arc::new(Semaphore::new(MAX_WEBSOCKETS)),
         stop: stopped,
     });
     Ok(DevDa { listener, address, block_time: config.block_time, shared, stop })
@@ -238,24 +234,26 @@ fn check(config: &DevDaConfig) -> Result<(), DevDaError> {
 }
 
 impl DevDa {
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub const fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    /// The height of the newest block; zero before the first.
+    /// Returns the height of the latest block, or zero if there is none.
     #[must_use]
     pub fn height(&self) -> u64 {
         self.shared.store.height()
     }
 
-    /// Makes blocks and answers requests until `shutdown` ends. Everything that was answered is
-    /// in the file then; connections still open are dropped after two seconds.
+    /// Produces blocks and handles requests until `shutdown` completes.
+    ///
+    /// On return, every acknowledged submission is in the block file. Open connections get two seconds to
+    /// finish.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         info!(address = %self.address, height = self.height(), "the dev DA layer is running");
         let app = Router::new().fallback(entry).with_state(self.shared.clone());
-        let permits = Arc::new(Semaphore::new(CONNECTIONS));
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let mut connections = JoinSet::new();
         let mut ticks = interval_at(Instant::now() + self.block_time, self.block_time);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -287,14 +285,14 @@ impl DevDa {
         }
         self.stop.send_replace(true);
         let all_ended = async { while connections.join_next().await.is_some() {} };
-        if timeout(STOP_WITHIN, all_ended).await.is_err() {
+        if timeout(STOP_TIMEOUT, all_ended).await.is_err() {
             debug!("closed connections that did not end in time");
         }
         info!(height = self.height(), "the dev DA layer has stopped");
     }
 }
 
-async fn make_empty_block(shared: &Arc<Shared>) {
+async fn make_empty_block(shared: &Arc<ServerState>) {
     let store = shared.clone();
     let made = shared.off_thread(move || store.store.append(now(), &[])).await;
     if let Err(error) = made {
@@ -302,11 +300,11 @@ async fn make_empty_block(shared: &Arc<Shared>) {
     }
 }
 
-async fn serve_connection(stream: TcpStream, app: Router, shared: Arc<Shared>) {
-    // Answers are small and waited for.
+async fn serve_connection(stream: TcpStream, app: Router, shared: Arc<ServerState>) {
+    // Replies are small and clients wait for them, so disable Nagle's algorithm.
     let _ = stream.set_nodelay(true);
     let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(REQUEST_WITHIN);
+    server.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
     let service = TowerToHyperService::new(app);
     let mut connection = pin!(server.serve_connection(TokioIo::new(stream), service).with_upgrades());
     let ended = tokio::select! {
@@ -322,9 +320,9 @@ async fn serve_connection(stream: TcpStream, app: Router, shared: Arc<Shared>) {
     }
 }
 
-/// Any path, any method: a WebSocket, or a request in the body.
+/// Handles every path and HTTP method: upgrades to a WebSocket, or reads a JSON-RPC request from the body.
 async fn entry(
-    State(shared): State<Arc<Shared>>,
+    State(shared): State<Arc<ServerState>>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
     body: Body,
 ) -> Response {
@@ -338,8 +336,8 @@ async fn entry(
     })
 }
 
-async fn post(shared: &Arc<Shared>, body: Body) -> Response {
-    let (text, _held) = match shared.bodies.read(body, MAX_REQUEST, REQUEST_WITHIN).await {
+async fn post(shared: &Arc<ServerState>, body: Body) -> Response {
+    let (text, _held) = match shared.bodies.read(body, MAX_REQUEST, READ_TIMEOUT).await {
         Ok(read) => read,
         Err(Unread::TooSlow(_)) => return StatusCode::REQUEST_TIMEOUT.into_response(),
         Err(Unread::NoRoom(_)) => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
@@ -348,7 +346,7 @@ async fn post(shared: &Arc<Shared>, body: Body) -> Response {
             return respond(StatusCode::PAYLOAD_TOO_LARGE, response(None, &Err(error)));
         }
     };
-    // Taken for a request that is there: one that trickles in holds up nobody.
+    // Acquire the permit only after reading the body, so that a slow client cannot block other requests.
     let _permit = shared.requests.acquire().await.expect("the semaphore is never closed");
     let (id, answer) = answer(shared, text).await;
     let status = answer.as_ref().err().map_or(200, RpcError::status);
@@ -363,8 +361,8 @@ fn respond(status: StatusCode, body: String) -> Response {
     (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
-/// Carries out one request: its id, and the result as JSON.
-async fn answer(shared: &Arc<Shared>, text: Bytes) -> (Option<Value>, Result<String, RpcError>) {
+/// Executes one request with fault injection, and returns its id and its JSON result.
+async fn answer(shared: &Arc<ServerState>, text: Bytes) -> (Option<Value>, Result<String, RpcError>) {
     let request = match Request::read(&text) {
         Ok(request) => request,
         Err(error) => return (None, Err(error)),
@@ -390,7 +388,7 @@ async fn answer(shared: &Arc<Shared>, text: Bytes) -> (Option<Value>, Result<Str
     }
 }
 
-/// Nanoseconds since 1970.
+/// Returns the current time in nanoseconds since the Unix epoch.
 #[allow(clippy::disallowed_methods, reason = "a server of its own, never part of a simulation")]
 fn now() -> u64 {
     let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! `baton devnet`: a DA server and nodes as child processes, for trying things out and for tests.
+//! `baton devnet`: runs a DA server and nodes as child processes, for experiments and tests.
 //!
-//! It only starts processes, looks at them and says what it sees. A process that ends is reported
-//! with the command that starts it again; everything else goes on. What it prints is described in
-//! `docs/devnet.md`.
+//! The devnet starts the processes, polls them and reports changes. It does not restart a process that exits.
+//! Instead it prints the restart command and keeps the other processes running. `docs/devnet.md` describes
+//! the output.
 #![allow(clippy::disallowed_methods, reason = "a tool around processes, outside of the simulation")]
 
 mod fleet;
@@ -34,7 +34,7 @@ use crate::exit::{ExitCode, ExitError};
 
 pub use crate::devnet::process::die_with_parent;
 
-/// The reason of a stop after `--for`.
+/// The stop reason when the duration of `--for` has elapsed.
 pub const TIME_OVER: &str = "the time of --for is over";
 
 /// Starts a chain to try things out: a dev DA server and nodes, as child processes.
@@ -89,49 +89,48 @@ pub struct Args {
     pub node_flags: Vec<String>,
 }
 
-/// Why there is no devnet.
+/// An error that prevents a devnet from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A number of nodes that is not supported.
+    /// The number of nodes is unsupported.
     #[error("--nodes {0}: a devnet has from 1 to 7 nodes")]
     Nodes(u16),
-    /// This program has no such app.
+    /// The engine is not built into this binary.
     #[error("--engine {asked} is unknown: choose one of {known}")]
     Engine {
-        /// What was asked for.
+        /// The requested engine.
         asked: String,
-        /// What there is.
+        /// The available engines.
         known: String,
     },
-    /// Too many or too few options.
+    /// The number of `--engine-options` differs from the number of nodes.
     #[error("--engine-options is given {given} time(s) for {nodes} node(s): give it once for each node")]
     EngineOptions {
-        /// How often it was given.
+        /// Number of `--engine-options` flags.
         given: usize,
-        /// How many nodes there are.
+        /// Number of nodes.
         nodes: u16,
     },
-    /// A block time of nothing.
+    /// A block time is zero. Holds the name of the flag.
     #[error("{0} must be longer than zero")]
     NoTime(&'static str),
-    /// The ports do not fit.
+    /// The ports would exceed 65535.
     #[error(transparent)]
     NoRoom(#[from] plan::NoRoom),
-    /// Somebody has a port.
+    /// A required port is unavailable.
     #[error(
         "port {port} ({what} of {name}) is not available: {source}; stop the process that uses it, or choose another --base-port"
     )]
     PortTaken {
-        /// The port.
         port: u16,
-        /// What it is for.
+        /// The port's purpose, such as `rpc`.
         what: &'static str,
-        /// Whose it is.
+        /// The name of the process that needs the port.
         name: String,
-        /// What the system says.
+        /// The error from the operating system.
         source: io::Error,
     },
-    /// No home directory.
+    /// Neither `--home` nor `HOME` is set.
     #[error("HOME is not set: choose a directory for the devnet with --home DIR")]
     NoHome,
     /// A node could not be initialised.
@@ -140,32 +139,32 @@ pub enum Error {
     /// A process could not be started.
     #[error("cannot start {name} ({executable}): {source}")]
     Start {
-        /// The member.
+        /// The name of the process.
         name: String,
-        /// The program.
+        /// The path of the executable.
         executable: String,
-        /// What the system says.
+        /// The error from the operating system.
         source: io::Error,
     },
-    /// A process ended before it listened, at the start of the devnet.
+    /// A process exited during startup, before it opened its ports.
     #[error("{name} did not start: see its log {log}")]
     NeverListened {
-        /// The member.
+        /// The name of the process.
         name: String,
-        /// Its log.
+        /// The path of its log file.
         log: String,
         /// Its exit code.
         code: Option<i32>,
     },
-    /// No HTTP client.
+    /// Creating the HTTP client failed.
     #[error("cannot create an HTTP client: {0}")]
     Client(reqwest::Error),
-    /// Something of the system does not work.
+    /// An operating system call failed.
     #[error("{what}: {source}")]
     System {
-        /// What was attempted.
+        /// A description of the failed operation.
         what: &'static str,
-        /// What the system says.
+        /// The error from the operating system.
         source: io::Error,
     },
 }
@@ -187,17 +186,20 @@ impl From<Error> for ExitError {
     }
 }
 
-/// A child that says what its end means says it for the devnet, too.
+/// Returns the devnet's exit code for a child that failed to start. Baton's specific exit codes are passed
+/// through.
 fn code_of_child(code: Option<i32>) -> ExitCode {
     let codes = [ExitCode::Usage, ExitCode::Integrity, ExitCode::RetryLater, ExitCode::Config];
     codes.into_iter().find(|known| code == Some(*known as i32)).unwrap_or(ExitCode::Other)
 }
 
-/// Runs a devnet until it is told to stop. Everything has stopped when this returns. The program knows these engines.
+/// Runs a devnet until a signal arrives or `--for` elapses. All processes have exited when this returns.
+///
+/// `engines` lists the engines that are built into this binary.
 ///
 /// # Errors
 ///
-/// What is wrong with the arguments, or which process did not start.
+/// Returns an error if an argument is invalid or a process fails to start.
 pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
     let mut stop =
         StopSignals::new().map_err(|source| Error::System { what: "cannot listen for signals", source })?;
@@ -213,7 +215,7 @@ pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Checks everything that can be checked before anything is made or started.
+/// Validates the arguments and ports before any file is created or any process is started.
 fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
     let members = plan::members(&wish(args, engines)?)?;
     check_ports(&members)?;
@@ -273,7 +275,7 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Wish, Error> {
         Some(home) => home.clone(),
         None => std::env::home_dir().ok_or(Error::NoHome)?.join(".baton-devnet"),
     };
-    // A printed command must work in any directory.
+    // Make the path absolute, so that printed commands work from any directory.
     let home = std::path::absolute(&home)
         .map_err(|source| Error::System { what: "cannot find the current directory", source })?;
     Ok(Wish {
@@ -289,7 +291,7 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Wish, Error> {
     })
 }
 
-/// Binds every port once, so that a taken one is named before anything starts.
+/// Briefly binds every port, so that a conflict is reported before any process starts.
 fn check_ports(members: &[Member]) -> Result<(), Error> {
     for member in members {
         for (what, port) in member.ports.all() {

@@ -1,4 +1,5 @@
-//! For development: [`dev_da`] is a DA server, [`devnet`] a network on one machine, [`load`] posts transactions.
+//! Development tools: [`dev_da`] is a DA server, [`devnet`] runs a local network, and [`load`] is a load
+//! generator.
 
 pub mod dev_da;
 pub mod devnet;

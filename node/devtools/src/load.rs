@@ -1,9 +1,8 @@
-//! `baton load`: posts transactions to a node, or to any of several, and measures what becomes
-//! of them.
+//! `baton load`: posts transactions to one or more nodes and measures throughput and latency.
 //!
-//! Each connection has one request in flight, so the load has a bound of its own: against a node
-//! that is slow it waits, it never piles up. With several nodes a transaction that one did not
-//! take is posted to the next one until somebody does; that is safe, a chain takes it once.
+//! Each connection has at most one request in flight, so a slow node reduces the load instead of building up
+//! a backlog. With several nodes, a transaction that fails temporarily on one node is retried on the next.
+//! Retries are safe, because the chain deduplicates transactions.
 #![allow(clippy::disallowed_methods, reason = "a client of a running node, outside of the simulation")]
 
 pub mod pace;
@@ -28,11 +27,11 @@ use crate::load::tally::{Counters, Summary, Tally};
 use crate::load::target::{Outcome, Target, Wait};
 use crate::load::verify::Numbers;
 
-/// How long a connection rests after the node said that it is full, at first and at most.
-const REST: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
+/// Initial and maximum backoff of a connection after a temporary failure.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
 
-/// How long the end waits for requests in flight.
-const DRAIN: Duration = Duration::from_secs(10);
+/// Maximum wait for in-flight requests at the end of a run.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Posts transactions to a node's `POST /tx`, at a fixed rate or as fast as the node accepts them.
 #[derive(Clone, Debug, ClapArgs)]
@@ -94,51 +93,51 @@ pub struct Args {
     pub json: bool,
 }
 
-/// Why nothing was measured.
+/// An error of `baton load`.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// An address that is none.
+    /// A flag has an invalid address or key.
     #[error("{flag} {value}: {reason}")]
     Url {
-        /// The flag.
+        /// The name of the flag.
         flag: &'static str,
-        /// What was given.
+        /// The given value.
         value: String,
-        /// What is wrong.
+        /// The reason why the value is invalid.
         reason: String,
     },
-    /// No HTTP client.
+    /// Creating the HTTP client failed.
     #[error("cannot create an HTTP client: {0}")]
     Client(reqwest::Error),
-    /// The node does not answer.
+    /// A node did not reply.
     #[error("no reply from {url}: {source}; check that the node runs with {setting}")]
     NoAnswer {
-        /// The address asked.
+        /// The requested URL.
         url: String,
-        /// The node's flag for that address.
+        /// The node's flag that enables this endpoint.
         setting: &'static str,
-        /// What the client says.
+        /// The error from the HTTP client.
         source: reqwest::Error,
     },
-    /// A node answers, and does not do what is asked.
+    /// A node replied with an error.
     #[error("{url}: {reason}")]
     Refused {
-        /// The address asked.
+        /// The requested URL.
         url: String,
-        /// What it says.
+        /// The node's error message.
         reason: String,
     },
-    /// Transactions are not in the chain that a node has acknowledged.
+    /// Acknowledged transactions are missing from the chain.
     #[error("{missing} of {acknowledged} acknowledged transactions are missing, such as {example}")]
     Lost {
-        /// How many.
+        /// Number of missing transactions.
         missing: u64,
-        /// Of how many.
+        /// Number of acknowledged transactions.
         acknowledged: u64,
-        /// The key of one.
+        /// The key of one missing transaction.
         example: String,
     },
-    /// Stdout is closed.
+    /// Writing to stdout failed.
     #[error("cannot write the summary: {0}")]
     Output(#[from] io::Error),
 }
@@ -155,7 +154,7 @@ impl From<Error> for ExitError {
     }
 }
 
-/// Posts for the time asked for, or until Ctrl-C, and prints a summary.
+/// Posts transactions for the configured duration or until Ctrl-C, then prints a summary.
 pub async fn run(args: Args) -> Result<(), ExitError> {
     #[cfg(feature = "evm")]
     if !args.eth.is_empty() {
@@ -175,8 +174,8 @@ pub async fn run(args: Args) -> Result<(), ExitError> {
     lost.map_or(Ok(()), |lost| Err(lost.into()))
 }
 
-/// What the connections share.
-struct Shared {
+/// State shared by the connection tasks.
+struct RunState {
     target: Target,
     acknowledged: Option<Mutex<Numbers>>,
     pace: Pace,
@@ -189,10 +188,10 @@ struct Shared {
 async fn post(args: &Args) -> Result<(Summary, Option<Error>), Error> {
     let seed = args.seed.unwrap_or_else(rand::random);
     let target = Target::new(args, seed)?;
-    // Also the check that somebody is there.
+    // This request also checks that a node is reachable.
     let before = target.counters().await?;
     let start = Instant::now();
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(RunState {
         target,
         acknowledged: args.verify.then(Mutex::default),
         pace: Pace::new(args.rate),
@@ -212,7 +211,7 @@ async fn post(args: &Args) -> Result<(Summary, Option<Error>), Error> {
     }
     let took = start.elapsed();
     shared.stop.store(true, Ordering::Relaxed);
-    if timeout(DRAIN, join_all(connections)).await.is_err() {
+    if timeout(DRAIN_TIMEOUT, join_all(connections)).await.is_err() {
         aborts.iter().for_each(tokio::task::AbortHandle::abort);
     }
     let after = shared.target.counters().await.ok();
@@ -230,8 +229,8 @@ async fn post(args: &Args) -> Result<(Summary, Option<Error>), Error> {
     Ok((summary, lost))
 }
 
-/// One line per second on stderr, until the time is over.
-async fn progress(shared: &Shared, start: Instant) {
+/// Prints a progress line to stderr every second until the run ends.
+async fn progress(shared: &RunState, start: Instant) {
     let mut last = Tally::default();
     for second in 1.. {
         let tick = start + Duration::from_secs(second);
@@ -245,9 +244,9 @@ async fn progress(shared: &Shared, start: Instant) {
     }
 }
 
-/// Posts one transaction after the other.
-async fn connection(shared: Arc<Shared>, start: Instant) {
-    let mut rest = REST.0;
+/// Runs one connection, which posts transactions sequentially.
+async fn connection(shared: Arc<RunState>, start: Instant) {
+    let mut backoff = BACKOFF.0;
     loop {
         let number = shared.next.fetch_add(1, Ordering::Relaxed);
         let due = start + shared.pace.due(number);
@@ -259,7 +258,7 @@ async fn connection(shared: Arc<Shared>, start: Instant) {
             return;
         }
         let sent = Instant::now();
-        let outcome = post_until_taken(&shared, number, &mut rest).await;
+        let outcome = post_until_taken(&shared, number, &mut backoff).await;
         let pushed_back = outcome.is_passing();
         if !pushed_back && let Some(numbers) = &shared.acknowledged {
             let taken = !matches!(outcome, Outcome::Refused(_));
@@ -267,25 +266,25 @@ async fn connection(shared: Arc<Shared>, start: Instant) {
         }
         shared.tally.lock().expect("no connection panics with the tally").record(outcome, sent.elapsed());
         if pushed_back {
-            sleep(rest).await;
-            rest = (rest * 2).min(REST.1);
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(BACKOFF.1);
         } else {
-            rest = REST.0;
+            backoff = BACKOFF.0;
         }
     }
 }
 
-/// Posts a transaction to one node after the other, until one takes it or the time is over.
-async fn post_until_taken(shared: &Shared, number: u64, rest: &mut Duration) -> Outcome {
+/// Posts a transaction. With several nodes, retries temporary failures on the next node until the run ends.
+async fn post_until_taken(shared: &RunState, number: u64, backoff: &mut Duration) -> Outcome {
     loop {
-        let (outcome, asked) = shared.target.post(number).await;
+        let (outcome, node_index) = shared.target.post(number).await;
         if !outcome.is_passing() || shared.target.is_single() || shared.stop.load(Ordering::Relaxed) {
             return outcome;
         }
-        shared.target.turn_from(asked);
+        shared.target.turn_from(node_index);
         shared.tally.lock().expect("no connection panics with the tally").posted_again();
-        sleep(*rest).await;
-        *rest = (*rest * 2).min(REST.1);
+        sleep(*backoff).await;
+        *backoff = (*backoff * 2).min(BACKOFF.1);
     }
 }
 
@@ -309,7 +308,7 @@ mod tests {
         Cli::try_parse_from(std::iter::once(&"load").chain(words)).unwrap().args
     }
 
-    /// What a node that refuses every third transaction saw.
+    /// A fake node that refuses every third transaction and records the peak concurrency.
     #[derive(Default)]
     struct Node {
         posted: AtomicU64,
@@ -370,7 +369,8 @@ mod tests {
         let (summary, _) =
             post(&args(&["--url", &both, "--for", "300ms", "--connections", "2"])).await.unwrap();
         assert!(summary.accepted > 0 && summary.posted_again > 0);
-        // A refusal that passes is no outcome while there is another node to ask.
+        // Temporary failures are retried on the other node, so only each connection's last attempt can count
+        // as one.
         assert!(summary.back_pressure + summary.failed <= 2, "{summary:?}");
         assert!(node.posted.load(Ordering::SeqCst) >= summary.accepted);
     }

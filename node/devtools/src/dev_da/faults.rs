@@ -1,5 +1,4 @@
-//! The troubles a dev DA layer makes on purpose, the same ones for the same seed and order of
-//! requests.
+//! Fault injection for the dev DA server. The same seed and request order produce the same faults.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -7,26 +6,26 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// What happens to one request.
+/// The faults injected into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fate {
-    /// It waits for so long before it is carried out.
+    /// The delay before the request is executed.
     pub delay: Duration,
-    /// Then it fails like this.
+    /// The failure to report after the delay, if any.
     pub failure: Option<Failure>,
 }
 
-/// A failure on purpose.
+/// An injected failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// What the answer says.
+    /// The error message of the reply.
     pub message: &'static str,
-    /// The request is carried out nevertheless (hazard D4).
+    /// Whether the request takes effect despite the error (hazard D4).
     pub carried_out: bool,
 }
 
-/// What a submission may be answered with (wire section 5.3), and whether it may be carried out
-/// nevertheless.
+/// Celestia's error messages for a failed submission. The flag is set if the blobs may have been stored
+/// despite the error.
 const SUBMIT_FAILURES: [(&str, bool); 4] = [
     ("timed out waiting for tx to be included in a block", true),
     ("context deadline exceeded", true),
@@ -35,7 +34,7 @@ const SUBMIT_FAILURES: [(&str, bool); 4] = [
 ];
 const READ_FAILURE: &str = "context deadline exceeded";
 
-/// Draws the fate of requests.
+/// A seeded generator of delays and failures.
 pub struct Faults {
     latency: Duration,
     error_rate: f64,
@@ -43,15 +42,15 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Delays of half to one and a half times the latency, and failures of this share of requests
-    /// (0 to 1).
+    /// Creates a generator. Delays are 0.5 to 1.5 times `latency`, and `error_rate` is the fraction of
+    /// failing requests, from 0 to 1.
     pub fn new(latency: Duration, error_rate: f64, seed: u64) -> Self {
         Self { latency, error_rate, random: Mutex::new(StdRng::seed_from_u64(seed)) }
     }
 
-    /// The fate of the next request.
+    /// Draws the faults for the next request. `submits` selects the errors of a submission instead of a read.
     pub fn draw(&self, submits: bool) -> Fate {
-        // Drawing cannot panic half way.
+        // A panic cannot leave the generator inconsistent, so lock poisoning is ignored.
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
         let delay = self.latency.mul_f64(random.random_range(0.5..1.5));
         let fails = random.random_bool(self.error_rate);

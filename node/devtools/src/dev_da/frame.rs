@@ -1,34 +1,35 @@
-//! How one block of the dev DA layer lies in its file.
+//! The on-disk format of a block of the dev DA server.
 //!
-//! Length and CRC-32 of the payload, then the payload: height, time, number of blobs, and for
-//! each blob namespace, share version, signer, commitment and data. Integers are little-endian.
+//! A frame consists of the payload length (`u32`), the CRC-32 of the payload, and the payload. The payload
+//! holds the height, the time, the number of blobs, and the blobs. Each blob holds its namespace, share
+//! version, signer, commitment and data. Integers are little-endian.
 
 use std::io;
 
-/// Length and checksum.
+/// Size of the length and checksum fields, in bytes.
 const PREFIX: usize = 8;
-/// The part of a frame that every block has: prefix, height, time and number of blobs.
+/// Size of a frame's fixed header, in bytes: prefix, height, time and number of blobs.
 pub const START: usize = PREFIX + 8 + 8 + 4;
-/// The longest payload. A request of 100 MiB holds less, as its blobs are in base64.
-const LONGEST: usize = 128 << 20;
+/// Maximum payload size, in bytes. The blobs of the largest request (100 MiB of base64) fit within it.
+const MAX_PAYLOAD_BYTES: usize = 128 << 20;
 
-/// A blob as it was submitted.
+/// A submitted blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBlob {
     pub namespace: [u8; 29],
     pub data: Vec<u8>,
-    /// 0, or 1 when there is a signer.
+    /// The share version: 1 if the blob has a signer, otherwise 0.
     pub share_version: u8,
     /// The commitment to the data.
     pub commitment: [u8; 32],
-    /// The account of a version-1 blob.
+    /// The signer's account address, present only in version 1 blobs.
     pub signer: Option<[u8; 20]>,
 }
 
-/// Writes a block.
+/// Encodes a block as a frame.
 pub fn encode(height: u64, time: u64, blobs: &[StoredBlob]) -> io::Result<Vec<u8>> {
     let data: usize = blobs.iter().map(|blob| blob.data.len() + 128).sum();
-    if START + data > LONGEST {
+    if START + data > MAX_PAYLOAD_BYTES {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the block would be over 128 MiB"));
     }
     let mut bytes = Vec::with_capacity(START + data);
@@ -56,21 +57,21 @@ fn bounded(length: usize) -> u32 {
     u32::try_from(length).expect("blocks are at most 128 MiB")
 }
 
-/// The length of a whole frame from its start; `None` when no frame is that short or long.
+/// Returns the total length of a frame from its header, or `None` if the length is out of range.
 pub fn length(start: &[u8]) -> Option<usize> {
     let mut start = start;
     let payload = number(take(&mut start)?) as usize;
-    (START - PREFIX..=LONGEST).contains(&payload).then_some(PREFIX + payload)
+    (START - PREFIX..=MAX_PAYLOAD_BYTES).contains(&payload).then_some(PREFIX + payload)
 }
 
-/// The time in the start of a frame.
+/// Returns the block time from a frame's header.
 pub fn time(start: &[u8; START]) -> u64 {
     let mut rest = &start[PREFIX + 8..];
     take(&mut rest).map(u64::from_le_bytes).expect("the start of a frame holds a time")
 }
 
-/// Whether a frame is whole, undamaged and (when given) of this height. Returns whether the
-/// block is empty.
+/// Verifies a frame's checksum and, if given, its height. Returns whether the block is empty, or `None` if a
+/// check fails.
 pub fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
     let mut rest = frame;
     take::<4>(&mut rest)?;
@@ -84,7 +85,7 @@ pub fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
     height.is_none_or(|height| height == found).then_some(blobs == 0)
 }
 
-/// The blobs of a frame; `None` when it is damaged.
+/// Decodes the blobs of a frame. Returns `None` if the frame is corrupt.
 pub fn decode(frame: &[u8]) -> Option<Vec<StoredBlob>> {
     check(frame, None)?;
     let mut rest = frame.get(START - 4..)?;

@@ -1,4 +1,5 @@
-//! What the dev DA layer can be asked (wire sections 5.3 and 5.6).
+//! The JSON-RPC methods of the dev DA server: Celestia's `blob.*` and `header.*` API, as implemented by
+//! ev-node's `local-da`.
 
 use std::io;
 
@@ -16,12 +17,12 @@ const NOT_FOUND: &str = "blob: not found";
 const FROM_THE_FUTURE: &str = "given height is from the future";
 const OVER_SIZE_LIMIT: &str = "blob: over size limit";
 
-/// Whether a method puts blobs on DA.
+/// Returns whether `method` submits blobs.
 pub fn submits(method: &str) -> bool {
     method == "blob.Submit"
 }
 
-/// Carries out a request and returns the result as JSON. It reads and writes files.
+/// Executes a request and returns the result as JSON. Blocks on file I/O.
 pub fn call(
     store: &Store,
     max_blob_size: usize,
@@ -61,7 +62,7 @@ pub fn call(
     }
 }
 
-/// What a subscription says about a block.
+/// Returns the JSON event that notifies a subscriber to `namespace` of a new block.
 pub fn event(store: &Store, block: &NewBlock, namespace: [u8; 29]) -> String {
     let blobs = if block.namespaces.contains(&namespace) {
         store
@@ -83,7 +84,7 @@ pub fn event(store: &Store, block: &NewBlock, namespace: [u8; 29]) -> String {
 }
 
 fn submit(store: &Store, max_blob_size: usize, now: u64, request: &Request<'_>) -> Result<String, RpcError> {
-    /// The options are read like the DA node would, and then ignored.
+    /// The submit options are validated as on a real DA node, and then ignored.
     #[derive(Deserialize)]
     struct Params(Option<Vec<BlobJson>>, #[allow(dead_code, reason = "checked only")] Option<SubmitOptions>);
     let Params(blobs, _) = request.params(2)?;
@@ -95,7 +96,7 @@ fn submit(store: &Store, max_blob_size: usize, now: u64, request: &Request<'_>) 
     store.append(now, &blobs).map(|height| height.to_string()).map_err(|error| failed(&error))
 }
 
-/// Checks a blob as strictly as a DA node does, so that mistakes show up early.
+/// Validates a blob as strictly as a real DA node, so that client bugs show up during development.
 fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
     let data = blob.data.filter(|data| !data.is_empty());
     let data = data.ok_or_else(|| RpcError::application("blob: data must not be empty"))?;
@@ -113,7 +114,7 @@ fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
         ),
         _ => return Err(RpcError::application("blob: share version and signer do not fit")),
     };
-    // The commitment to a version-1 blob covers the signer too; it is taken as given.
+    // The commitment of a version 1 blob also covers the signer. It is accepted without verification.
     let given = blob.commitment.map(|commitment| commitment.0);
     let computed = signer.is_none().then(|| blob_commitment(&Namespace(namespace), &data).0);
     let commitment = match (given, computed) {
@@ -170,8 +171,10 @@ fn blob_json(blob: StoredBlob) -> BlobJson {
     }
 }
 
-/// A header as local-da writes it: the height only at the top and as a string, left out when it
-/// is zero; numbers in the nested places. Before the first block the time is the present.
+/// Returns a header in the JSON format of `local-da`.
+///
+/// The real height appears only at the top level, as a string, and is omitted if it is zero. The nested
+/// height fields are always the number 0. The header at height zero carries the current time.
 fn header(store: &Store, now: u64, height: u64) -> Result<String, RpcError> {
     const NO_TIME: &str = "0001-01-01T00:00:00Z";
     if height > store.height() {

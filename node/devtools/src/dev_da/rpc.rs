@@ -1,4 +1,5 @@
-//! JSON-RPC as go-jsonrpc answers it (wire section 5.1), without any transport.
+//! JSON-RPC request parsing and response encoding, independent of the transport. Error codes and HTTP
+//! statuses match go-jsonrpc, the library that Celestia uses.
 
 use baton_actors::da::json::{NamespaceJson, is_object};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -6,32 +7,32 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::error::Category;
 
-/// An answer that is no result.
+/// A JSON-RPC error object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RpcError {
-    /// 1 for what the DA layer says, negative for what the protocol says.
+    /// The error code: 1 for application errors, negative for protocol errors.
     pub code: i32,
-    /// The words; clients tell errors apart by them.
+    /// The error message. Clients classify errors by this text.
     pub message: String,
 }
 
 impl RpcError {
-    /// The DA layer refuses.
+    /// Creates an application error, reported by the DA layer itself.
     pub fn application(message: impl Into<String>) -> Self {
         Self { code: 1, message: message.into() }
     }
 
-    /// It is not JSON, or a parameter is of another type.
+    /// Creates the error for invalid JSON or a parameter of the wrong type.
     pub fn parse(message: impl Into<String>) -> Self {
         Self { code: -32700, message: message.into() }
     }
 
-    /// It is JSON, but not a request.
+    /// Creates the error for valid JSON that is not a request.
     pub fn invalid_request(message: impl Into<String>) -> Self {
         Self { code: -32600, message: message.into() }
     }
 
-    /// Nobody offers the method here.
+    /// Creates the error for an unknown method.
     pub fn method_not_found(method: &str) -> Self {
         Self { code: -32601, message: format!("method '{}' not found", shorten(method)) }
     }
@@ -40,7 +41,7 @@ impl RpcError {
         Self { code: -32602, message: format!("wrong param count: expected {expected}, got {found}") }
     }
 
-    /// The HTTP status that goes with it.
+    /// Returns the HTTP status for this error.
     pub const fn status(&self) -> u16 {
         match self.code {
             1 => 200,
@@ -50,22 +51,22 @@ impl RpcError {
     }
 }
 
-/// A request whose parameters are still unread.
+/// A request whose parameters have not been parsed yet.
 #[derive(Debug)]
 pub struct Request<'a> {
-    /// `None` asks for no answer.
+    /// The request id, or `None` for a notification, which needs no reply.
     pub id: Option<Value>,
-    /// What to do.
+    /// The method name.
     pub method: String,
     count: usize,
     text: &'a [u8],
 }
 
 impl<'a> Request<'a> {
-    /// Reads the outside of a request.
+    /// Parses a request's id and method, and counts its parameters.
     pub fn read(text: &'a [u8]) -> Result<Self, RpcError> {
         #[derive(Deserialize)]
-        struct Outside {
+        struct Envelope {
             #[serde(default)]
             id: Option<Value>,
             #[serde(default)]
@@ -76,47 +77,47 @@ impl<'a> Request<'a> {
         if text.trim_ascii().is_empty() {
             return Err(RpcError::invalid_request("invalid request: it is empty"));
         }
-        let outside: Outside = serde_json::from_slice(text).map_err(|error| match error.classify() {
+        let envelope: Envelope = serde_json::from_slice(text).map_err(|error| match error.classify() {
             Category::Data => RpcError::invalid_request(format!("invalid request: {error}")),
             _ => RpcError::parse(format!("unmarshaling request: {error}")),
         })?;
         if !is_object(text) {
             return Err(RpcError::invalid_request("invalid request: expected one object"));
         }
-        if !matches!(&outside.id, None | Some(Value::Number(_) | Value::String(_))) {
+        if !matches!(&envelope.id, None | Some(Value::Number(_) | Value::String(_))) {
             return Err(RpcError::invalid_request("invalid request: the id must be a number or a string"));
         }
-        let count = outside.params.map_or(0, |params| params.len());
-        Ok(Self { id: outside.id, method: outside.method, count, text })
+        let count = envelope.params.map_or(0, |params| params.len());
+        Ok(Self { id: envelope.id, method: envelope.method, count, text })
     }
 
-    /// Reads the parameters: a tuple of exactly this many.
+    /// Parses the parameters as a tuple of exactly `expected` elements.
     pub fn params<T: DeserializeOwned>(&self, expected: usize) -> Result<T, RpcError> {
         #[derive(Deserialize)]
-        struct Inside<T> {
+        struct WithParams<T> {
             params: T,
         }
         if self.count != expected {
             return Err(RpcError::wrong_count(expected, self.count));
         }
-        let inside: Inside<T> = serde_json::from_slice(self.text).map_err(|error| {
+        let parsed: WithParams<T> = serde_json::from_slice(self.text).map_err(|error| {
             RpcError::parse(format!("unmarshaling params for '{}': {error}", shorten(&self.method)))
         })?;
-        Ok(inside.params)
+        Ok(parsed.params)
     }
 
-    /// Checks that there are no parameters; they may be missing altogether.
+    /// Checks that the parameter list is empty or absent.
     pub fn no_params(&self) -> Result<(), RpcError> {
         if self.count == 0 { Ok(()) } else { Err(RpcError::wrong_count(0, self.count)) }
     }
 
-    /// The namespace somebody subscribes to.
+    /// Parses the namespace parameter of a subscription request.
     pub fn namespace(&self) -> Result<[u8; 29], RpcError> {
         self.params::<(NamespaceJson,)>(1).map(|(namespace,)| namespace.0)
     }
 }
 
-/// Writes an answer. `result` is JSON already.
+/// Encodes a response. A successful `answer` must already be JSON.
 pub fn response(id: Option<&Value>, answer: &Result<String, RpcError>) -> String {
     let id = id.unwrap_or(&Value::Null);
     match answer {
@@ -125,7 +126,7 @@ pub fn response(id: Option<&Value>, answer: &Result<String, RpcError>) -> String
     }
 }
 
-/// Writes what is known to be writable.
+/// Serialises a value whose serialisation cannot fail.
 pub fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("strings, numbers and lists are always JSON")
 }

@@ -1,4 +1,4 @@
-//! One WebSocket connection to the dev DA layer: calls, subscriptions, keepalive.
+//! Serves one WebSocket connection to the dev DA server: calls, subscriptions and keepalive pings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,27 +17,27 @@ use tracing::debug;
 
 use super::rpc::{Request, RpcError, response};
 use super::store::NewBlock;
-use super::{Shared, answer, methods};
+use super::{ServerState, answer, methods};
 
-/// Both sides ping this often.
-const PING_EVERY: Duration = Duration::from_secs(5);
-/// A peer that says nothing, not even ping or pong, or takes nothing for so long is gone.
-const LONGEST_SILENCE: Duration = Duration::from_secs(30);
-/// Frames that wait for being written.
+/// Interval between pings.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// Read and write timeout. Pings and pongs count as activity.
+const IO_TIMEOUT: Duration = Duration::from_secs(30);
+/// Capacity of the write queue, in frames.
 const OUTBOX: usize = 16;
-/// Calls of one connection under way; more are read later.
-const CALLS: usize = 32;
-/// Subscriptions of one connection.
-const SUBSCRIPTIONS: usize = 64;
+/// Maximum number of concurrent calls per connection. Reading pauses at the limit.
+const MAX_CALLS: usize = 32;
+/// Maximum number of subscriptions per connection.
+const MAX_SUBSCRIPTIONS: usize = 64;
 
 /// Serves a connection until it ends.
-pub async fn serve(socket: WebSocket, shared: Arc<Shared>) {
+pub async fn serve(socket: WebSocket, shared: Arc<ServerState>) {
     let (sink, stream) = socket.split();
     let (out, outbox) = mpsc::channel(OUTBOX);
     let connection = Connection {
         shared: shared.clone(),
         out,
-        calls: Arc::new(Semaphore::new(CALLS)),
+        calls: Arc::new(Semaphore::new(MAX_CALLS)),
         tasks: JoinSet::new(),
         subscriptions: BTreeMap::new(),
         channels: 0,
@@ -52,7 +52,7 @@ pub async fn serve(socket: WebSocket, shared: Arc<Shared>) {
 }
 
 async fn write(mut sink: SplitSink<WebSocket, Message>, mut outbox: mpsc::Receiver<Message>) {
-    let mut pings = interval(PING_EVERY);
+    let mut pings = interval(PING_INTERVAL);
     loop {
         let message = tokio::select! {
             biased;
@@ -62,29 +62,29 @@ async fn write(mut sink: SplitSink<WebSocket, Message>, mut outbox: mpsc::Receiv
                 None => return,
             },
         };
-        if !matches!(timeout(LONGEST_SILENCE, sink.send(message)).await, Ok(Ok(()))) {
+        if !matches!(timeout(IO_TIMEOUT, sink.send(message)).await, Ok(Ok(()))) {
             return;
         }
     }
 }
 
 struct Connection {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     out: mpsc::Sender<Message>,
     calls: Arc<Semaphore>,
     tasks: JoinSet<()>,
-    /// What ends a subscription, by the id of the request that started it.
+    /// The cancellation handle of each subscription, keyed by the id of its request.
     subscriptions: BTreeMap<String, oneshot::Sender<()>>,
     channels: u64,
 }
 
 impl Connection {
     async fn read(mut self, mut stream: SplitStream<WebSocket>) {
-        // Pings are answered by the WebSocket library.
-        while let Ok(Some(Ok(message))) = timeout(LONGEST_SILENCE, stream.next()).await {
+        // The WebSocket library replies to pings automatically.
+        while let Ok(Some(Ok(message))) = timeout(IO_TIMEOUT, stream.next()).await {
             let open = match message {
-                Message::Text(text) => self.take(text.into()).await,
-                Message::Binary(bytes) => self.take(bytes).await,
+                Message::Text(text) => self.dispatch(text.into()).await,
+                Message::Binary(bytes) => self.dispatch(bytes).await,
                 Message::Ping(_) | Message::Pong(_) => true,
                 Message::Close(_) => false,
             };
@@ -95,8 +95,8 @@ impl Connection {
         }
     }
 
-    /// Starts what a frame asks for. Returns whether the connection goes on.
-    async fn take(&mut self, text: Bytes) -> bool {
+    /// Dispatches one request. Returns `false` if the connection is closed.
+    async fn dispatch(&mut self, text: Bytes) -> bool {
         let request = match Request::read(&text) {
             Ok(request) => request,
             Err(error) => return send(&self.out, response(None, &Err(error))).await,
@@ -123,10 +123,10 @@ impl Connection {
         }
     }
 
-    /// An ordinary call is not taken back: its answer comes anyway.
+    /// Cancels a subscription. Ordinary calls cannot be cancelled and still get their reply.
     fn cancel(&mut self, request: &Request<'_>) {
         if let Ok((id,)) = request.params::<(Value,)>(1) {
-            // Dropping the sender is the sign.
+            // Dropping the sender stops the subscription task.
             self.subscriptions.remove(&id.to_string());
         }
     }
@@ -137,7 +137,7 @@ impl Connection {
         let opened = match (request.namespace(), key) {
             (Err(error), _) => Err(error),
             (Ok(_), None) => Err(RpcError::invalid_request("invalid request: a subscription needs an id")),
-            (Ok(_), Some(_)) if self.subscriptions.len() >= SUBSCRIPTIONS => {
+            (Ok(_), Some(_)) if self.subscriptions.len() >= MAX_SUBSCRIPTIONS => {
                 Err(RpcError::application("too many subscriptions on this connection"))
             }
             (Ok(namespace), Some(key)) => Ok((namespace, key)),
@@ -148,7 +148,8 @@ impl Connection {
         };
         self.channels += 1;
         let channel = self.channels;
-        // From here on no block is missed; the answer goes out before the first event.
+        // Subscribe before replying, so that no block is missed. Spawn the task after replying, so that the
+        // reply precedes the first event.
         let blocks = self.shared.store.subscribe();
         let (end, ended) = oneshot::channel();
         self.subscriptions.insert(key, end);
@@ -159,9 +160,9 @@ impl Connection {
     }
 }
 
-/// Tells a subscriber about every block. One that is too slow loses the oldest events.
+/// Sends an event to a subscriber for every new block. A slow subscriber loses the oldest events.
 async fn push(
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     mut blocks: broadcast::Receiver<NewBlock>,
     namespace: [u8; 29],
     channel: u64,

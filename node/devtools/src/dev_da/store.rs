@@ -1,9 +1,10 @@
-//! The blocks of the dev DA layer: one file that only grows.
+//! The append-only block file of the dev DA server.
 //!
-//! The file is a magic number and then one frame per block: length, CRC-32 of the payload (both
-//! little-endian `u32`), payload. Block h is the h-th frame. Only the place of each frame is kept
-//! in memory. A frame that a crash left unfinished is cut off when the file is opened; a damaged
-//! frame before the last one is an error, because blobs behind it would be lost.
+//! The file holds a magic number, followed by one frame per block in height order (see `frame` for the
+//! format). Only the position of each frame is kept in memory.
+//!
+//! Opening the file removes an incomplete last frame left by a crash. A corrupt frame that is followed by a
+//! valid one is an error, because truncating the file would lose blobs.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
@@ -18,47 +19,48 @@ use super::DevDaError;
 use super::frame::{self, StoredBlob};
 
 const MAGIC: &[u8; 8] = b"batonDA1";
-/// The file's name in the home directory.
+/// The name of the block file in the home directory.
 const FILE: &str = "da-blocks";
-/// Blocks a subscriber may be behind before it loses events, as local-da has it.
+/// Number of blocks by which a subscriber may lag before it loses events, the same as in `local-da`.
 const EVENTS: usize = 64;
 
-/// A block was added.
+/// The notification of a new block.
 #[derive(Clone, Debug)]
 pub struct NewBlock {
     pub height: u64,
-    /// The namespaces of its blobs.
+    /// The namespaces of the block's blobs.
     pub namespaces: Vec<[u8; 29]>,
 }
 
 #[derive(Clone, Copy)]
-struct FrameAt {
+struct FramePosition {
     offset: u64,
     length: u32,
     empty: bool,
 }
 
-/// The blocks.
+/// The block file and an index of its frames.
 pub struct Store {
     file: File,
     path: PathBuf,
-    /// Where the next frame goes. Held while a block is added, so heights are told in order.
+    /// The offset of the next frame. The lock is held throughout an append, so notifications are sent in
+    /// height order.
     end: Mutex<u64>,
-    places: RwLock<Vec<FrameAt>>,
+    places: RwLock<Vec<FramePosition>>,
     blocks: broadcast::Sender<NewBlock>,
 }
 
 impl Drop for Store {
-    /// Closing alone would not do: a child process that is being started holds a copy of the
-    /// descriptor, and with it the lock, until it runs its own program.
+    /// Releases the file lock explicitly. Closing the file is not enough, because a forked child process
+    /// shares the descriptor and its lock until it calls `exec`.
     fn drop(&mut self) {
         let _ = self.file.unlock();
     }
 }
 
 impl Store {
-    /// Opens the file in a home directory, making both when they are missing. Without a home the
-    /// blocks lie in a temporary file that is gone with the process.
+    /// Opens the block file in `home`, creating the directory and the file if needed. Without `home`, uses a
+    /// temporary file that disappears when the process exits.
     pub fn open(home: Option<&Path>) -> Result<Self, DevDaError> {
         let (path, temporary) = match home {
             Some(home) => (home.join(FILE), false),
@@ -90,18 +92,20 @@ impl Store {
         Ok(Self { file, path, end: Mutex::new(end), places, blocks: broadcast::Sender::new(EVENTS) })
     }
 
-    /// The height of the newest block; zero before the first.
+    /// Returns the height of the latest block, or zero if there is none.
     pub fn height(&self) -> u64 {
         self.places.read().unwrap_or_else(PoisonError::into_inner).len() as u64
     }
 
-    /// Hears of every block from now on.
+    /// Subscribes to new blocks.
     pub fn subscribe(&self) -> broadcast::Receiver<NewBlock> {
         self.blocks.subscribe()
     }
 
-    /// Adds a block and returns its height. Blobs are on the disk when it returns; an empty
-    /// block is only written, a crash of the machine may take it back.
+    /// Appends a block and returns its height.
+    ///
+    /// A block with blobs is synced to disk before this returns. An empty block is not synced, so a machine
+    /// crash may lose it.
     pub fn append(&self, now: u64, blobs: &[StoredBlob]) -> io::Result<u64> {
         let mut end = self.lock_end();
         let height = self.height() + 1;
@@ -112,22 +116,21 @@ impl Store {
             .write_all_at(&frame, *end)
             .and_then(|()| if blobs.is_empty() { Ok(()) } else { self.file.sync_data() });
         if let Err(error) = written {
-            // What is half written would be in the way of the next frame only if this fails too,
-            // and the next frame overwrites it.
+            // Remove the partial frame. If truncating fails too, the next append overwrites it.
             let _ = self.file.set_len(*end);
             return Err(error);
         }
         let length = u32::try_from(frame.len()).expect("the codec bounds frames far below 4 GiB");
-        let place = FrameAt { offset: *end, length, empty: blobs.is_empty() };
+        let place = FramePosition { offset: *end, length, empty: blobs.is_empty() };
         self.places.write().unwrap_or_else(PoisonError::into_inner).push(place);
         *end += u64::from(length);
         let namespaces = blobs.iter().map(|blob| blob.namespace).collect();
-        // Nobody may be subscribed.
+        // Sending fails only if there are no subscribers.
         let _ = self.blocks.send(NewBlock { height, namespaces });
         Ok(height)
     }
 
-    /// The time of a block in nanoseconds since 1970; `None` when there is no such block.
+    /// Returns a block's time in nanoseconds since the Unix epoch, or `None` if the block does not exist.
     pub fn time(&self, height: u64) -> io::Result<Option<u64>> {
         let Some(place) = self.place(height) else { return Ok(None) };
         let mut start = [0; frame::START];
@@ -135,7 +138,7 @@ impl Store {
         Ok(Some(frame::time(&start)))
     }
 
-    /// The blobs of a block in the order of submission; none when there is no such block.
+    /// Returns a block's blobs in submission order. The list is empty if the block does not exist.
     pub fn blobs(&self, height: u64) -> io::Result<Vec<StoredBlob>> {
         let Some(place) = self.place(height).filter(|place| !place.empty) else { return Ok(Vec::new()) };
         let mut bytes = vec![0; place.length as usize];
@@ -146,19 +149,19 @@ impl Store {
         })
     }
 
-    fn place(&self, height: u64) -> Option<FrameAt> {
+    fn place(&self, height: u64) -> Option<FramePosition> {
         let index = usize::try_from(height.checked_sub(1)?).ok()?;
         self.places.read().unwrap_or_else(PoisonError::into_inner).get(index).copied()
     }
 
     fn lock_end(&self) -> MutexGuard<'_, u64> {
-        // The end only moves after everything that can fail.
+        // Lock poisoning is harmless, because the offset is updated only after all fallible steps.
         self.end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Reads where the frames are and cuts off an unfinished one.
-fn read_places(file: &File, path: &Path) -> Result<(Vec<FrameAt>, u64), DevDaError> {
+/// Scans the file and truncates an incomplete last frame. Returns the frame positions and the end offset.
+fn read_places(file: &File, path: &Path) -> Result<(Vec<FramePosition>, u64), DevDaError> {
     let at = |source| DevDaError::Store { path: path.to_owned(), source };
     let length = file.metadata().map_err(at)?.len();
     let mut reader = BufReader::new(file);
@@ -188,15 +191,16 @@ fn read_places(file: &File, path: &Path) -> Result<(Vec<FrameAt>, u64), DevDaErr
     Ok((places, end))
 }
 
-/// The frame at an offset, when there is a whole and undamaged one.
-fn next_place(reader: &mut impl Read, offset: u64, height: u64, end: u64) -> io::Result<Option<FrameAt>> {
+/// Returns the position of the frame at `offset`, or `None` if the frame is incomplete or corrupt.
+fn next_place(reader: &mut impl Read, offset: u64, height: u64, end: u64) -> io::Result<Option<FramePosition>> {
     let Some(bytes) = read_frame(reader, end - offset)? else { return Ok(None) };
     let Some(empty) = frame::check(&bytes, Some(height)) else { return Ok(None) };
     let length = u32::try_from(bytes.len()).expect("the codec bounds frames far below 4 GiB");
-    Ok(Some(FrameAt { offset, length, empty }))
+    Ok(Some(FramePosition { offset, length, empty }))
 }
 
-/// Whether a whole frame comes after the damaged one at an offset: then this is no torn end.
+/// Returns whether a valid frame follows the corrupt frame at `offset`. If so, the damage is not a torn
+/// write.
 fn is_followed_by_a_block(reader: &mut (impl Read + Seek), offset: u64, end: u64) -> io::Result<bool> {
     reader.seek(SeekFrom::Start(offset))?;
     let Some(damaged) = read_frame(reader, end - offset)? else { return Ok(false) };
@@ -204,7 +208,7 @@ fn is_followed_by_a_block(reader: &mut (impl Read + Seek), offset: u64, end: u64
     Ok(read_frame(reader, rest)?.is_some_and(|next| frame::check(&next, None).is_some()))
 }
 
-/// The bytes of the frame that comes next; `None` when its length makes no sense here.
+/// Reads the next frame. Returns `None` if its length is invalid or exceeds the `available` bytes.
 fn read_frame(reader: &mut impl Read, available: u64) -> io::Result<Option<Vec<u8>>> {
     if available < frame::START as u64 {
         return Ok(None);
@@ -228,7 +232,7 @@ mod tests {
         StoredBlob { namespace: [byte; 29], data, share_version: 0, commitment: [byte; 32], signer: None }
     }
 
-    /// A store with a blob, an empty block and two blobs, closed again.
+    /// Writes three blocks with one, zero and two blobs, closes the store and returns the file's path.
     fn three_blocks(home: &Path) -> PathBuf {
         let store = Store::open(Some(home)).unwrap();
         assert_eq!(store.append(100, &[blob(1, 10)]).unwrap(), 1);

@@ -1,3 +1,5 @@
+//! Tests of the dev DA server over HTTP and WebSocket.
+
 use std::path::Path;
 
 use futures::{SinkExt, StreamExt};
@@ -9,7 +11,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 use super::*;
 
-/// A running server that only makes blocks when something is submitted.
+/// A running test server.
 struct Running {
     address: SocketAddr,
     stop: oneshot::Sender<()>,
@@ -42,7 +44,7 @@ async fn run(config: DevDaConfig) -> Running {
     Running { address, stop, task }
 }
 
-/// Posts a text and returns status and answer.
+/// Posts `body` and returns the HTTP status and the JSON reply.
 async fn post(address: SocketAddr, body: impl Into<reqwest::Body>) -> (u16, Value) {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let response = client.post(format!("http://{address}/any/path")).body(body).send().await.unwrap();
@@ -50,7 +52,7 @@ async fn post(address: SocketAddr, body: impl Into<reqwest::Body>) -> (u16, Valu
     (status, response.json().await.unwrap())
 }
 
-async fn ask(address: SocketAddr, method: &str, params: Value) -> Value {
+async fn call(address: SocketAddr, method: &str, params: Value) -> Value {
     let request = json!({"jsonrpc": "2.0", "id": 7, "method": method, "params": params});
     let (status, answer) = post(address, request.to_string()).await;
     assert_eq!(status, 200, "{answer}");
@@ -59,14 +61,14 @@ async fn ask(address: SocketAddr, method: &str, params: Value) -> Value {
 }
 
 async fn fails(address: SocketAddr, method: &str, params: Value) -> String {
-    let answer = ask(address, method, params).await;
+    let answer = call(address, method, params).await;
     assert_eq!(answer["error"]["code"], 1, "{answer}");
     answer["error"]["message"].as_str().unwrap().to_owned()
 }
 
-/// base64 of 19 zeroes and ten bytes `0x01`.
+/// A namespace in base64: 19 zero bytes, then ten `0x01` bytes.
 const NAMESPACE: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAEBAQEBAQEBAQE=";
-/// base64 of 19 zeroes and ten bytes `0x02`.
+/// A second namespace in base64: 19 zero bytes, then ten `0x02` bytes.
 const OTHER: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAICAgICAgICAgI=";
 
 fn blob(namespace: &str, data: &str) -> Value {
@@ -82,23 +84,23 @@ async fn every_submission_makes_a_block_that_can_be_read_back() {
     let server = run(quiet(None)).await;
     let at = server.address;
     let blobs = json!([blob(NAMESPACE, "AQ=="), blob(OTHER, "Ag=="), blob(NAMESPACE, "Aw==")]);
-    assert_eq!(ask(at, "blob.Submit", json!([blobs, {}])).await["result"], 1);
-    assert_eq!(ask(at, "blob.Submit", json!([[], {"gas_price": 0.1}])).await["result"], 2);
+    assert_eq!(call(at, "blob.Submit", json!([blobs, {}])).await["result"], 1);
+    assert_eq!(call(at, "blob.Submit", json!([[], {"gas_price": 0.1}])).await["result"], 2);
 
-    let all = ask(at, "blob.GetAll", json!([1, []])).await;
+    let all = call(at, "blob.GetAll", json!([1, []])).await;
     assert_eq!(names(&all["result"]), ["AQ==", "Ag==", "Aw=="]);
-    let own = ask(at, "blob.GetAll", json!([1, [NAMESPACE]])).await;
+    let own = call(at, "blob.GetAll", json!([1, [NAMESPACE]])).await;
     assert_eq!(names(&own["result"]), ["AQ==", "Aw=="]);
     let third = own["result"][1].clone();
     assert!(third.get("signer").is_none(), "ev-node refuses an empty signer: {third}");
     let params = json!([1, NAMESPACE, third["commitment"]]);
-    assert_eq!(ask(at, "blob.Get", params.clone()).await["result"], third);
-    assert_eq!(ask(at, "blob.GetProof", params.clone()).await["result"], json!([]));
-    assert_eq!(ask(at, "blob.GetCommitmentProof", params).await["result"], json!({}));
+    assert_eq!(call(at, "blob.Get", params.clone()).await["result"], third);
+    assert_eq!(call(at, "blob.GetProof", params.clone()).await["result"], json!([]));
+    assert_eq!(call(at, "blob.GetCommitmentProof", params).await["result"], json!({}));
     let params = json!([1, NAMESPACE, [], third["commitment"]]);
-    assert_eq!(ask(at, "blob.Included", params).await["result"], true);
+    assert_eq!(call(at, "blob.Included", params).await["result"], true);
     let params = json!([1, OTHER, [], third["commitment"]]);
-    assert_eq!(ask(at, "blob.Included", params).await["result"], false);
+    assert_eq!(call(at, "blob.Included", params).await["result"], false);
     server.stop().await;
 }
 
@@ -106,7 +108,7 @@ async fn every_submission_makes_a_block_that_can_be_read_back() {
 async fn what_is_not_there_is_told_apart_from_what_is_not_there_yet() {
     let server = run(quiet(None)).await;
     let at = server.address;
-    assert_eq!(ask(at, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await["result"], 1);
+    assert_eq!(call(at, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await["result"], 1);
     let nothing = "blob: not found";
     assert_eq!(fails(at, "blob.GetAll", json!([0, [NAMESPACE]])).await, nothing);
     assert_eq!(fails(at, "blob.GetAll", json!([1, [OTHER]])).await, nothing);
@@ -123,19 +125,19 @@ async fn what_is_not_there_is_told_apart_from_what_is_not_there_yet() {
 async fn headers_look_like_those_of_local_da() {
     let server = run(quiet(None)).await;
     let at = server.address;
-    let start = ask(at, "header.NetworkHead", json!([])).await;
+    let start = call(at, "header.NetworkHead", json!([])).await;
     assert!(start["result"].get("height").is_none());
     assert!(!start["result"]["time"].as_str().unwrap().starts_with("0001"), "{start}");
-    ask(at, "blob.Submit", json!([[], {}])).await;
-    let head = ask(at, "header.NetworkHead", json!([])).await["result"].clone();
+    call(at, "blob.Submit", json!([[], {}])).await;
+    let head = call(at, "header.NetworkHead", json!([])).await["result"].clone();
     assert_eq!(head["height"], "1");
     assert_eq!(head["header"], json!({"chain_id": "", "height": 0, "time": "0001-01-01T00:00:00Z"}));
     assert_eq!(head["commit"], json!({"height": 0}));
     assert_eq!(head["dah"], json!({"row_roots": null, "column_roots": null}));
     assert_eq!(head["chain_id"], "local-da");
     head["time"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap();
-    assert_eq!(ask(at, "header.LocalHead", Value::Null).await["result"], head);
-    assert_eq!(ask(at, "header.GetByHeight", json!([1])).await["result"], head);
+    assert_eq!(call(at, "header.LocalHead", Value::Null).await["result"], head);
+    assert_eq!(call(at, "header.GetByHeight", json!([1])).await["result"], head);
     server.stop().await;
 }
 
@@ -156,7 +158,7 @@ async fn a_submission_with_one_bad_blob_stores_nothing() {
     let mut signed = blob(NAMESPACE, "AQ==");
     signed["share_version"] = json!(1);
     assert!(fails(at, "blob.Submit", with(signed)).await.contains("signer"));
-    assert!(ask(at, "header.NetworkHead", json!([])).await["result"].get("height").is_none());
+    assert!(call(at, "header.NetworkHead", json!([])).await["result"].get("height").is_none());
     server.stop().await;
 }
 
@@ -185,7 +187,7 @@ async fn garbage_gets_a_json_rpc_error() {
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).await.unwrap();
     assert!(answer.starts_with(b"HTTP/1.1 400"));
-    assert_eq!(ask(at, "blob.Submit", json!([[], {}])).await["result"], 1, "it still works");
+    assert_eq!(call(at, "blob.Submit", json!([[], {}])).await["result"], 1, "it still works");
     server.stop().await;
 }
 
@@ -251,7 +253,7 @@ async fn every_subscription_gets_every_block_until_it_is_cancelled() {
         let expected = format!(r#"{{"id":{id},"jsonrpc":"2.0","result":{}}}"#, id - 9);
         assert_eq!(next_text(&mut socket).await, expected);
     }
-    ask(at, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await;
+    call(at, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await;
     let mut events = [next_text(&mut socket).await, next_text(&mut socket).await];
     events.sort();
     assert_eq!(
@@ -266,7 +268,7 @@ async fn every_subscription_gets_every_block_until_it_is_cancelled() {
     socket.send(Message::text(cancel)).await.unwrap();
     let closed = r#"{"jsonrpc":"2.0","method":"xrpc.ch.close","params":[1]}"#;
     assert_eq!(next_text(&mut socket).await, closed);
-    ask(at, "blob.Submit", json!([[], {}])).await;
+    call(at, "blob.Submit", json!([[], {}])).await;
     let second = r#"{"jsonrpc":"2.0","method":"xrpc.ch.val","params":[2,{"blobs":null,"height":2}]}"#;
     assert_eq!(next_text(&mut socket).await, second);
     server.stop().await;
@@ -295,17 +297,17 @@ async fn empty_blocks_come_with_the_time() {
 async fn a_restart_keeps_blobs_and_height() {
     let home = tempfile::tempdir().unwrap();
     let server = run(quiet(Some(home.path()))).await;
-    ask(server.address, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await;
-    let head = ask(server.address, "header.NetworkHead", json!([])).await;
+    call(server.address, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await;
+    let head = call(server.address, "header.NetworkHead", json!([])).await;
     let in_use = bind(quiet(Some(home.path()))).await.err().unwrap();
     assert!(matches!(in_use, DevDaError::InUse { .. }), "{in_use}");
     server.stop().await;
 
     let server = run(quiet(Some(home.path()))).await;
-    assert_eq!(ask(server.address, "header.NetworkHead", json!([])).await, head);
-    let blobs = ask(server.address, "blob.GetAll", json!([1, [NAMESPACE]])).await;
+    assert_eq!(call(server.address, "header.NetworkHead", json!([])).await, head);
+    let blobs = call(server.address, "blob.GetAll", json!([1, [NAMESPACE]])).await;
     assert_eq!(names(&blobs["result"]), ["AQ=="]);
-    assert_eq!(ask(server.address, "blob.Submit", json!([[], {}])).await["result"], 2);
+    assert_eq!(call(server.address, "blob.Submit", json!([[], {}])).await["result"], 2);
     server.stop().await;
 }
 

@@ -1,4 +1,7 @@
-//! The processes of a running devnet: started in order, looked at, stopped.
+//! Supervises the processes of a devnet.
+//!
+//! The fleet starts the processes one at a time, polls their ports and status, and reports changes to the
+//! `Printer`. At shutdown it stops the nodes first and the DA server last.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,36 +22,36 @@ use crate::devnet::succession::{Succession, TakenOver, longest};
 use crate::devnet::table::{self, Row};
 use crate::devnet::{Error, StopSignals, TIME_OVER, home, process, sample};
 
-/// How many lines of a log are shown when its process ends.
+/// Number of log lines shown when a process exits.
 const TAIL_LINES: usize = 10;
 
-/// How long a process has to stop before it is killed.
-const STOP_WITHIN: Duration = Duration::from_secs(20);
+/// Time allowed for a clean stop before a process is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How often every process is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Interval between polls of the processes.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Most blocks around a change of leadership whose times are looked up.
-const LOOKED_UP: u64 = 64;
-/// No longer than this, whoever answers slowly.
-const LOOK_UP_WITHIN: Duration = Duration::from_secs(2);
+/// Maximum number of blocks to search for the gap around a leader change.
+const MAX_GAP_SEARCH_BLOCKS: u64 = 64;
+/// Time limit for that search.
+const GAP_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// One process and what is known about it.
+/// A started process and its last known state.
 struct Running {
     member: Member,
     state: State,
     child: Option<Child>,
-    /// What it said last, if it answered.
+    /// The node's status from the last poll, or `None` if it did not reply.
     view: Option<NodeView>,
-    /// The role and term that were told.
+    /// The role and term that were last printed.
     role: Option<(String, Option<u64>)>,
-    /// Whether it was told to be ready.
+    /// The readiness that was last printed.
     ready: Option<bool>,
-    /// The height it had when it listened.
+    /// The first height observed after the process started listening.
     first_height: Option<u64>,
-    /// It was told that it makes blocks.
-    moved: bool,
-    /// Milliseconds between two blocks when it took over last.
+    /// Whether the `producing` event has been printed.
+    reported_producing: bool,
+    /// The block gap of this node's latest takeover as leader, in milliseconds.
     failover: Option<u64>,
 }
 
@@ -63,7 +66,7 @@ impl Running {
             role: None,
             ready: None,
             first_height: None,
-            moved: false,
+            reported_producing: false,
             failover: None,
         }
     }
@@ -72,17 +75,17 @@ impl Running {
         matches!(self.state, State::Up(_) | State::Adopted(_))
     }
 
-    /// What was told of an earlier process says nothing about the next one.
+    /// Clears the observed state, which does not carry over to a restarted process.
     fn forget(&mut self) {
         (self.view, self.role, self.ready) = (None, None, None);
-        (self.first_height, self.moved) = (None, false);
+        (self.first_height, self.reported_producing) = (None, false);
     }
 }
 
 /// All processes of a devnet.
 pub(super) struct Fleet {
     executable: PathBuf,
-    /// Not started yet, the next one last.
+    /// Members that have not been started yet, in reverse start order.
     waiting: Vec<Member>,
     running: Vec<Running>,
     printer: Printer,
@@ -91,15 +94,15 @@ pub(super) struct Fleet {
     succession: Succession,
 }
 
-/// Whether a sample transaction is wanted, on its way, or done with.
+/// The state of the sample transaction.
 enum Sample {
     Wanted,
-    OnItsWay(JoinHandle<Result<Detail, sample::Error>>),
+    InFlight(JoinHandle<Result<Detail, sample::Error>>),
     Done,
 }
 
 impl Fleet {
-    /// Takes what is to be started, in that order. Nothing is started yet.
+    /// Creates a fleet that will start `members` in the given order.
     pub(super) fn new(
         executable: PathBuf,
         mut members: Vec<Member>,
@@ -113,20 +116,20 @@ impl Fleet {
         Self { executable, waiting: members, running: vec![], printer, probe, sample, succession }
     }
 
-    /// Starts everything and watches it. Returns why it should stop.
+    /// Starts and monitors all processes until the devnet should stop. Returns the stop reason.
     pub(super) async fn run(
         &mut self,
         stop: &mut StopSignals,
         deadline: Option<Instant>,
     ) -> Result<&'static str, Error> {
-        let mut look = interval(LOOK_EVERY);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticker = interval(POLL_INTERVAL);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
                 reason = stop.next() => return Ok(reason),
                 () = at(deadline) => return Ok(TIME_OVER),
-                done = self.step(&mut look) => done?,
+                done = self.step(&mut ticker) => done?,
             }
             if self.printer.is_closed() {
                 return Ok("the output was closed");
@@ -134,13 +137,13 @@ impl Fleet {
         }
     }
 
-    /// One look at every process. Nothing is lost when it is dropped half way.
-    async fn step(&mut self, look: &mut tokio::time::Interval) -> Result<(), Error> {
-        look.tick().await;
+    /// Polls every process once. This future is cancel safe.
+    async fn step(&mut self, ticker: &mut tokio::time::Interval) -> Result<(), Error> {
+        ticker.tick().await;
         self.start_next().await?;
         for index in 0..self.running.len() {
-            self.look_after(index).await?;
-            self.look_into(index).await?;
+            self.poll_process(index).await?;
+            self.poll_status(index).await?;
         }
         self.sample().await;
         self.printer.table(|| {
@@ -151,7 +154,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// Starts one more member once those before it listen: a node wants its DA server.
+    /// Starts the next member once all earlier ones are listening, because nodes need the DA server.
     async fn start_next(&mut self) -> Result<(), Error> {
         if self.running.iter().any(|running| matches!(running.state, State::Starting(_))) {
             return Ok(());
@@ -178,22 +181,23 @@ impl Fleet {
         Ok(())
     }
 
-    /// The process that leads.
+    /// Returns the process id of the leader.
     fn leader(&self) -> Option<u32> {
         let leads = |running: &&Running| running.role.as_ref().is_some_and(|(role, _)| role == "leader");
         self.running.iter().find(leads)?.state.pid()
     }
 
-    /// Posts the sample once everything listens, and tells what became of it.
+    /// Posts the sample transaction once all processes have started, and prints the result when it is
+    /// available.
     async fn sample(&mut self) {
         match &mut self.sample {
             Sample::Wanted if self.waiting.is_empty() => {
                 let up = |running: &&Running| running.member.role == Role::Node && running.is_up();
                 if let Some(node) = self.running.iter().find(up) {
-                    self.sample = Sample::OnItsWay(tokio::spawn(sample::follow(node.member.clone())));
+                    self.sample = Sample::InFlight(tokio::spawn(sample::follow(node.member.clone())));
                 }
             }
-            Sample::OnItsWay(task) if task.is_finished() => {
+            Sample::InFlight(task) if task.is_finished() => {
                 let outcome = task.await;
                 self.sample = Sample::Done;
                 let failed = |error: String| ("sample_failed", Detail::SampleFailed { error });
@@ -203,26 +207,27 @@ impl Fleet {
                     Err(error) => failed(error.to_string()),
                 };
                 if let Detail::Sample { kill, .. } = &mut detail {
-                    // The DA server and three nodes: with fewer nobody takes over.
+                    // Suggest killing the leader only if a failover is possible, which takes three nodes plus
+                    // the DA server.
                     *kill =
                         self.leader().filter(|_| self.running.len() > 3).map(|pid| format!("kill -9 {pid}"));
                 }
                 self.printer.event(event, "node1", detail);
             }
-            Sample::Wanted | Sample::OnItsWay(_) | Sample::Done => {}
+            Sample::Wanted | Sample::InFlight(_) | Sample::Done => {}
         }
     }
 
-    /// Reports the start or the end of a process.
-    async fn look_after(&mut self, index: usize) -> Result<(), Error> {
-        let seen = self.look_at(index).await;
+    /// Polls a process and reports if it has started listening or has exited.
+    async fn poll_process(&mut self, index: usize) -> Result<(), Error> {
+        let seen = self.observe(index).await;
         match self.running[index].state.see(seen) {
             Some(change) => self.report(index, change),
             None => Ok(()),
         }
     }
 
-    async fn look_at(&mut self, index: usize) -> Seen {
+    async fn observe(&mut self, index: usize) -> Seen {
         let Running { member, state, child, .. } = &mut self.running[index];
         let ended = child.as_mut().and_then(|child| child.try_wait().ok().flatten());
         if ended.is_some() {
@@ -234,8 +239,8 @@ impl Fleet {
             State::Adopted(_) => process::find(&self.executable, member, None),
             State::Starting(_) | State::Up(_) => None,
         };
-        let asked = ended.is_none() && (stranger.is_some() || *state != State::Down);
-        let listening = asked && process::listens(member).await;
+        let may_listen = ended.is_none() && (stranger.is_some() || *state != State::Down);
+        let listening = may_listen && process::listens(member).await;
         Seen { ended: ended.map(Into::into), listening, stranger }
     }
 
@@ -270,8 +275,8 @@ impl Fleet {
         }
     }
 
-    /// Asks a node how it is and tells what changed.
-    async fn look_into(&mut self, index: usize) -> Result<(), Error> {
+    /// Requests a node's status and reports changes in role, readiness and block production.
+    async fn poll_status(&mut self, index: usize) -> Result<(), Error> {
         let running = &mut self.running[index];
         if !running.is_up() || running.member.role != Role::Node {
             return Ok(());
@@ -295,11 +300,11 @@ impl Fleet {
                 running.ready = Some(ready);
             }
             if let (Some(height), first) = (now.height, running.first_height)
-                && !running.moved
+                && !running.reported_producing
             {
                 running.first_height = first.or(Some(height));
                 if first.is_some_and(|first| height > first) {
-                    running.moved = true;
+                    running.reported_producing = true;
                     self.printer.event("producing", name, Detail::Block { height });
                 }
             }
@@ -308,26 +313,27 @@ impl Fleet {
         let taken = view.as_ref().and_then(|view| self.succession.see(&name, view));
         running.view = view;
         if let Some(taken) = taken {
-            // The end of a leader is reported before its successor, however quick that was.
+            // Report the old leader's exit before the failover, even if the failover was faster than one
+            // poll.
             if let Some(old) = self.running.iter().position(|running| running.member.name == taken.from) {
-                self.look_after(old).await?;
+                self.poll_process(old).await?;
             }
-            self.took_over(taken, &member).await;
+            self.report_failover(taken, &member).await;
         }
         Ok(())
     }
 
-    /// Looks up in the chain of a node for how long there was no block.
-    async fn took_over(&mut self, taken: TakenOver, asked: &Member) {
+    /// Reads the block times around a leader change from `source`, and reports the longest gap.
+    async fn report_failover(&mut self, taken: TakenOver, source: &Member) {
         let TakenOver { from, to, term, last, first } = taken;
         let mut times = vec![];
-        // Everything else waits meanwhile: a node that answers slowly is not asked for all of them.
-        let until = Instant::now() + LOOK_UP_WITHIN;
-        for height in last.max(first.saturating_sub(LOOKED_UP)).max(1)..=first {
+        // These requests block the poll loop, so limit their total time.
+        let until = Instant::now() + GAP_SEARCH_TIMEOUT;
+        for height in last.max(first.saturating_sub(MAX_GAP_SEARCH_BLOCKS)).max(1)..=first {
             if Instant::now() >= until {
                 break;
             }
-            if let Some(time) = self.probe.time_of(asked, height).await {
+            if let Some(time) = self.probe.time_of(source, height).await {
                 times.push((height, time));
             }
         }
@@ -338,8 +344,8 @@ impl Fleet {
         self.printer.event("failover", &to, Detail::Failover { from, term, height, gap_ms });
     }
 
-    /// Stops every process: the nodes at the same time, then the DA server. A further signal kills
-    /// those that are waited for.
+    /// Stops all nodes concurrently, then the DA server. A second signal kills the processes that are
+    /// currently stopping.
     pub(super) async fn stop(&mut self, reason: &'static str, signals: &mut StopSignals) {
         self.printer.release();
         self.printer.event("stopping", "devnet", Detail::Stop { reason });
@@ -351,7 +357,7 @@ impl Fleet {
     }
 }
 
-/// Asks processes to stop, and kills those that do not.
+/// Sends SIGTERM to the processes, and SIGKILL to those that do not exit in time.
 async fn stop_all(executable: &Path, all: Vec<Running>, signals: &mut StopSignals) {
     let (kill, killed) = watch::channel(false);
     let stops = all.into_iter().map(|running| stop_one(executable, running, killed.clone()));
@@ -360,10 +366,10 @@ async fn stop_all(executable: &Path, all: Vec<Running>, signals: &mut StopSignal
     tokio::select! {
         biased;
         _ = &mut gone => return,
-        () = sleep(STOP_WITHIN) => warn!("killing the processes that did not stop in time"),
+        () = sleep(STOP_TIMEOUT) => warn!("killing the processes that did not stop in time"),
         _ = signals.next() => warn!("received a second signal: killing the remaining processes"),
     }
-    let _nobody_waits = kill.send(true);
+    let _no_receivers = kill.send(true);
     gone.await;
 }
 
@@ -376,7 +382,7 @@ async fn stop_one(executable: &Path, running: Running, mut killed: watch::Receiv
             None => adopted_gone(executable, &member, pid).await,
         }
     };
-    // A process started by hand is stopped only while it is surely still that one.
+    // The id of an adopted process may have been reused, so check its command line before signalling.
     let ours = matches!(state, State::Starting(_) | State::Up(_));
     if !ours && !process::is_member(pid, executable, &member) {
         return;

@@ -1,4 +1,5 @@
-//! The home of a devnet node: made once, complete or not at all.
+//! Creates the home directory and certificates of a devnet node. An interrupted attempt is redone on the next
+//! start.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
@@ -10,31 +11,32 @@ use tokio::process::Command;
 
 use crate::devnet::plan::{Member, TlsPlace, passphrase_file};
 
-/// Why there is no home.
+/// An error while creating a node's home.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or directory cannot be made.
+    /// A file or directory cannot be created.
     #[error("cannot create {path}: {source}")]
     File {
         path: String,
-        /// What the system says.
+        /// The error from the operating system.
         source: io::Error,
     },
     /// `baton init` or `baton tls` failed.
     #[error("`baton {command}` failed for {path}: {output}")]
     Init {
         command: String,
-        /// The home.
+        /// The directory that the command was to fill.
         path: String,
-        /// What it said.
+        /// The command's error output.
         output: String,
     },
 }
 
-/// Makes the home of a node with `baton init`, unless there is one. Returns whether it was made.
+/// Creates a node's home with `baton init`, unless it already exists. Returns whether it was created.
 ///
-/// A marker beside it says that it is being made, so a devnet that is killed half way starts over
-/// instead of finding half a home. No node ever ran in a home with a marker.
+/// A marker file next to the home exists until initialisation completes. If the devnet is killed meanwhile,
+/// the next run deletes the partial home and starts again. Deleting it is safe, because no node has run in a
+/// home that still has a marker.
 pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
     let (home, marker) = (&member.home, marker(&member.home));
     if home.exists() && !marker.exists() {
@@ -57,7 +59,7 @@ pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Makes the certificates of a node, and first those of the authority, unless they are there.
+/// Creates the CA and the node's certificate if they are missing. Does nothing without TLS.
 pub async fn certify(executable: &Path, member: &Member) -> Result<(), Error> {
     let Some(TlsPlace { authority, own }) = &member.tls else { return Ok(()) };
     let text = |path: &Path| path.display().to_string();
@@ -77,7 +79,7 @@ pub async fn certify(executable: &Path, member: &Member) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether a directory of certificates lacks one of its files; then what there is of it goes.
+/// Returns whether any of `files` is missing from `directory`, and if so deletes the directory.
 fn is_half_made(directory: &Path, files: &[&str]) -> io::Result<bool> {
     if files.iter().all(|file| directory.join(file).is_file()) {
         return Ok(false);
@@ -105,7 +107,7 @@ fn fresh_passphrase() -> io::Result<Vec<u8>> {
     Ok(format!("{}\n", hex::encode(secret)).into_bytes())
 }
 
-/// Writes a passphrase that only the owner can read.
+/// Writes the passphrase to a file that only its owner can read.
 fn write_passphrase(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(bytes)?;
@@ -151,12 +153,12 @@ mod tests {
     #[tokio::test]
     async fn a_failed_init_is_started_over_and_says_why() {
         let dir = tempfile::tempdir().unwrap();
-        // Stands for a program that refuses its arguments.
+        // `ls` simulates a `baton init` that rejects its arguments.
         let program = Path::new("ls");
         let member = member(dir.path().join("net/node1"));
         let error = make(program, &member).await.unwrap_err().to_string();
         assert!(error.contains("--insecure-fast-kdf"), "{error}");
-        // The way a killed devnet leaves it, too.
+        // A killed devnet would leave the same state: a partial home and its marker.
         fs::write(member.home.join("half"), "").unwrap();
         let program = Path::new("true");
         assert!(make(program, &member).await.unwrap());
@@ -175,7 +177,7 @@ mod tests {
         assert_eq!(fs::read(member.passphrase()).unwrap(), passphrase);
         assert_eq!(passphrase.len(), 49);
 
-        // The key is encrypted under the passphrase of where it was made.
+        // A copied key is still encrypted with the first node's passphrase.
         let other = Member { key_of: Some(member.home), ..self::member(dir.path().join("net/node2")) };
         assert!(make(program, &other).await.unwrap());
         assert_eq!(fs::read(other.passphrase()).unwrap(), passphrase);

@@ -1,16 +1,18 @@
-//! What is known about one process of a devnet. A plain state machine: the loop tells it what
-//! was seen, it says what happened.
+//! The lifecycle of one devnet process, as a pure state machine.
+//!
+//! Each poll provides an observation (`Seen`) and may yield a `Change`. A child process moves from `Starting`
+//! to `Up` to `Down`. If the user restarts the process by hand, it moves from `Down` to `Adopted`.
 
 use std::process::ExitStatus;
 
 use serde::Serialize;
 
-/// How a process ended.
+/// The exit status of a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Ending {
-    /// Its exit code, if it returned one.
+    /// The exit code, if the process exited normally.
     pub code: Option<i32>,
-    /// The signal that ended it.
+    /// The signal that terminated the process, if any.
     pub signal: Option<i32>,
 }
 
@@ -21,57 +23,54 @@ impl From<ExitStatus> for Ending {
     }
 }
 
-/// What one look at a process showed.
+/// The result of polling a process once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// The child ended.
+    /// The exit status, if the child process has exited.
     pub ended: Option<Ending>,
-    /// All its ports answer.
+    /// Whether its HTTP ports accept connections.
     pub listening: bool,
-    /// The process with this member's command line, when it is not our child.
+    /// The id of a process that has this member's command line but is not a child of the devnet.
     pub stranger: Option<u32>,
 }
 
-/// What happened to a process.
+/// A state change to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It listens. After a restart by hand `again` is set.
+    /// The process has started listening.
     Listens {
-        /// The process.
         pid: u32,
-        /// Somebody restarted it.
+        /// Whether the user restarted the process by hand.
         again: bool,
     },
-    /// It ended before it ever listened.
+    /// The process exited before it started listening.
     NeverListened {
-        /// The process.
         pid: u32,
         ending: Ending,
     },
-    /// It listened once and is gone.
+    /// The process exited after it had started listening.
     Ended {
-        /// The process.
         pid: u32,
-        /// How. Unknown when somebody else started it.
+        /// The exit status. It is empty for a process that was started by hand.
         ending: Ending,
     },
 }
 
-/// One process as far as it is known.
+/// The known state of a process. Variants hold the process id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// Our child, which does not listen yet.
+    /// A child process that is not listening yet.
     Starting(u32),
-    /// Our child, which listens.
+    /// A child process that is listening.
     Up(u32),
-    /// It listens, but somebody else started it.
+    /// A listening process that the user started by hand.
     Adopted(u32),
-    /// It is gone.
+    /// No process is running.
     Down,
 }
 
 impl State {
-    /// The process, while there is one.
+    /// Returns the process id, unless the process is down.
     pub fn pid(self) -> Option<u32> {
         match self {
             Self::Starting(pid) | Self::Up(pid) | Self::Adopted(pid) => Some(pid),
@@ -79,7 +78,7 @@ impl State {
         }
     }
 
-    /// Takes what was seen and returns what happened.
+    /// Applies an observation and returns the resulting change, if any.
     pub fn see(&mut self, seen: Seen) -> Option<Change> {
         let (next, change) = match (*self, seen) {
             (Self::Starting(pid), Seen { ended: Some(ending), .. }) => {
@@ -89,11 +88,12 @@ impl State {
             (Self::Starting(pid), Seen { listening: true, .. }) => {
                 (Self::Up(pid), Change::Listens { pid, again: false })
             }
-            // The ports alone say nothing about who has them.
+            // Open ports are not enough, because an unrelated process could hold them.
             (Self::Down, Seen { listening: true, stranger: Some(pid), .. }) => {
                 (Self::Adopted(pid), Change::Listens { pid, again: true })
             }
-            // Killed and restarted between two looks: the end is reported now, the start next time.
+            // If the process was restarted between two polls, report the exit now and the start on the next
+            // poll.
             (Self::Adopted(pid), Seen { stranger, .. }) if stranger != Some(pid) => {
                 (Self::Down, Change::Ended { pid, ending: Ending::default() })
             }

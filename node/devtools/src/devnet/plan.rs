@@ -1,5 +1,4 @@
-//! What a devnet consists of: names, ports, files and command lines. Nothing here touches the
-//! machine.
+//! Computes the names, ports, paths and command lines of a devnet's processes, without any I/O.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -9,16 +8,17 @@ use serde::Serialize;
 
 use crate::engines::KV;
 
-/// How many ports lie between two processes of a devnet.
+/// Distance between the first ports of consecutive processes.
 const PORTS_PER_PROCESS: u16 = 10;
 
-/// The namespace a devnet publishes to. Any will do: its DA server is its own.
+/// The DA namespace of a devnet. It cannot collide with another chain, because each devnet has its own DA
+/// server.
 pub const NAMESPACE: &str = "baton-devnet";
 
 /// The chain id of a devnet.
 pub const CHAIN_ID: &str = "baton-devnet";
 
-/// What a process of a devnet is for.
+/// The role of a devnet process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -28,107 +28,105 @@ pub enum Role {
     Node,
 }
 
-/// Where a process listens. Everything is on the loopback address.
+/// The ports of a process, all on the loopback address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ports {
-    /// RPC, health and metrics of a node; JSON-RPC of the DA server.
+    /// The port for a node's RPC, health and metrics, or for the DA server's JSON-RPC.
     pub rpc: u16,
-    /// The key-value app's HTTP.
+    /// The HTTP port of the key-value app.
     pub kv: Option<u16>,
-    /// Set aside for P2P.
+    /// The p2p port.
     pub p2p: Option<u16>,
-    /// The cluster transport.
+    /// The port of the cluster transport.
     pub raft: Option<u16>,
-    /// Ethereum's JSON-RPC.
+    /// The Ethereum JSON-RPC port.
     pub eth: Option<u16>,
 }
 
 impl Ports {
-    /// Every port with what it is for.
+    /// Returns all ports, each with a label.
     pub fn all(&self) -> Vec<(&'static str, u16)> {
         let rest = [("kv", self.kv), ("p2p", self.p2p), ("raft", self.raft), ("eth", self.eth)];
         let rest = rest.into_iter().filter_map(|(what, port)| Some((what, port?)));
         std::iter::once(("rpc", self.rpc)).chain(rest).collect()
     }
 
-    /// The ports on which somebody answers once the process has started.
+    /// Returns the HTTP ports, which accept connections once the process has started.
     pub fn served(&self) -> Vec<u16> {
         std::iter::once(self.rpc).chain(self.kv).chain(self.eth).collect()
     }
 }
 
-/// One process of a devnet: how it is started and where it is found.
+/// The description of one devnet process: a node or the DA server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// `da`, `node1`, `node2`, …
+    /// The name of the process: `da`, `node1`, `node2` and so on.
     pub name: String,
-    /// What it is for.
     pub role: Role,
-    /// Where it listens.
     pub ports: Ports,
-    /// Its own directory.
+    /// The process's home directory.
     pub home: PathBuf,
-    /// Its log file.
+    /// The path of the log file.
     pub log: PathBuf,
-    /// The arguments it is started with.
+    /// The command-line arguments that start the process.
     pub args: Vec<String>,
-    /// How a node's home is made; empty for the DA server.
+    /// The command-line arguments that initialise a node's home. Empty for the DA server.
     pub init: Vec<String>,
-    /// Whose key a node takes over, with its passphrase: the home of the first one. `None` for
-    /// that one itself.
+    /// The home of the first node, from which this node copies the signing key and its passphrase. `None` for
+    /// the first node.
     pub key_of: Option<PathBuf>,
-    /// Where its certificate is, and the authority's; `None` without TLS.
+    /// The certificate directories, or `None` without TLS.
     pub tls: Option<TlsPlace>,
 }
 
-/// Where the certificates of a node are.
+/// The certificate directories of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsPlace {
-    /// The directory of the authority, shared by all.
+    /// The directory of the certificate authority, shared by all nodes.
     pub authority: PathBuf,
     /// The directory of the node's own certificate.
     pub own: PathBuf,
 }
 
 impl Member {
-    /// The command line that starts this process, to be pasted into a shell.
+    /// Returns a shell command that starts this process.
     pub fn command_line(&self, executable: &Path) -> String {
         command_line(executable, &self.args)
     }
 
-    /// The file that holds the passphrase of a node's key.
+    /// Returns the path of the file with the passphrase of the node's key.
     pub fn passphrase(&self) -> PathBuf {
         passphrase_file(&self.home)
     }
 }
 
-/// What was asked for.
+/// The validated options of a devnet.
 #[derive(Clone, Debug)]
 pub struct Wish {
-    /// How many nodes.
+    /// Number of nodes.
     pub nodes: u16,
-    /// Where everything is kept. Absolute, so that a printed command works anywhere.
+    /// The devnet's root directory. It is absolute, so that printed commands work from any directory.
     pub home: PathBuf,
-    /// The first port.
+    /// The lowest port, used by the DA server.
     pub base_port: u16,
-    /// Time between two blocks of the chain.
+    /// The block time of the chain.
     pub block_time: Duration,
-    /// Time between two blocks of the DA server.
+    /// The block time of the DA server.
     pub da_block_time: Duration,
-    /// Encrypt what the nodes say to each other.
+    /// Whether the nodes use TLS for cluster connections.
     pub tls: bool,
-    /// What executes the blocks, as `engine.kind` names it.
+    /// The value of `engine.kind`.
     pub engine: String,
-    /// What `engine.options` is for each node; empty: nothing.
+    /// The value of `engine.options` for each node, or an empty list to leave it unset.
     pub engine_options: Vec<String>,
-    /// Flags for every node, as given.
+    /// Extra flags that are passed unchanged to every node.
     pub node_flags: Vec<String>,
 }
 
-/// The Ethereum chain, as `engine.kind` names it.
+/// The `engine.kind` of an Ethereum chain.
 const EVM: &str = "evm";
 
-/// The chain id of a devnet that is an Ethereum chain, as development tools have it.
+/// The Ethereum chain id of a devnet. Common development tools use the same id.
 pub const ETH_CHAIN_ID: u64 = 31_337;
 
 /// The port layout does not fit below 65536.
@@ -143,8 +141,8 @@ pub struct NoRoom {
 
 /// Returns the ports of the DA server and of each node.
 ///
-/// The DA server has the base port; node `i`, counted from one, has `base + 10 i` for RPC and the
-/// three after it for the key-value app, P2P and Raft. An Ethereum chain has the one after these, too.
+/// The DA server uses the base port. Node `i`, counted from one, uses `base + 10 * i` for RPC, and the next
+/// three ports for the key-value app, p2p and Raft. On an Ethereum chain, a fifth port serves JSON-RPC.
 pub fn ports(base: u16, nodes: u16, engine: &str) -> Result<(Ports, Vec<Ports>), NoRoom> {
     let node = |number: u16| {
         let rpc = number.checked_mul(PORTS_PER_PROCESS)?.checked_add(base)?;
@@ -157,20 +155,20 @@ pub fn ports(base: u16, nodes: u16, engine: &str) -> Result<(Ports, Vec<Ports>),
     Ok((da, nodes_ports.ok_or(NoRoom { base, nodes })?))
 }
 
-/// Returns the members of a devnet, the DA server first: the order in which they start.
+/// Returns the processes of a devnet in start order, with the DA server first.
 pub fn members(wish: &Wish) -> Result<Vec<Member>, NoRoom> {
     let (da_ports, node_ports) = ports(wish.base_port, wish.nodes, &wish.engine)?;
     let da = da_member(wish, da_ports);
     let peers =
         node_ports.iter().zip(1..).map(|(ports, number)| format!("{}@{}", name(number), raft(*ports)));
     let peers: Vec<_> = peers.collect();
-    let shared = Shared { wish, da_url: http_url(da.ports.rpc), peers: peers.join(",") };
+    let shared = CommonSettings { wish, da_url: http_url(da.ports.rpc), peers: peers.join(",") };
     let nodes = node_ports.into_iter().zip(1..).map(|(ports, number)| node_member(&shared, ports, number));
     Ok(std::iter::once(da.clone()).chain(nodes).collect())
 }
 
-/// What all nodes are told alike.
-struct Shared<'a> {
+/// The settings common to all nodes.
+struct CommonSettings<'a> {
     wish: &'a Wish,
     da_url: String,
     peers: String,
@@ -208,8 +206,8 @@ fn da_member(wish: &Wish, ports: Ports) -> Member {
     }
 }
 
-fn node_member(shared: &Shared<'_>, ports: Ports, number: u16) -> Member {
-    let Shared { wish, da_url, peers } = shared;
+fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member {
+    let CommonSettings { wish, da_url, peers } = shared;
     let (name, home) = (name(number), wish.home.join(name(number)));
     let tls = wish.tls.then(|| TlsPlace { authority: wish.home.join("tls"), own: home.join("tls") });
     let kv = ports.kv.expect("a node has a port for the key-value app");
@@ -218,7 +216,7 @@ fn node_member(shared: &Shared<'_>, ports: Ports, number: u16) -> Member {
         ("--evnode.da.address", da_url.clone()),
         ("--evnode.da.namespace", NAMESPACE.to_owned()),
         ("--evnode.da.block_time", duration(wish.da_block_time)),
-        // `baton da` has no pool.
+        // `baton da` has no mempool, so a submission never stays pending.
         ("--evnode.da.mempool_ttl", "1".to_owned()),
         ("--evnode.node.block_time", duration(wish.block_time)),
         ("--evnode.rpc.address", loopback(ports.rpc).to_string()),
@@ -228,7 +226,7 @@ fn node_member(shared: &Shared<'_>, ports: Ports, number: u16) -> Member {
         ("--evnode.raft.node_id", name.clone()),
         ("--evnode.raft.raft_addr", raft(ports).to_string()),
     ];
-    // Alone it forms a cluster of one, to which others can be added.
+    // A node without peers forms a single-node cluster, to which members can be added later.
     if wish.nodes > 1 {
         flags.push(("--evnode.raft.peers", peers.clone()));
     }
@@ -262,12 +260,13 @@ fn node_member(shared: &Shared<'_>, ports: Ports, number: u16) -> Member {
     Member { name, role: Role::Node, ports, log: home.join("log"), home, args, init, key_of, tls }
 }
 
-/// The first node begins the chain, the others take genesis and key from it.
+/// Returns the arguments of `baton init`. The first node creates the genesis and the key, and the other nodes
+/// copy them.
 fn init_args(home: &Path, key_of: Option<&Path>, engine: &str) -> Vec<String> {
     let text = |path: PathBuf| path.display().to_string();
     let mut args = vec![
         "init".to_owned(),
-        // The passphrase lies beside the key: a slow derivation would protect nothing.
+        // The passphrase is stored next to the key, so a slow key derivation would add no protection.
         "--insecure-fast-kdf".to_owned(),
         "--home".to_owned(),
         home.display().to_string(),
@@ -301,29 +300,29 @@ pub fn http_url(port: u16) -> String {
     format!("http://{}", loopback(port))
 }
 
-/// Returns the multiaddr of a loopback port; without one P2P is off.
+/// Returns the multiaddress of a loopback port. Without a port, returns an empty string, which disables p2p.
 fn multiaddr(port: Option<u16>) -> String {
     port.map(|port| format!("/ip4/127.0.0.1/tcp/{port}")).unwrap_or_default()
 }
 
-/// Returns the loopback address with a port.
+/// Returns the loopback socket address for `port`.
 pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-/// Quotes a command line so that a shell reads back exactly the same words.
+/// Quotes a command line so that a shell parses it back into the same arguments.
 pub fn command_line(executable: &Path, args: &[String]) -> String {
     let program = executable.display().to_string();
     let words = std::iter::once(program.as_str()).chain(args.iter().map(String::as_str));
     shlex::try_join(words).expect("an argument of a process holds no NUL byte")
 }
 
-/// The file that holds the passphrase of the key in a home.
+/// Returns the path of the passphrase file in `home`.
 pub fn passphrase_file(home: &Path) -> PathBuf {
     home.join("passphrase")
 }
 
-/// One number and one unit: both Go and humantime read that.
+/// Formats a duration as one number and one unit, which both Go and `humantime` can parse.
 fn duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     if nanos.is_multiple_of(1_000_000) { format!("{}ms", nanos / 1_000_000) } else { format!("{nanos}ns") }
@@ -430,7 +429,7 @@ mod tests {
         for time in [Duration::from_millis(1500), Duration::from_secs(90_000), Duration::from_nanos(1)] {
             let word = duration(time);
             assert_eq!(humantime::parse_duration(&word).unwrap(), time);
-            // Go has no days, and reads no spaces.
+            // Go's duration syntax allows neither days nor spaces.
             assert!(word.ends_with("ms") || word.ends_with("ns"), "{word}");
         }
     }

@@ -1,4 +1,4 @@
-//! Stdout of a devnet: lines and, on a terminal, the live table below them.
+//! Prints the devnet's events to stdout and, on a terminal, a live table below them.
 
 use std::io::{IsTerminal, Stdout, Write, stdout};
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::devnet::report::{Detail, Event, Listening, event_text, listening_text};
 use crate::devnet::table::{self, Row};
 
-/// How lines are written.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Style {
     Json,
@@ -16,8 +16,8 @@ enum Style {
     Terminal,
 }
 
-/// Writes what happens. Before the devnet is complete JSON events are held back, so that its
-/// first lines are the processes.
+/// Prints events. In JSON mode, events are buffered until all processes are listening, so that the output
+/// starts with the process descriptions.
 #[derive(Debug)]
 pub struct Printer<W: Write = Stdout> {
     out: W,
@@ -28,7 +28,7 @@ pub struct Printer<W: Write = Stdout> {
 }
 
 impl Printer {
-    /// Writes to stdout.
+    /// Creates a printer for stdout.
     pub fn new(json: bool) -> Self {
         let style = match json {
             true => Style::Json,
@@ -45,19 +45,20 @@ impl<W: Write> Printer<W> {
         Self { out, style, held, table: vec![], closed: false }
     }
 
-    /// Nobody reads what is written.
+    /// Returns whether a write has failed, usually because the reader closed the pipe.
     pub fn is_closed(&self) -> bool {
         self.closed
     }
 
-    /// Names the page that shows the chain. In JSON it is the `http` of every node.
+    /// Prints the URL of the cluster's web page. JSON output omits this line, because each node's `http`
+    /// field holds the URL.
     pub fn page(&mut self, url: &str) {
         if self.style != Style::Json {
             self.line(&format!("the cluster in a browser, once node1 listens: {url}"));
         }
     }
 
-    /// Tells that a process listens.
+    /// Prints that a process is listening.
     pub fn listening(&mut self, listening: &Listening) {
         match self.style {
             Style::Json => self.line(&json(listening)),
@@ -65,12 +66,12 @@ impl<W: Write> Printer<W> {
         }
     }
 
-    /// Tells what happened just now.
+    /// Prints an event with the current time.
     pub fn event(&mut self, event: &'static str, name: &str, detail: Detail) {
         self.print(&Event { event, time: now(), name: name.to_owned(), detail });
     }
 
-    /// Tells what happened.
+    /// Prints an event, or buffers it during startup in JSON mode.
     pub fn print(&mut self, event: &Event) {
         match (self.style, &mut self.held) {
             (Style::Json, Some(held)) => held.push(json(event)),
@@ -79,14 +80,14 @@ impl<W: Write> Printer<W> {
         }
     }
 
-    /// Every process listens, or will not any more: nothing is held back from now on.
+    /// Prints the buffered events and stops buffering. Call this once startup has finished or failed.
     pub fn release(&mut self) {
         for line in self.held.take().unwrap_or_default() {
             self.line(&line);
         }
     }
 
-    /// Draws the table, when there is a terminal and something changed.
+    /// Redraws the table if stdout is a terminal and the content has changed.
     pub fn table(&mut self, rows: impl FnOnce() -> Vec<Row>) {
         if self.style != Style::Terminal {
             return;
@@ -112,7 +113,7 @@ impl<W: Write> Printer<W> {
     }
 }
 
-/// The time, RFC 3339 in UTC with milliseconds.
+/// Returns the current time in RFC 3339 format, in UTC with milliseconds.
 #[allow(clippy::disallowed_methods, reason = "the devnet tells people when something happened")]
 pub fn now() -> String {
     format!("{:.3}", Timestamp::now())

@@ -1,4 +1,4 @@
-//! What a node of a devnet says about itself.
+//! Reads the status and block times of devnet nodes over HTTP.
 
 use std::time::Duration;
 
@@ -6,52 +6,52 @@ use serde_json::{Value, json};
 
 use crate::devnet::plan::{Member, http_url};
 
-/// How long a node may take to answer before the table says so.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// Request timeout. The table shows "no reply" for a node that exceeds it.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The part of a node's status that the table shows.
+/// The fields of a node's status that the devnet uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeView {
-    /// Its role in the cluster.
+    /// The node's Raft role.
     pub role: String,
     /// The Raft term.
     pub term: Option<u64>,
-    /// The last block.
+    /// The height of the tip.
     pub height: Option<u64>,
-    /// The term of the entry that carried it.
+    /// The term of the log entry that contains the tip.
     pub tip_term: Option<u64>,
-    /// The last executed block.
+    /// The height of the last executed block.
     pub executed: Option<u64>,
-    /// The last block on the DA layer.
+    /// The height of the last block included on the DA layer.
     pub included: Option<u64>,
-    /// Transactions waiting.
+    /// Number of queued transactions.
     pub queue: Option<u64>,
-    /// It does what its role asks for.
+    /// Whether the node reports itself as ready.
     pub ready: Option<bool>,
-    /// Why not.
+    /// The reasons why the node is not ready.
     pub reasons: Vec<String>,
 }
 
-/// Asks nodes how they are.
+/// An HTTP client for polling nodes.
 #[derive(Clone, Debug)]
 pub struct Probe {
     client: reqwest::Client,
 }
 
 impl Probe {
-    /// Makes a client that does not wait long.
+    /// Creates a client with a short timeout.
     pub fn new() -> reqwest::Result<Self> {
-        Ok(Self { client: reqwest::Client::builder().timeout(ANSWER_WITHIN).no_proxy().build()? })
+        Ok(Self { client: reqwest::Client::builder().timeout(REQUEST_TIMEOUT).no_proxy().build()? })
     }
 
-    /// Asks a node for its status. Nothing: it did not answer in time, or not with JSON.
+    /// Requests a node's status. Returns `None` if the request fails or the reply is not JSON.
     pub async fn ask(&self, member: &Member) -> Option<NodeView> {
         let url = format!("{}/status", http_url(member.ports.rpc));
         let answer = self.client.get(url).send().await.ok()?;
         Some(view(&answer.json().await.ok()?))
     }
 
-    /// The time of a block by its header, nanoseconds.
+    /// Returns the time in a block's header, in nanoseconds since the Unix epoch.
     pub async fn time_of(&self, member: &Member, height: u64) -> Option<u64> {
         let url = format!("{}/evnode.v1.StoreService/GetBlock", http_url(member.ports.rpc));
         let answer =
@@ -60,7 +60,8 @@ impl Probe {
     }
 }
 
-/// Reads a status. A part that did not answer the node in time is null there, and nothing here.
+/// Parses the reply of `/status`. The node reports `null` for a component that did not reply in time, which
+/// becomes `None` here.
 pub fn view(status: &Value) -> NodeView {
     let number = |pointer: &str| status.pointer(pointer).and_then(Value::as_u64);
     let role = status.pointer("/raft/role").and_then(Value::as_str).unwrap_or("unknown");
@@ -78,7 +79,7 @@ pub fn view(status: &Value) -> NodeView {
     }
 }
 
-/// Protobuf's JSON writes 64-bit numbers as strings.
+/// Returns a block's time. Protobuf's JSON format encodes 64-bit integers as strings.
 fn time(block: &Value) -> Option<u64> {
     block.pointer("/block/header/header/time")?.as_str()?.parse().ok()
 }

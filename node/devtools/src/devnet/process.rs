@@ -1,4 +1,4 @@
-//! Processes of a devnet: started, found, asked to stop, killed.
+//! Starts, finds and signals the processes of a devnet.
 #![allow(clippy::disallowed_methods, reason = "processes are outside of the simulation")]
 
 use std::fs::{self, File, OpenOptions};
@@ -15,25 +15,26 @@ use tokio::time::timeout;
 
 use crate::devnet::plan::{Member, loopback};
 
-/// A process that gets the id of its parent in this variable ends when that parent does.
-const DIE_WITH: &str = "BATON_DIE_WITH_PARENT";
+/// The environment variable that holds the devnet's process id. A child with this variable exits when the
+/// devnet does.
+const PARENT_PID_VAR: &str = "BATON_DIE_WITH_PARENT";
 
-/// How much of the end of a log is looked at.
+/// Maximum number of bytes read from the end of a log.
 const TAIL_BYTES: u64 = 16 * 1024;
 
-/// How long one connection on the loopback address may take.
-const CONNECT_WITHIN: Duration = Duration::from_millis(300);
+/// Connect timeout for probing a port.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Starts a member. Its output goes to the end of its log file.
+/// Starts a member's process and appends its output to its log file.
 ///
-/// It gets a process group of its own, so that Ctrl-C reaches the devnet alone, which then stops
-/// everything in order. It still ends with the devnet: the kernel tells it (see `die_with_parent`).
+/// The child gets its own process group, so Ctrl-C reaches only the devnet, which then stops the children in
+/// order. If the devnet dies, the kernel signals the child (see `die_with_parent`).
 pub fn start(executable: &Path, member: &Member) -> io::Result<Child> {
     fs::create_dir_all(&member.home)?;
     let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&member.log)?;
     Command::new(executable)
         .args(&member.args)
-        .env(DIE_WITH, std::process::id().to_string())
+        .env(PARENT_PID_VAR, std::process::id().to_string())
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
@@ -42,29 +43,29 @@ pub fn start(executable: &Path, member: &Member) -> io::Result<Child> {
         .spawn()
 }
 
-/// Ends this process when the devnet that started it is gone. Does nothing for a process that was
-/// started otherwise, so a node restarted by hand does not depend on the devnet.
+/// Arranges for this process to receive SIGTERM, and so to stop cleanly, when its parent devnet exits.
 ///
-/// Called first thing in `main`, on the main thread, before there are others. The kernel sends SIGTERM, a clean stop. Where it
-/// refuses, the process goes on; `docs/devnet.md` says what to do then.
+/// Does nothing if the process was not started by a devnet, so a node restarted by hand is independent. Call
+/// this at the start of `main`, before any other thread exists. If the kernel rejects the request, the
+/// process continues; see `docs/devnet.md` for the remedy.
 pub fn die_with_parent() {
-    let Some(parent) = std::env::var(DIE_WITH).ok().and_then(|parent| parent.parse::<i32>().ok()) else {
+    let Some(parent) = std::env::var(PARENT_PID_VAR).ok().and_then(|parent| parent.parse::<i32>().ok()) else {
         return;
     };
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::TERM)) {
         eprintln!("this process will not end with its devnet: {error}");
     }
-    // The parent may have ended before the request; then nobody will send the signal.
+    // If the parent exited before the request, no signal will arrive.
     let current = rustix::process::getppid().map(|pid| pid.as_raw_nonzero().get());
     if current != Some(parent) {
         std::process::exit(0);
     }
 }
 
-/// Reports whether every port of a member that should answer accepts connections.
+/// Returns whether all HTTP ports of a member accept connections.
 pub async fn listens(member: &Member) -> bool {
     for port in member.ports.served() {
-        let connected = timeout(CONNECT_WITHIN, TcpStream::connect(loopback(port))).await;
+        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(loopback(port))).await;
         if !matches!(connected, Ok(Ok(_))) {
             return false;
         }
@@ -72,22 +73,22 @@ pub async fn listens(member: &Member) -> bool {
     true
 }
 
-/// Returns the process that was started with a member's command line, other than `child`.
+/// Finds a process other than `child` that has the member's command line.
 ///
-/// The command line is what identifies it: a port alone could belong to anything.
+/// A port would not identify the member, because any process could hold it.
 pub fn find(executable: &Path, member: &Member, child: Option<u32>) -> Option<u32> {
     let entries = fs::read_dir("/proc").ok()?;
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
     pids.filter(|pid| Some(*pid) != child).find(|pid| is_member(*pid, executable, member))
 }
 
-/// Reports whether a process runs this executable with a member's arguments. A process that has
-/// ended but was not collected yet has no command line and does not count.
+/// Returns whether process `pid` runs `executable` with the member's arguments. A zombie process has no
+/// command line and never matches.
 pub fn is_member(pid: u32, executable: &Path, member: &Member) -> bool {
     let Ok(bytes) = fs::read(format!("/proc/{pid}/cmdline")) else { return false };
     let same_program = || {
         let running = fs::read_link(format!("/proc/{pid}/exe"));
-        // The kernel marks a program that was rebuilt since; it is still the same member.
+        // The kernel appends " (deleted)" if the executable was rebuilt after the process started.
         running.is_ok_and(|path| {
             let path = path.to_string_lossy();
             Path::new(path.strip_suffix(" (deleted)").unwrap_or(&path)) == executable
@@ -96,13 +97,14 @@ pub fn is_member(pid: u32, executable: &Path, member: &Member) -> bool {
     same_args(&bytes, &member.args) && same_program()
 }
 
-/// Compares `/proc/<pid>/cmdline` (words that each end in NUL, the program first) with arguments.
+/// Compares the contents of `/proc/<pid>/cmdline` with `args`. The file holds NUL-terminated words, starting
+/// with the program name.
 fn same_args(cmdline: &[u8], args: &[String]) -> bool {
     let Some(words) = cmdline.strip_suffix(b"\0") else { return false };
     words.split(|byte| *byte == 0).skip(1).eq(args.iter().map(String::as_bytes))
 }
 
-/// Sends a signal. A process that is gone already is no error.
+/// Sends a signal. Errors are ignored, because the process may already have exited.
 pub fn signal(pid: u32, signal: Signal) {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
     if let Some(pid) = pid {
@@ -110,7 +112,7 @@ pub fn signal(pid: u32, signal: Signal) {
     }
 }
 
-/// Returns the last lines of a log; none when it cannot be read.
+/// Returns the last lines of a log, or an empty list if it cannot be read.
 pub fn tail(log: &Path, lines: usize) -> Vec<String> {
     let text = read_end(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);

@@ -1,5 +1,6 @@
-//! What a devnet says on stdout: one line per process and per event, for people or as JSON.
-//! The JSON is described in `docs/devnet.md`; other programs rely on it.
+//! The devnet's output: one record per process and per event, as text or as JSON.
+//!
+//! Other programs rely on the JSON format, which `docs/devnet.md` describes.
 
 use std::path::Path;
 
@@ -8,28 +9,27 @@ use serde::Serialize;
 use crate::devnet::member_state::Ending;
 use crate::devnet::plan::{Member, Role, http_url, loopback};
 
-/// A process that listens. In JSON a line of its own, without `event`.
+/// The addresses of a listening process. Its JSON record has no `event` field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Listening {
-    /// The member.
+    /// The name of the process.
     pub name: String,
-    /// What it is for.
+    /// Whether the process is a node or the DA server.
     pub role: Role,
-    /// The process.
     pub pid: u32,
     pub rpc: String,
-    /// Health, metrics and the other plain HTTP pages.
+    /// The base URL of health, metrics and other plain HTTP endpoints.
     pub http: String,
-    /// The key-value app.
+    /// The URL of the key-value app.
     pub kv: Option<String>,
-    /// The address set aside for P2P.
+    /// The p2p address.
     pub p2p: Option<String>,
     /// The address of the cluster transport.
     pub raft: Option<String>,
-    /// Ethereum's JSON-RPC, where the chain is one.
+    /// The URL of the Ethereum JSON-RPC, on an Ethereum chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eth: Option<String>,
-    /// Its own directory.
+    /// The process's home directory.
     pub home: String,
 }
 
@@ -52,95 +52,93 @@ impl Listening {
     }
 }
 
-/// Something that happened. `name` is the member, or `devnet` for all of it.
+/// An event in the devnet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Event {
-    /// What happened.
+    /// The event type.
     pub event: &'static str,
-    /// When, RFC 3339 in UTC.
+    /// The time in RFC 3339 format, in UTC.
     pub time: String,
-    /// To whom.
+    /// The name of the affected process, or `devnet` for the whole network.
     pub name: String,
-    /// What else there is to say.
+    /// The fields specific to the event type.
     #[serde(flatten)]
     pub detail: Detail,
 }
 
-/// What there is to say about an event.
+/// The fields specific to an event type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Detail {
-    /// A home was made.
+    /// A node's home directory was created.
     Initialised {
-        /// The directory.
         home: String,
     },
-    /// A process was started, or came back.
+    /// A process was started or restarted.
     Process {
-        /// The process.
         pid: u32,
-        /// Its log file.
+        /// The path of the log file.
         log: String,
     },
-    /// A process is gone.
+    /// A process exited.
     Ended {
-        /// The process.
         pid: u32,
-        /// How it ended.
+        /// The exit status.
         #[serde(flatten)]
         ending: Ending,
-        /// The command line that starts it again.
+        /// The command line that restarts the process.
         restart: String,
-        /// Its log file.
+        /// The path of the log file.
         log: String,
-        /// The last lines of its log.
+        /// The last lines of the log.
         tail: Vec<String>,
     },
-    /// A node changed its role or its term.
+    /// A node's role or term changed.
     Role { role: String, term: Option<u64> },
-    /// A node became ready, or is not ready any more.
+    /// A node's readiness changed.
     Ready {
-        /// Why it is not; empty when it is.
+        /// The reasons why the node is not ready. Empty if it is ready.
         reasons: Vec<String>,
     },
-    /// Another node leads, and has made its first block.
+    /// A new leader has started producing blocks.
     Failover {
-        /// Who led before.
+        /// The name of the previous leader.
         from: String,
         /// The new term.
         term: u64,
-        /// The first height of that term, as far as it was seen.
+        /// The height of the block after the gap.
         height: u64,
-        /// The longest time between two blocks around the change, by the chain's own clock.
+        /// The longest gap between two blocks around the leader change, according to the block timestamps.
         gap_ms: u64,
     },
     /// The sample transaction is on the DA layer.
     Sample {
-        /// The transaction.
+        /// A description of the transaction.
         tx: String,
         /// The height of its block.
         height: u64,
-        /// Where the block is on the DA layer.
+        /// The DA height at which the block is included.
         da_height: u64,
-        /// A command that posts another one; on an Ethereum chain one that shows its receipt.
+        /// A command that posts another transaction. On an Ethereum chain, a command that fetches the
+        /// receipt.
         curl: String,
-        /// Its receipt, on an Ethereum chain.
+        /// The transaction's receipt, on an Ethereum chain.
         #[serde(skip_serializing_if = "Option::is_none")]
         receipt: Option<serde_json::Value>,
         /// A command that kills the leader.
         #[serde(skip_serializing_if = "Option::is_none")]
         kill: Option<String>,
     },
-    /// The sample transaction came to nothing.
+    /// The sample transaction failed.
     SampleFailed { error: String },
-    /// The first sign that the chain moves.
+    /// A node's height increased for the first time since it started.
     Block { height: u64 },
-    /// The devnet stops or has stopped.
+    /// The devnet is stopping or has stopped.
     Stop { reason: &'static str },
 }
 
 impl Event {
-    /// Says that a process is gone, and how to start it again.
+    /// Creates the event for an exited process, including its restart command.
     pub fn ended(
         time: String,
         member: &Member,
@@ -160,18 +158,18 @@ impl Event {
     }
 }
 
-/// Writes a listening process for people.
+/// Formats a listening process as text.
 pub fn listening_text(listening: &Listening) -> String {
     let kv = listening.kv.as_ref().map(|url| format!("  kv {url}")).unwrap_or_default();
     let eth = listening.eth.as_ref().map(|url| format!("  wallets {url}")).unwrap_or_default();
     format!("{} is listening: pid {}  rpc {}{kv}{eth}", listening.name, listening.pid, listening.rpc)
 }
 
-/// What a wallet needs to know of an Ethereum chain, beside its address.
+/// Wallet setup instructions for an Ethereum chain.
 const WALLETS: &str = "wallets: any of the addresses above, chain id 31337; the accounts of the mnemonic \"test test test test test \
                        test test test test test test junk\" have 10 000 ether each; their keys are public";
 
-/// Writes an event for people. Only an ending takes more than one line: its log and the command.
+/// Formats an event as text. Exits and the sample transaction take several lines.
 pub fn event_text(event: &Event) -> String {
     let name = &event.name;
     match &event.detail {

@@ -1,4 +1,5 @@
-//! One transaction, followed from the node to the DA layer: what `make run` shows first.
+//! Posts one sample transaction and follows it until its block is on the DA layer. `make run` shows the
+//! result as a first demonstration.
 
 use std::time::Duration;
 
@@ -12,55 +13,55 @@ use crate::devnet::report::Detail;
 #[cfg(feature = "evm")]
 mod transfer;
 
-/// How long the transaction may take to be executed.
-const EXECUTED_WITHIN: Duration = Duration::from_secs(60);
+/// Time allowed for the transaction to be executed.
+const EXECUTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How often the node is asked whether the block is on the DA layer, and for how many times.
-const ASK: (Duration, u32) = (Duration::from_millis(500), 240);
+/// The polling interval, and the maximum number of polls for inclusion on the DA layer.
+const POLL: (Duration, u32) = (Duration::from_millis(500), 240);
 
-/// The transaction.
+/// The sample transaction for the key-value app.
 const SAMPLE: &str = "hello=world";
 
-/// Why the sample says nothing.
+/// The reason why the sample transaction failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The node does not answer.
+    /// The node did not reply.
     #[error("no reply: {0}")]
     NoAnswer(#[from] reqwest::Error),
-    /// The node refused it.
+    /// The node refused the transaction.
     #[error("refused with {status}: {body}")]
     Refused {
         /// The HTTP status.
         status: u16,
-        /// What the node says.
+        /// The node's error message.
         body: String,
     },
-    /// The answer lacks what it should hold.
+    /// The reply contains no block height.
     #[error("the reply has no height: {0}")]
     NoHeight(String),
-    /// It takes too long.
+    /// The block did not reach the DA layer in time.
     #[error("block {0} did not reach the DA layer in time")]
     NotIncluded(u64),
 }
 
 /// Posts the sample to a node and waits until its block is on the DA layer.
 pub async fn follow(node: Member) -> Result<Detail, Error> {
-    let client = Client::builder().no_proxy().timeout(EXECUTED_WITHIN).build()?;
+    let client = Client::builder().no_proxy().timeout(EXECUTION_TIMEOUT).build()?;
     #[cfg(feature = "evm")]
     if let Some(eth) = node.ports.eth {
         return transfer::follow(&client, &node, &http_url(eth)).await;
     }
     let kv = http_url(node.ports.kv.expect("a node has a port for the key-value app"));
     let url = format!("{kv}/tx?wait=executed");
-    let until = Instant::now() + EXECUTED_WITHIN;
+    let until = Instant::now() + EXECUTION_TIMEOUT;
     let (status, body) = loop {
         let answer = client.post(&url).body(SAMPLE).send().await?;
         let (status, body) = (answer.status(), answer.text().await?);
-        // A new cluster takes a moment to form.
+        // Retry while a new cluster is still electing its leader.
         if status != StatusCode::SERVICE_UNAVAILABLE || Instant::now() >= until {
             break (status, body);
         }
-        sleep(ASK.0).await;
+        sleep(POLL.0).await;
     };
     if !status.is_success() {
         return Err(Error::Refused { status: status.as_u16(), body });
@@ -71,15 +72,15 @@ pub async fn follow(node: Member) -> Result<Detail, Error> {
     Ok(Detail::Sample { tx: SAMPLE.to_owned(), height, da_height, curl, receipt: None, kill: None })
 }
 
-/// Waits until a block's header and data are on the DA layer.
+/// Waits until a block's header and data are on the DA layer, and returns the DA height.
 async fn da_height(client: &Client, node: &Member, height: u64) -> Result<u64, Error> {
     let url = format!("{}/evnode.v1.StoreService/GetBlock", http_url(node.ports.rpc));
-    for _ in 0..ASK.1 {
+    for _ in 0..POLL.1 {
         let answer = client.post(&url).json(&json!({ "height": height.to_string() })).send().await?;
         if let Some(da_height) = answer.json().await.ok().as_ref().and_then(later_da_height) {
             return Ok(da_height);
         }
-        sleep(ASK.0).await;
+        sleep(POLL.0).await;
     }
     Err(Error::NotIncluded(height))
 }
@@ -88,14 +89,14 @@ fn height(body: &str) -> Option<u64> {
     number(serde_json::from_str::<Value>(body).ok()?.get("height")?)
 }
 
-/// A block without transactions has no data of its own on the DA layer; this one has both. The
-/// later of the two is where the block is complete.
+/// Returns the higher of the DA heights of a block's header and data, or `None` if either is missing. The
+/// sample's block is not empty, so it always has data to post.
 fn later_da_height(block: &Value) -> Option<u64> {
     let of = |field: &str| block.get(field).and_then(number).filter(|height| *height > 0);
     Some(of("headerDaHeight")?.max(of("dataDaHeight")?))
 }
 
-/// Protobuf's JSON writes 64-bit numbers as strings.
+/// Reads a number or a numeric string. Protobuf's JSON format encodes 64-bit integers as strings.
 fn number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }

@@ -1,50 +1,55 @@
-//! Who leads, and who took over from whom: put together from what the nodes say.
+//! Detects leader changes from the nodes' status reports.
 
 use crate::devnet::probe::NodeView;
 
-/// A change of leadership whose gap can be looked up in the chain.
+/// A leader change, with the range of heights that contains its block gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TakenOver {
-    /// Who led before.
+    /// The name of the previous leader.
     pub from: String,
-    /// Who leads now.
+    /// The name of the new leader.
     pub to: String,
-    /// In which term.
+    /// The new leader's term.
     pub term: u64,
-    /// The last height that was seen of the old leader.
+    /// The last observed height from the previous leader.
     pub last: u64,
-    /// A height of the new one. It is signed: one more was made after it.
+    /// The first observed height from the new leader. A later block exists, so this block's signature is in
+    /// the log.
     pub first: u64,
 }
 
-/// What is known of the leader.
+/// Tracks the current leader and a leader change in progress.
 #[derive(Clone, Debug, Default)]
 pub struct Succession {
-    /// The newest leader, and its term.
+    /// The name and term of the latest leader.
     leader: Option<(String, u64)>,
-    /// Who led when the last block before the change was made; `None`: nothing changed.
+    /// The leader before the change in progress, or `None` if there is no such change.
     before: Option<String>,
-    /// The highest height of an older term than the leader's, or of it while nothing changed.
+    /// The highest height observed before the change in progress. Without such a change, the highest height
+    /// up to the leader's term.
     last: u64,
-    /// The first height of the new term that was seen.
+    /// The first height observed in the new term.
     first: Option<u64>,
 }
 
 impl Succession {
-    /// Takes what a node says of itself. Returns a change once the new leader has made two blocks:
-    /// a block is served when its signature is in the log, which the next one carries.
+    /// Processes a node's status. Returns a leader change once the new leader has produced two blocks.
+    ///
+    /// The second block is needed because it carries the signature of the first, and nodes serve a block only
+    /// once its signature is in the log.
     pub fn see(&mut self, name: &str, view: &NodeView) -> Option<TakenOver> {
         let known = self.leader.as_ref().map_or(0, |(_, term)| *term);
         if let Some(term) = view.term.filter(|term| view.role == "leader" && *term > known) {
             let before = self.leader.replace((name.to_owned(), term));
-            // The same node again is a gap, too; who led when the last block was made counts.
+            // Re-electing the same node also causes a gap. After several elections in a row, keep the leader
+            // that produced the last block.
             self.before = self.before.take().or(before.map(|(name, _)| name));
             self.first = None;
         }
         let (to, term) = self.leader.clone()?;
         let (height, of_term) = (view.height?, view.tip_term?);
         let Some(from) = &self.before else {
-            // Of a newer term: another node already follows a leader that was not seen yet.
+            // Ignore blocks of a newer term. They come from a leader that has not been polled yet.
             if of_term <= term {
                 self.last = self.last.max(height);
             }
@@ -64,7 +69,8 @@ impl Succession {
     }
 }
 
-/// The longest time between two of these blocks in milliseconds, and the height of the later one.
+/// Returns the longest gap between consecutive blocks in milliseconds, and the height of the block after it.
+/// `times` holds pairs of height and time in nanoseconds.
 pub fn longest(times: &[(u64, u64)]) -> Option<(u64, u64)> {
     let gaps = times.windows(2).map(|pair| (pair[1].1.saturating_sub(pair[0].1) / 1_000_000, pair[1].0));
     gaps.max_by_key(|(gap, _)| *gap)

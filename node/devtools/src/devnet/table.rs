@@ -1,33 +1,32 @@
-//! The live table of a devnet on a terminal.
+//! Renders the devnet's live status table for a terminal.
 
 use crate::devnet::probe::NodeView;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Row {
-    /// The member.
+    /// The name of the process.
     pub name: String,
-    /// What it does, or what is wrong with it.
+    /// The node's Raft role, or a status such as `starting` or `down`.
     pub role: String,
     /// The Raft term.
     pub term: Option<u64>,
-    /// The last block.
+    /// The height of the tip.
     pub height: Option<u64>,
-    /// The last executed block.
+    /// The height of the last executed block.
     pub executed: Option<u64>,
-    /// Blocks behind the highest of all nodes.
+    /// Number of blocks behind the highest node.
     pub lag: Option<u64>,
-    /// The last block on the DA layer.
+    /// The height of the last block included on the DA layer.
     pub included: Option<u64>,
-    /// Transactions waiting.
+    /// Number of queued transactions.
     pub queue: Option<u64>,
-    /// Milliseconds between two blocks when it took over last.
+    /// The block gap of this node's latest takeover as leader, in milliseconds.
     pub failover: Option<u64>,
-    /// The process.
     pub pid: Option<u32>,
 }
 
 impl Row {
-    /// A row of a node that runs; without a view it does not answer.
+    /// Creates the row of a running node. `view` is `None` if the node did not reply.
     pub fn of_node(name: &str, pid: Option<u32>, view: Option<&NodeView>) -> Self {
         let Some(view) = view else { return Self::of_other(name, pid, NO_REPLY) };
         Self {
@@ -43,13 +42,13 @@ impl Row {
         }
     }
 
-    /// A row with nothing but a word about the process.
+    /// Creates a row that shows only the name, the process id and a status word.
     pub fn of_other(name: &str, pid: Option<u32>, role: &str) -> Self {
         Self { name: name.to_owned(), role: role.to_owned(), pid, ..Self::default() }
     }
 }
 
-/// Fills in who is how far behind.
+/// Sets each row's lag relative to the highest node.
 pub fn compare(rows: &mut [Row]) {
     let highest = rows.iter().filter_map(|row| row.height).max();
     for row in rows {
@@ -59,13 +58,13 @@ pub fn compare(rows: &mut [Row]) {
 
 const COLUMNS: usize = 10;
 
-/// In place of a role, while a node does not reply.
+/// The text shown instead of a role while a node does not reply.
 const NO_REPLY: &str = "no reply";
 
 const HEADINGS: [&str; COLUMNS] =
     ["NAME", "ROLE", "TERM", "HEIGHT", "EXECUTED", "LAG", "INCLUDED", "QUEUE", "FAILOVER", "PID"];
 
-/// Writes the table, one string per line.
+/// Formats the table as one string per line.
 pub fn lines(rows: &[Row]) -> Vec<String> {
     let cells: Vec<[String; COLUMNS]> = rows.iter().map(cells).collect();
     let width = |column: usize| {
@@ -77,10 +76,9 @@ pub fn lines(rows: &[Row]) -> Vec<String> {
     std::iter::once(heading).chain(cells.iter().map(|row| line(row, &widths))).collect()
 }
 
-/// Returns what to print to put `lines` in the place of `before` lines printed earlier.
+/// Returns the terminal output that replaces the last `before` printed lines with `lines`.
 ///
-/// `\x1b[nF` goes up n lines, `\x1b[J` clears from there, so events printed in between push the
-/// table down instead of being overwritten.
+/// `\x1b[nF` moves the cursor up n lines, and `\x1b[J` clears the screen from the cursor down.
 pub fn redraw(before: usize, lines: &[String]) -> String {
     let up = if before == 0 { String::new() } else { format!("\x1b[{before}F") };
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
@@ -103,7 +101,7 @@ fn cells(row: &Row) -> [String; COLUMNS] {
     ]
 }
 
-/// Names to the left, numbers to the right.
+/// Formats one row, with text aligned left and numbers aligned right.
 fn line(cells: &[String; COLUMNS], widths: &[usize; COLUMNS]) -> String {
     let pad = |(column, cell): (usize, &String)| {
         let width = widths[column];

@@ -1,21 +1,21 @@
-//! When each transaction is due.
+//! The send schedule of the load generator.
 
 use std::time::Duration;
 
-/// A steady rate, or none.
+/// A constant transaction rate, or no rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     per_second: Option<u64>,
 }
 
 impl Pace {
-    /// A rate per second; without one everything is due at once.
+    /// Creates a schedule. Without a rate, every transaction is due immediately.
     pub fn new(per_second: Option<u64>) -> Self {
         Self { per_second }
     }
 
-    /// Returns how long after the start transaction `number` is due. The rate does not drift:
-    /// second `n` starts with transaction `n * rate`.
+    /// Returns the time from the start until transaction `number` is due. The schedule does not drift: second
+    /// `n` starts with transaction `n * rate`.
     pub fn due(&self, number: u64) -> Duration {
         let Some(rate) = self.per_second else { return Duration::ZERO };
         let within = u128::from(number % rate) * 1_000_000_000 / u128::from(rate);

@@ -1,4 +1,4 @@
-//! What became of the transactions, counted.
+//! Counts the outcomes and latencies of posted transactions, and summarises a run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,19 +9,20 @@ use serde::Serialize;
 
 use crate::load::target::Outcome;
 
-/// The longest latency that is told apart, in microseconds: longer than any request may take.
-const LONGEST: u64 = 120_000_000;
+/// Upper bound of the latency histogram, in microseconds. It exceeds the request timeout.
+const MAX_LATENCY_MICROS: u64 = 120_000_000;
 
-/// How far a node is.
+/// A node's progress counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Transactions executed.
+    /// Number of executed transactions.
     pub executed: u64,
     pub blocks: u64,
 }
 
 impl Counters {
-    /// How far it came. A node that was restarted may count from zero again.
+    /// Returns the difference between two readings. It saturates at zero, because a restart may reset the
+    /// node's counters.
     pub fn between(before: Self, after: Self) -> Self {
         Self {
             executed: after.executed.saturating_sub(before.executed),
@@ -30,7 +31,8 @@ impl Counters {
     }
 }
 
-/// Outcomes so far. Its size does not depend on how many there are.
+/// The outcome counts and the latency histogram of a run. Memory use is independent of the number of
+/// requests.
 #[derive(Clone, Debug)]
 pub struct Tally {
     accepted: u64,
@@ -45,7 +47,7 @@ pub struct Tally {
 impl Default for Tally {
     fn default() -> Self {
         let latency =
-            Histogram::new_with_max(LONGEST, 3).expect("three digits up to two minutes is a histogram");
+            Histogram::new_with_max(MAX_LATENCY_MICROS, 3).expect("three digits up to two minutes is a histogram");
         Self {
             accepted: 0,
             committed: 0,
@@ -59,7 +61,7 @@ impl Default for Tally {
 }
 
 impl Tally {
-    /// Counts one outcome. What was executed was also committed and accepted.
+    /// Records one outcome. An executed transaction also counts as committed and accepted.
     pub fn record(&mut self, outcome: Outcome, latency: Duration) {
         match outcome {
             Outcome::Refused(status) => *self.refused.entry(status).or_default() += 1,
@@ -68,17 +70,17 @@ impl Tally {
                 self.accepted += 1;
                 self.committed += u64::from(matches!(outcome, Outcome::Committed | Outcome::Executed));
                 self.executed += u64::from(outcome == Outcome::Executed);
-                self.latency.saturating_record(u64::try_from(latency.as_micros()).unwrap_or(LONGEST));
+                self.latency.saturating_record(u64::try_from(latency.as_micros()).unwrap_or(MAX_LATENCY_MICROS));
             }
         }
     }
 
-    /// Counts a transaction that one node did not take and the next one is given.
+    /// Records that a transaction was retried on another node.
     pub fn posted_again(&mut self) {
         self.again += 1;
     }
 
-    /// Writes what happened since `last`, a second ago.
+    /// Formats a progress line with the changes since `last`, the tally of one second earlier.
     pub fn progress(&self, last: &Self, second: u64) -> String {
         let accepted = self.accepted - last.accepted;
         let refused = self.all_refused() - last.all_refused();
@@ -99,42 +101,44 @@ impl Tally {
     }
 }
 
-/// The result of a run. Rates are per second, latencies in milliseconds; what was not observed is null.
+/// The result of a run. Rates are per second and latencies are in milliseconds. Values that were not observed
+/// are `null` in JSON.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Summary {
-    /// How long it took.
+    /// The duration of the run.
     pub seconds: f64,
-    /// The seed that makes the same transactions.
+    /// The seed, which reproduces the same transactions.
     pub seed: u64,
-    /// Transactions the node took.
+    /// Number of accepted transactions.
     pub accepted: u64,
-    /// Those per second.
+    /// Accepted transactions per second.
     pub accepted_per_second: f64,
-    /// Transactions seen committed per second (`--wait committed` or `executed`).
+    /// Committed transactions per second. Requires `--wait committed` or `--wait executed`.
     pub committed_per_second: Option<f64>,
-    /// Transactions executed per second: seen (`--wait executed`), or counted by the node.
+    /// Executed transactions per second, from the replies with `--wait executed`, and otherwise from the
+    /// node's counter.
     pub executed_per_second: Option<f64>,
-    /// Refusals by HTTP status.
+    /// Number of refusals, by HTTP status.
     pub refused: BTreeMap<u16, u64>,
-    /// Refusals that mean "not now": 429 and 503.
+    /// Number of refusals due to backpressure: status 429 or 503.
     pub back_pressure: u64,
-    /// Requests without an answer.
+    /// Number of requests without a reply.
     pub failed: u64,
-    /// Times a transaction was posted to another node, because one did not take it.
+    /// Number of retries on another node.
     pub posted_again: u64,
-    /// Acknowledged transactions that were found in the chain at the end (`--verify`).
+    /// Number of acknowledged transactions found in the chain after the run. Requires `--verify`.
     pub verified: Option<u64>,
-    /// Half of the answers came within this.
+    /// Median latency of successful requests.
     pub p50_ms: f64,
-    /// 99 of 100 answers came within this.
+    /// 99th percentile latency of successful requests.
     pub p99_ms: f64,
-    /// The slowest answer.
+    /// Maximum latency of successful requests.
     pub max_ms: f64,
     pub blocks_per_second: Option<f64>,
 }
 
 impl Summary {
-    /// Sums up what was counted here and, if it could be asked, by the node.
+    /// Builds the summary from the tally and, if available, the change in the node's counters.
     pub fn new(tally: &Tally, took: Duration, seed: u64, node: Option<Counters>) -> Self {
         let seconds = took.as_secs_f64().max(f64::MIN_POSITIVE);
         let rate = |count: u64| count as f64 / seconds;

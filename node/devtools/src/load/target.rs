@@ -1,4 +1,4 @@
-//! The nodes that get the transactions.
+//! The HTTP client for the nodes under load, and the generation of test transactions.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,11 +12,11 @@ use serde::Deserialize;
 use crate::load::tally::Counters;
 use crate::load::{Args, Error};
 
-/// How long one request may take.
-const ANSWER_WITHIN: Duration = Duration::from_secs(60);
+/// Timeout for posting a transaction.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the node may take to say how far it is.
-const COUNT_WITHIN: Duration = Duration::from_secs(5);
+/// Timeout for reading a node's counters or looking up a key.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -31,30 +31,30 @@ pub enum Wait {
     Executed,
 }
 
-/// What became of one transaction.
+/// The outcome of posting one transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// In the node's durable queue.
+    /// The transaction is in the node's durable queue.
     Accepted,
-    /// In a committed block.
+    /// The transaction is in a committed block.
     Committed,
-    /// Executed.
+    /// The transaction was executed.
     Executed,
-    /// Refused, with this status.
+    /// The node refused the transaction with this HTTP status.
     Refused(u16),
-    /// No answer: it may or may not be in the chain.
+    /// The node did not reply. The transaction may still reach the chain.
     Failed,
 }
 
 impl Outcome {
-    /// It says "not now" or nothing, and may be another one later, or elsewhere.
+    /// Returns whether the failure is temporary, so that a retry later or on another node may succeed.
     #[must_use]
     pub const fn is_passing(self) -> bool {
         matches!(self, Self::Refused(429 | 503 | 504) | Self::Failed)
     }
 }
 
-/// The pages of one node.
+/// The endpoint URLs of one node.
 #[derive(Clone, Debug)]
 struct Node {
     tx: Url,
@@ -67,15 +67,15 @@ struct Node {
 pub struct Target {
     client: Client,
     nodes: Vec<Node>,
-    /// Which one is asked now.
-    now: AtomicUsize,
+    /// The index of the node that currently receives requests.
+    current_node: AtomicUsize,
     status: Option<Url>,
     wait: Wait,
     seed: u64,
     size: usize,
 }
 
-/// The app's counters, as `GET /stats` names them.
+/// The app's counters, as returned by `GET /stats`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Stats {
@@ -84,7 +84,7 @@ struct Stats {
 }
 
 impl Target {
-    /// Checks the addresses and makes a client that keeps its connections.
+    /// Validates the URLs and creates a client with persistent connections.
     pub fn new(args: &Args, seed: u64) -> Result<Self, Error> {
         let wait = match args.wait {
             Wait::None => None,
@@ -104,38 +104,37 @@ impl Target {
         let status = args.rpc.as_deref().map(|rpc| base("--rpc", rpc)).transpose()?;
         let client = Client::builder()
             .pool_max_idle_per_host(usize::try_from(args.connections).unwrap_or(usize::MAX))
-            .timeout(ANSWER_WITHIN)
+            .timeout(REQUEST_TIMEOUT)
             .no_proxy()
             .build()
             .map_err(Error::Client)?;
         let status = status.map(|rpc| join(&rpc, "status"));
-        let (wait, size, now) = (args.wait, args.size as usize, AtomicUsize::new(0));
-        Ok(Self { client, nodes, now, status, wait, seed, size })
+        let (wait, size, current_node) = (args.wait, args.size as usize, AtomicUsize::new(0));
+        Ok(Self { client, nodes, current_node, status, wait, seed, size })
     }
 
-    /// Whether there is no other node to ask.
+    /// Returns whether only one node is configured.
     pub fn is_single(&self) -> bool {
         self.nodes.len() == 1
     }
 
-    /// From now on the next node is asked, unless somebody else turned away from this one already.
-    pub fn turn_from(&self, asked: usize) {
-        let next = (asked + 1) % self.nodes.len();
-        let _turned = self.now.compare_exchange(asked, next, Ordering::Relaxed, Ordering::Relaxed);
+    /// Switches to the next node, unless another task has already switched away from `node_index`.
+    pub fn turn_from(&self, node_index: usize) {
+        let next = (node_index + 1) % self.nodes.len();
+        let _turned = self.current_node.compare_exchange(node_index, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    /// Posts one transaction to the node of the moment and says what became of it, and which node
-    /// was asked.
+    /// Posts one transaction to the current node, and returns the outcome and the node's index.
     pub async fn post(&self, number: u64) -> (Outcome, usize) {
-        let asked = self.now.load(Ordering::Relaxed);
-        (self.post_to(&self.nodes[asked], number).await, asked)
+        let node_index = self.current_node.load(Ordering::Relaxed);
+        (self.post_to(&self.nodes[node_index], number).await, node_index)
     }
 
     async fn post_to(&self, node: &Node, number: u64) -> Outcome {
         let request = self.client.post(node.tx.clone()).body(transaction(self.seed, number, self.size));
         let Ok(response) = request.send().await else { return Outcome::Failed };
         let status = response.status();
-        // The connection is used again only once the body was read.
+        // The connection can be reused only after the body has been read.
         if response.bytes().await.is_err() {
             return Outcome::Failed;
         }
@@ -149,23 +148,23 @@ impl Target {
         }
     }
 
-    /// Whether a node has the transaction in its state. `None`: none of them says.
+    /// Returns whether the transaction's key is in the app's state, or `None` if no node gives a valid reply.
     pub async fn has(&self, number: u64) -> Option<bool> {
         for _ in &self.nodes {
-            let asked = self.now.load(Ordering::Relaxed);
-            let mut url = self.nodes[asked].kv.clone();
+            let node_index = self.current_node.load(Ordering::Relaxed);
+            let mut url = self.nodes[node_index].kv.clone();
             url.query_pairs_mut().append_pair("key", &key(self.seed, number));
-            let answer = self.client.get(url).timeout(COUNT_WITHIN).send().await;
+            let answer = self.client.get(url).timeout(QUERY_TIMEOUT).send().await;
             match answer.map(|answer| answer.status().as_u16()) {
                 Ok(200) => return Some(true),
                 Ok(404) => return Some(false),
-                Ok(_) | Err(_) => self.turn_from(asked),
+                Ok(_) | Err(_) => self.turn_from(node_index),
             }
         }
         None
     }
 
-    /// Asks how far the nodes are: the first that answers.
+    /// Reads the progress counters from the first node that replies.
     pub async fn counters(&self) -> Result<Counters, Error> {
         let mut stats = Err(None);
         for node in &self.nodes {
@@ -186,7 +185,7 @@ impl Target {
     }
 
     async fn get<T: serde::de::DeserializeOwned>(&self, url: &Url) -> Result<T, Error> {
-        let response = self.client.get(url.clone()).timeout(COUNT_WITHIN).send().await;
+        let response = self.client.get(url.clone()).timeout(QUERY_TIMEOUT).send().await;
         let answer = async { response?.error_for_status()?.json().await };
         answer.await.map_err(|source| Error::NoAnswer {
             url: url.to_string(),
@@ -196,19 +195,18 @@ impl Target {
     }
 }
 
-/// The key of transaction `number` of a seed.
+/// Returns the key of transaction `number` for a seed.
 pub fn key(seed: u64, number: u64) -> String {
     format!("load-{seed:016x}-{number:x}")
 }
 
-/// Makes transaction `number` of a seed: `key=value` as the app wants it, `size` bytes, never the
-/// same twice.
+/// Generates transaction `number` for a seed: a `key=value` pair of `size` bytes with a unique key.
 fn transaction(seed: u64, number: u64, size: usize) -> Vec<u8> {
     let mut tx = key(seed, number).into_bytes();
     tx.push(b'=');
     let head = tx.len();
     tx.resize(size.max(head), 0);
-    // All of it at once: a draw for each byte costs more than the rest of the load.
+    // Fill the value in one call, because a random draw per byte would dominate the CPU time.
     StdRng::seed_from_u64(seed ^ number.rotate_left(32)).fill_bytes(&mut tx[head..]);
     tx[head..].iter_mut().for_each(|byte| *byte = b'a' + *byte % 16);
     tx

@@ -1,5 +1,7 @@
-//! `baton load --eth`: transfers between accounts of an Ethereum chain, sent one by one as wallets do or several in a request,
-//! and how long each takes until it is in a block. It knows nothing of Baton: any client can be measured.
+//! `baton load --eth`: sends transfers on an Ethereum chain and measures the time until each is in a block.
+//!
+//! Transfers are sent singly, as wallets do, or in JSON-RPC batches. Only standard methods are used, so any
+//! Ethereum client can be measured.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -18,28 +20,30 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{Args, Error};
 use crate::load::pace::Pace;
 
-/// How often the newest block is asked for.
-const LOOK: Duration = Duration::from_millis(5);
+/// Interval between polls for the next block.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long the end waits for what is in no block yet.
-const DRAIN: Duration = Duration::from_secs(20);
+/// Maximum wait for pending transfers at the end of a run.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What a transfer pays at the most for a unit of gas.
+/// The maximum fee per gas of a transfer, in wei.
 const MAX_FEE: u128 = 100_000_000_000;
 
-/// What was measured.
+/// The result of a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Summary {
-    /// Transfers that a node has taken.
+    /// Number of transfers that a node accepted.
     pub sent: u64,
-    /// Transfers that are in a block.
+    /// Number of transfers found in a block.
     pub mined: u64,
-    /// Requests that were refused or not answered; each transfer was sent again until it was taken.
+    /// Number of attempts to send a transfer that were refused or got no reply. Each such transfer was
+    /// retried.
     pub refused: u64,
     pub seconds: f64,
-    /// Transfers in blocks per second.
+    /// Mined transfers per second.
     pub mined_per_second: f64,
-    /// From the moment it was sent until its block could be read, milliseconds: half of them, 99 of 100, the slowest.
+    /// Time from sending a transfer until its block was readable, in milliseconds: median, 99th percentile
+    /// and maximum.
     pub mined_after_ms: [u64; 3],
 }
 
@@ -59,7 +63,7 @@ struct Chain {
     client: Client,
     urls: Vec<String>,
     id: u64,
-    /// Transfers of one request.
+    /// Number of transfers per request.
     batch: u32,
     waiting: Mutex<HashMap<B256, Instant>>,
     times: Mutex<Histogram<u64>>,
@@ -96,19 +100,20 @@ impl Chain {
         Err(Error::Refused { url, reason: answer["error"]["message"].to_string() })
     }
 
-    async fn ask(&self, at: usize, method: &str, params: Value) -> Result<Value, Error> {
+    async fn call(&self, at: usize, method: &str, params: Value) -> Result<Value, Error> {
         self.result(at, self.post(at, &request(0, method, params)).await?)
     }
 
-    /// The answers to several transactions of one request. A single one is sent as wallets do.
-    async fn ask_all(&self, at: usize, raw: &[Bytes]) -> Result<Vec<Result<Value, Error>>, Error> {
+    /// Sends transactions in one batch request and returns a result for each. A single transaction is sent
+    /// without a batch, as wallets do.
+    async fn send_batch(&self, at: usize, raw: &[Bytes]) -> Result<Vec<Result<Value, Error>>, Error> {
         if let [raw] = raw {
-            return Ok(vec![self.ask(at, "eth_sendRawTransaction", json!([raw])).await]);
+            return Ok(vec![self.call(at, "eth_sendRawTransaction", json!([raw])).await]);
         }
         let send = |(id, raw)| request(id, "eth_sendRawTransaction", json!([raw]));
         let requests = raw.iter().enumerate().map(send).collect();
         match self.post(at, &Value::Array(requests)).await? {
-            // In any order, says the specification.
+            // JSON-RPC allows batch replies in any order.
             Value::Array(mut answers) if answers.len() == raw.len() => {
                 answers.sort_by_key(|answer| answer["id"].as_u64());
                 Ok(answers.into_iter().map(|answer| self.result(at, answer)).collect())
@@ -117,21 +122,22 @@ impl Chain {
         }
     }
 
-    async fn nonce(&self, who: Address, tag: &str) -> Result<u64, Error> {
-        let answer = self.ask(0, "eth_getTransactionCount", json!([who, tag])).await?;
+    async fn nonce(&self, address: Address, tag: &str) -> Result<u64, Error> {
+        let answer = self.call(0, "eth_getTransactionCount", json!([address, tag])).await?;
         Ok(number(&answer).unwrap_or_default())
     }
 
-    /// Sends transfers to one node after the other, until all are taken.
+    /// Sends transfers to the node at index `first`, and retries failed ones on the following nodes until all
+    /// are accepted.
     async fn send(&self, first: usize, mut raw: Vec<Bytes>) {
         let all = raw.len() as u64;
         for at in first.. {
-            let answers = match self.ask_all(at, &raw).await {
+            let answers = match self.send_batch(at, &raw).await {
                 Ok(answers) if answers.len() == raw.len() => answers,
                 Ok(_) | Err(_) => Vec::new(),
             };
             let mut taken = answers.iter().map(|answer| match answer {
-                // It was taken, and the answer was lost.
+                // An earlier attempt succeeded, but its reply was lost.
                 Err(Error::Refused { reason, .. }) => reason.contains("already known"),
                 answer => answer.is_ok(),
             });
@@ -148,12 +154,12 @@ impl Chain {
         self.sent.fetch_add(all, Ordering::Relaxed);
     }
 
-    /// Looks for what was sent in each new block.
+    /// Polls for new blocks and records the latency of each pending transfer that they contain.
     async fn watch(self: Arc<Self>, mut seen: u64) {
         loop {
-            let block = self.ask(0, "eth_getBlockByNumber", json!([format!("{:#x}", seen + 1), false])).await;
+            let block = self.call(0, "eth_getBlockByNumber", json!([format!("{:#x}", seen + 1), false])).await;
             let Ok(Value::Object(block)) = block else {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
                 continue;
             };
             seen += 1;
@@ -191,13 +197,13 @@ impl Chain {
                 nonces.map(|nonce| key.transfer(self.id, nonce, to, U256::ONE, MAX_FEE)).collect();
             let now = Instant::now();
             lock(&self.waiting).extend(raw.iter().map(|raw| (keccak256(raw), now)));
-            // An account stays with one node: that one knows what it has sent.
+            // Each account always uses the same node, which therefore knows the account's pending nonces.
             self.send(index % each, raw).await;
         }
     }
 }
 
-/// Sends transfers for the time asked for, or until Ctrl-C.
+/// Sends transfers for the configured duration or until Ctrl-C.
 pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
     let client =
         Client::builder().no_proxy().timeout(Duration::from_secs(10)).build().map_err(Error::Client)?;
@@ -212,12 +218,12 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         sent: AtomicU64::new(0),
         stop: AtomicBool::new(false),
     };
-    chain.id = number(&chain.ask(0, "eth_chainId", json!([])).await?).unwrap_or_default();
-    let rich = match &args.eth_key {
+    chain.id = number(&chain.call(0, "eth_chainId", json!([])).await?).unwrap_or_default();
+    let funder = match &args.eth_key {
         None => Key::new(FIRST_KEY),
         Some(key) => key.trim().parse().ok().and_then(Key::new),
     };
-    let rich = rich.ok_or_else(|| Error::Url {
+    let funder = funder.ok_or_else(|| Error::Url {
         flag: "--eth-key",
         value: "…".to_owned(),
         reason: "a private key has 32 bytes, in hex".to_owned(),
@@ -226,22 +232,22 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
     let seed = args.seed.unwrap_or_else(rand::random);
     let keys: Vec<Key> =
         (0..u64::from(args.connections)).map(|index| Key::of(seed ^ (index << 32))).collect();
-    let (first, ether) = (chain.nonce(rich.address(), "pending").await?, U256::from(10).pow(U256::from(18)));
+    let (first, ether) = (chain.nonce(funder.address(), "pending").await?, U256::from(10).pow(U256::from(18)));
     for (nonce, key) in (first..).zip(&keys) {
-        chain.send(0, vec![rich.transfer(chain.id, nonce, key.address(), ether, MAX_FEE)]).await;
+        chain.send(0, vec![funder.transfer(chain.id, nonce, key.address(), ether, MAX_FEE)]).await;
     }
-    while chain.nonce(rich.address(), "latest").await? < first + keys.len() as u64 {
+    while chain.nonce(funder.address(), "latest").await? < first + keys.len() as u64 {
         sleep(Duration::from_millis(20)).await;
     }
     chain.sent.store(0, Ordering::Relaxed);
 
-    let head = number(&chain.ask(0, "eth_blockNumber", json!([])).await?).unwrap_or_default();
+    let head = number(&chain.call(0, "eth_blockNumber", json!([])).await?).unwrap_or_default();
     let watch = tokio::spawn(Arc::clone(&chain).watch(head));
     let (begin, each) = (Instant::now(), args.rate.map(|rate| rate.div_ceil(keys.len() as u64).max(1)));
     let until = begin + args.run_for;
     let accounts = keys.iter().enumerate().map(|(index, key)| {
         let to = keys[(index + 1) % keys.len()].address();
-        // They do not all send at the same moment.
+        // Stagger the accounts, so that they do not all send at the same moment.
         let offset =
             each.map_or(Duration::ZERO, |each| Duration::from_secs(1) / u32::try_from(each).unwrap_or(1));
         let begin = begin + offset * u32::try_from(index).unwrap_or(0) / args.connections;
@@ -258,9 +264,9 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         }
         _ = &mut ended => {}
     }
-    let drained = Instant::now() + DRAIN;
+    let drained = Instant::now() + DRAIN_TIMEOUT;
     while !lock(&chain.waiting).is_empty() && Instant::now() < drained {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     let seconds = begin.elapsed().as_secs_f64();
     watch.abort();

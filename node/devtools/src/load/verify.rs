@@ -1,4 +1,4 @@
-//! Whether everything that was acknowledged is in the chain.
+//! Verifies that every acknowledged transaction is in the chain (`--verify`).
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,13 +10,13 @@ use tokio::time::{Instant, sleep};
 use crate::load::Error;
 use crate::load::target::Target;
 
-/// How long what was accepted may take to be executed.
-const EXECUTED_WITHIN: Duration = Duration::from_secs(30);
+/// Time allowed for all accepted transactions to be executed.
+const EXECUTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Between two looks for one transaction.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// Delay before a missing transaction is looked up again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Which transactions were acknowledged: one bit each.
+/// A bit set of the numbers of acknowledged transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Numbers {
     words: Vec<u64>,
@@ -24,7 +24,7 @@ pub struct Numbers {
 }
 
 impl Numbers {
-    /// Remembers a transaction if it was taken.
+    /// Adds `number` to the set if `taken` is true.
     pub fn note(&mut self, number: u64, taken: bool) {
         let Ok(word) = usize::try_from(number / 64) else { return };
         if !taken {
@@ -38,19 +38,19 @@ impl Numbers {
         self.words[word] |= bit;
     }
 
-    /// How many.
+    /// Returns the number of transactions in the set.
     #[must_use]
     pub const fn len(&self) -> u64 {
         self.count
     }
 
-    /// Whether there is none.
+    /// Returns whether the set is empty.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// All of them, in order.
+    /// Iterates over the numbers in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u64> {
         let bits = |(word, bits): (usize, &u64)| {
             let (word, bits) = (word as u64 * 64, *bits);
@@ -60,15 +60,15 @@ impl Numbers {
     }
 }
 
-/// Looks all of them up. Returns those that are not in the chain after the time they may take.
+/// Looks up all transactions and returns those that are still missing at the deadline.
 ///
 /// # Errors
 ///
-/// When no node answers any more.
+/// Returns an error if no node replies at the end of the check.
 pub async fn missing(target: &Target, numbers: &Numbers, connections: u32) -> Result<Vec<u64>, Error> {
     let all: Vec<u64> = numbers.iter().collect();
     let (next, missing) = (AtomicUsize::new(0), Mutex::new(vec![]));
-    let deadline = Instant::now() + EXECUTED_WITHIN;
+    let deadline = Instant::now() + EXECUTION_TIMEOUT;
     let look = async || {
         while let Some(number) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
             if !find(target, *number, deadline).await {
@@ -77,14 +77,15 @@ pub async fn missing(target: &Target, numbers: &Numbers, connections: u32) -> Re
         }
     };
     join_all((0..connections).map(|_| look())).await;
-    // Silence is not a loss: who is there to say so is asked once more.
+    // Check that a node is still reachable, so that an outage is not reported as data loss.
     target.counters().await?;
     let mut missing = missing.into_inner().expect("nobody panics with the list");
     missing.sort_unstable();
     Ok(missing)
 }
 
-/// The first one that is missing is waited for; after that the time is over for all.
+/// Polls for a transaction until `deadline`. All lookups share the deadline, so after it each transaction
+/// gets only one attempt.
 async fn find(target: &Target, number: u64, deadline: Instant) -> bool {
     loop {
         if target.has(number).await == Some(true) {
@@ -93,7 +94,7 @@ async fn find(target: &Target, number: u64, deadline: Instant) -> bool {
         if Instant::now() >= deadline {
             return false;
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 

@@ -1,4 +1,5 @@
-//! The sample of an Ethereum chain: one ether from the first development account to the second.
+//! The sample transaction for an Ethereum chain: a transfer of one ether from the first development account
+//! to the second.
 
 use alloy_primitives::{Address, U256};
 use baton_evm::dev::{FIRST_KEY, Key};
@@ -7,11 +8,11 @@ use reqwest::Client;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{ASK, EXECUTED_WITHIN, Error, da_height};
+use super::{POLL, EXECUTION_TIMEOUT, Error, da_height};
 use crate::devnet::plan::{ETH_CHAIN_ID, Member};
 use crate::devnet::report::Detail;
 
-/// What the sample pays at the most for a unit of gas: ten times what a new chain asks.
+/// The maximum fee per gas, in wei: ten times the base fee of a new chain.
 const MAX_FEE: u128 = 10_000_000_000;
 
 /// Sends the transfer and waits until its block is on the DA layer.
@@ -19,20 +20,20 @@ pub(super) async fn follow(client: &Client, node: &Member, eth: &str) -> Result<
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
     let to: Address = dev_accounts()[1].address;
     let ether = U256::from(10).pow(U256::from(18));
-    let until = Instant::now() + EXECUTED_WITHIN;
+    let until = Instant::now() + EXECUTION_TIMEOUT;
     let receipt = loop {
         let sent = async {
             let nonce =
-                ask(client, eth, "eth_getTransactionCount", json!([key.address(), "pending"])).await?;
+                call(client, eth, "eth_getTransactionCount", json!([key.address(), "pending"])).await?;
             let nonce =
                 nonce.as_str().and_then(|nonce| u64::from_str_radix(nonce.trim_start_matches("0x"), 16).ok());
             let raw = key.transfer(ETH_CHAIN_ID, nonce.unwrap_or(0), to, ether, MAX_FEE);
-            ask(client, eth, "eth_sendRawTransactionSync", json!([raw])).await
+            call(client, eth, "eth_sendRawTransactionSync", json!([raw])).await
         };
         match sent.await {
             Ok(receipt) => break receipt,
-            // A new cluster takes a moment to form.
-            Err(Error::Refused { .. }) if Instant::now() < until => sleep(ASK.0).await,
+            // Retry while a new cluster is still electing its leader.
+            Err(Error::Refused { .. }) if Instant::now() < until => sleep(POLL.0).await,
             Err(error) => return Err(error),
         }
     };
@@ -54,7 +55,7 @@ pub(super) async fn follow(client: &Client, node: &Member, eth: &str) -> Result<
     })
 }
 
-async fn ask(client: &Client, eth: &str, method: &str, params: Value) -> Result<Value, Error> {
+async fn call(client: &Client, eth: &str, method: &str, params: Value) -> Result<Value, Error> {
     let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
     let answer = client.post(eth).json(&request).send().await?;
     let status = answer.status().as_u16();
