@@ -1,8 +1,8 @@
-//! Request bodies and answers: each is bounded in size and time, and all together in memory.
+//! Size, time and memory limits for HTTP request and response bodies.
 //!
-//! Connections are many and cheap; what they carry is not. Strangers who send bodies without an
-//! end, or read no answers, fill a budget of bytes and no more, and those who have sent little
-//! hold little of it.
+//! Connections are cheap, but their buffered bodies are not, so all bodies draw on a shared byte budget.
+//! Clients that never finish a request or never read a response can exhaust the budget, but cannot use more
+//! memory than that. A request is charged only for the bytes received so far.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -18,36 +18,36 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Bytes that may be in memory at a time.
+/// A shared limit on the number of bytes held in memory.
 #[derive(Clone, Debug)]
 pub struct Budget {
     room: Arc<Semaphore>,
     bytes: usize,
 }
 
-/// Bytes of a budget; given back when dropped.
+/// A reservation from a budget, released on drop.
 #[derive(Debug)]
 pub struct Held(Vec<OwnedSemaphorePermit>);
 
-/// Why there is no body.
+/// Reason why a request body could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {
-    /// The client ended in the middle, or does not keep to the protocol.
+    /// The client disconnected mid-body or violated the protocol.
     #[error("the request body is incomplete")]
     Broken,
-    /// It is too long.
+    /// The body exceeds the size limit.
     #[error("the request body exceeds the limit of {0} bytes")]
     TooLarge(usize),
-    /// It came too slowly.
+    /// The body did not arrive in time.
     #[error("the request body did not arrive within {0:?}")]
     TooSlow(Duration),
-    /// Others fill the budget.
+    /// Concurrent requests have exhausted the budget.
     #[error("concurrent request bodies exceed {0} bytes: try again later")]
     NoRoom(usize),
 }
 
 impl Budget {
-    /// A budget of so many bytes, at most 4 GiB.
+    /// Creates a budget of `bytes`, capped at 4 GiB.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
         let bytes = bytes.min(u32::MAX as usize);
@@ -59,12 +59,12 @@ impl Budget {
         Arc::clone(&self.room).try_acquire_many_owned(bytes).ok()
     }
 
-    /// Reads a body up to a limit of size and time. What has arrived counts against the budget
-    /// until the second value is dropped.
+    /// Reads a body within a size limit and a timeout. The bytes count against the budget until the returned
+    /// `Held` is dropped.
     ///
     /// # Errors
     ///
-    /// `Unread`.
+    /// Returns an error if the body is incomplete, too large or too slow, or the budget is exhausted.
     pub async fn read(&self, body: Body, limit: usize, within: Duration) -> Result<(Bytes, Held), Unread> {
         let mut parts = body.into_data_stream();
         let all = async {
@@ -87,12 +87,13 @@ impl Budget {
     }
 }
 
-/// Bytes of answers that one connection may leave unread before they count against the budget:
-/// what strangers leave unread elsewhere takes nothing from those who read. Every answer about the
-/// node's health is far smaller.
+/// Unsent response bytes that each connection may hold without drawing on the budget.
+///
+/// This allowance keeps small responses flowing when other clients have exhausted the budget. All health
+/// responses are far smaller.
 const FREE: usize = 128 << 10;
 
-/// The answers of one connection that are not sent yet.
+/// Tracks the unsent responses of one connection.
 #[derive(Debug)]
 pub struct Unsent {
     budget: Budget,
@@ -103,12 +104,12 @@ pub struct Unsent {
 struct State {
     bytes: usize,
     next: u64,
-    /// Since when each waits to be read.
+    /// The time at which each unsent response was queued, by sequence number.
     since: BTreeMap<u64, Instant>,
 }
 
 impl Unsent {
-    /// Nothing of a new connection. All connections of a port share the budget.
+    /// Creates the tracker for a new connection. All connections of a port share `budget`.
     #[must_use]
     pub fn new(budget: Budget) -> Arc<Self> {
         Arc::new(Self { budget, state: Mutex::default() })
@@ -118,8 +119,10 @@ impl Unsent {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Holds an answer until it is sent. `None` when there is no room for it: this client does not
-    /// read what it asked for, and has a quarter of the budget already, or others have the rest.
+    /// Accounts for a response until it has been sent.
+    ///
+    /// Returns `None` if the budget is exhausted. Also returns `None` if the connection has unsent responses
+    /// and this one would take it above a quarter of the budget.
     #[must_use]
     pub fn hold(self: &Arc<Self>, answer: Response) -> Option<Response> {
         let Some(bytes) = answer.body().size_hint().exact() else { return Some(answer) };
@@ -141,14 +144,14 @@ impl Unsent {
         Some(answer.map(|body| Body::new(Answer { body, held })))
     }
 
-    /// Since when the oldest answer waits to be read.
+    /// Returns the time at which the oldest unsent response was queued.
     #[must_use]
     pub fn oldest(&self) -> Option<Instant> {
         self.state().since.values().next().copied()
     }
 }
 
-/// An answer that is not sent yet, in the books of its connection.
+/// The accounting entry of one unsent response, removed on drop.
 struct Waiting {
     unsent: Arc<Unsent>,
     number: u64,
@@ -164,14 +167,14 @@ impl Drop for Waiting {
     }
 }
 
-/// An answer on its way.
+/// A response body that holds its accounting entry.
 struct Answer {
     body: Body,
     held: Arc<Waiting>,
 }
 
-/// Part of an answer. The server takes parts out of the body at once and keeps them until the
-/// client has read what was before.
+/// A chunk of a response body. Each chunk holds the accounting entry too, because the server takes chunks
+/// from the body immediately and buffers them until the client reads.
 struct Part {
     bytes: Bytes,
     _held: Arc<Waiting>,
@@ -213,7 +216,7 @@ mod tests {
 
     const SOON: Duration = Duration::from_secs(1);
 
-    /// A body that sends these bytes and then nothing, without an end.
+    /// Returns a body that yields `bytes` and then stalls forever.
     fn stuck(bytes: &'static [u8]) -> Body {
         let first = futures::stream::once(async move { Ok::<_, Infallible>(Bytes::from_static(bytes)) });
         Body::from_stream(first.chain(futures::stream::pending()))
@@ -255,7 +258,7 @@ mod tests {
         assert_eq!(unsent.oldest(), None);
         let unread = unsent.hold(answer(FREE + 1)).unwrap();
         assert_eq!(unread.body().size_hint().exact(), Some(FREE as u64 + 1));
-        // Taken out of the body is not sent yet.
+        // Chunks taken from the body still count as unsent.
         let parts: Vec<_> = unread.into_body().into_data_stream().collect().await;
         assert_eq!(parts.len(), 1);
         assert_eq!(parts[0].as_deref().unwrap().len(), FREE + 1);

@@ -1,7 +1,7 @@
-//! Names in `engine.kind` that more than one part of the node knows.
+//! Values of `engine.kind` that several parts of the node use.
 
 /// The built-in key-value app.
 pub const KV: &str = "kv";
 
-/// An engine of its own process, reached over gRPC.
+/// An engine in a separate process, reached over gRPC.
 pub const GRPC: &str = "grpc";

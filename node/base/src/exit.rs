@@ -1,4 +1,4 @@
-//! How the process ends: a code for the service manager, and a last line for a person.
+//! Process exit: an exit code for the service manager, and a final message for the operator.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -12,44 +12,44 @@ use baton_storage::{OpenError, StoreError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
-    /// A clean stop, SIGTERM and SIGINT included.
+    /// A clean stop, including one caused by SIGTERM or SIGINT.
     Clean = 0,
-    /// Something else failed.
+    /// Any other failure.
     Other = 1,
-    /// The command line is wrong.
+    /// Invalid command line.
     Usage = 64,
-    /// What is stored, signed or agreed contradicts itself. Do not restart; a person is needed.
+    /// Stored, signed or committed data is inconsistent. Do not restart: manual intervention is required.
     Integrity = 70,
-    /// It may work later: a port is taken, the store is in use, the disk is full.
+    /// A temporary failure, such as a port or store in use, or a full disk.
     RetryLater = 75,
-    /// The configuration, the genesis or the key is refused. Restarting changes nothing.
+    /// Invalid configuration, genesis or key. Restarting does not help.
     Config = 78,
 }
 
-/// What the last lines may take when nobody reads them any more.
+/// Time allowed for the final output, which can block if its reader has stalled.
 const LAST_LINES: Duration = Duration::from_secs(5);
 
-/// Ends the process now.
+/// Flushes stdout and exits the process immediately.
 ///
-/// Nobody is waited for: the store is closed by then, and a thread that a disk, a resolver or a compaction holds
-/// would keep the code from the service manager.
+/// The store is already closed at this point, so the function does not wait for other threads. A thread stuck
+/// in disk I/O, a DNS lookup or a compaction would otherwise keep the process from exiting.
 pub fn leave(code: ExitCode) -> ! {
     let _ = io::stdout().flush();
     end(code)
 }
 
-/// Writes nothing: a thread may be waiting for who reads, with the lock of stdout.
+/// Exits without flushing, because a thread blocked on a stalled reader may hold the stdout lock.
 fn end(code: ExitCode) -> ! {
     #[allow(unsafe_code)]
-    // SAFETY: the call takes a number and does not return.
+    // SAFETY: `_exit` takes only an integer and does not return.
     unsafe {
         libc::_exit(i32::from(code as u8))
     }
 }
 
-/// Ends the process in a moment, should it hang until then.
+/// Starts a watchdog thread that exits the process after a few seconds, in case the normal exit hangs.
 pub fn leave_soon(code: ExitCode) {
-    #[allow(clippy::disallowed_methods)] // Nothing of the node runs any more that this could hold up.
+    #[allow(clippy::disallowed_methods)] // Sleeping on a dedicated thread blocks no other work.
     let leave = move || {
         std::thread::sleep(LAST_LINES);
         end(code)
@@ -57,47 +57,47 @@ pub fn leave_soon(code: ExitCode) {
     drop(std::thread::Builder::new().name("leave".to_owned()).spawn(leave));
 }
 
-/// Why the process ends before it should.
+/// An error that terminates the process.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ExitError {
     pub code: ExitCode,
-    /// The cause and the remedy, in one line: the last on stderr.
+    /// The cause and the remedy, printed as the last line on stderr.
     pub message: String,
 }
 
 impl ExitError {
-    /// An end with any code.
+    /// Creates an error with the given exit code.
     #[must_use]
     pub fn new(code: ExitCode, message: impl fmt::Display) -> Self {
         Self { code, message: one_line(&message.to_string()) }
     }
 
-    /// The command line is wrong.
+    /// Creates an error for an invalid command line.
     #[must_use]
     pub fn usage(message: impl fmt::Display) -> Self {
         Self::new(ExitCode::Usage, message)
     }
 
-    /// The configuration, the genesis or the key is refused.
+    /// Creates an error for an invalid configuration, genesis or key.
     #[must_use]
     pub fn config(message: impl fmt::Display) -> Self {
         Self::new(ExitCode::Config, message)
     }
 
-    /// What is stored contradicts itself.
+    /// Creates an error for inconsistent stored data.
     #[must_use]
     pub fn integrity(message: impl fmt::Display) -> Self {
         Self::new(ExitCode::Integrity, message)
     }
 
-    /// It may work later.
+    /// Creates an error for a temporary failure.
     #[must_use]
     pub fn retry_later(message: impl fmt::Display) -> Self {
         Self::new(ExitCode::RetryLater, message)
     }
 
-    /// Something else.
+    /// Creates an error for any other failure.
     #[must_use]
     pub fn other(message: impl fmt::Display) -> Self {
         Self::new(ExitCode::Other, message)
@@ -150,7 +150,7 @@ impl From<kv::OpenError> for ExitError {
     }
 }
 
-/// Lines of causes become one, so that the last line on stderr says everything.
+/// Joins a multi-line message, so that the last line on stderr contains all of it.
 fn one_line(text: &str) -> String {
     let lines: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     lines.join(" ")

@@ -1,24 +1,26 @@
-//! Places where a test ends the process or makes a call fail. Release builds have none.
+//! Failpoints: places where a test can kill the process or make a call fail. Release builds have none.
 
 #[cfg(all(feature = "failpoints", not(debug_assertions)))]
 compile_error!("the feature `failpoints` is for tests: release builds refuse it");
 
-/// Arms what the environment asks for: `FAILPOINTS` as the `fail` crate has it, and
-/// `BATON_KILL_AT=name:count`, which ends the process like `kill -9` when the place is passed
-/// for the count-th time, and `BATON_HANG_AT=name:path`, where the place hangs while there is a
-/// file of that path.
+/// Configures failpoints from environment variables:
+///
+/// - `FAILPOINTS`: uses the syntax of the `fail` crate.
+/// - `BATON_KILL_AT=name:count`: kills the process with SIGKILL when the failpoint has been reached `count`
+///   times.
+/// - `BATON_HANG_AT=name:path`: blocks at the failpoint while the file `path` exists.
 #[cfg(feature = "failpoints")]
 pub fn arm() {
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    // The scenario lives as long as the process: leaking it is meant.
+    // Leak the scenario deliberately, so that it lasts as long as the process.
     std::mem::forget(fail::FailScenario::setup());
     if let Ok(hang) = std::env::var("BATON_HANG_AT") {
         let (name, path) = hang.split_once(':').expect("BATON_HANG_AT is name:path");
         let path = std::path::PathBuf::from(path);
         let hang = move || {
             while path.exists() {
-                // A disk that hangs blocks the thread, whichever it is.
+                // Block the calling thread, as a hung disk would.
                 #[allow(clippy::disallowed_methods)]
                 std::thread::sleep(std::time::Duration::from_millis(10));
             }
@@ -39,21 +41,21 @@ pub fn arm() {
     fail::cfg_callback(name, end).expect("the place can be armed");
 }
 
-/// There is nothing to arm.
+/// Does nothing, because failpoints are disabled.
 #[cfg(not(feature = "failpoints"))]
 pub const fn arm() {}
 
-/// A place of this crate where the process may be made to end.
+/// Evaluates the failpoint `name`, which may kill the process.
 #[cfg(feature = "failpoints")]
 pub fn pass(name: &str) {
     fail::fail_point!(name);
 }
 
-/// A place of this crate where nothing happens.
+/// Does nothing, because failpoints are disabled.
 #[cfg(not(feature = "failpoints"))]
 pub const fn pass(_: &str) {}
 
-/// How far a test wants the wall clock to be off, nanoseconds.
+/// Returns the wall clock offset set by `BATON_CLOCK_OFFSET_MS`, in nanoseconds.
 #[cfg(feature = "failpoints")]
 #[must_use]
 pub fn clock_offset() -> i64 {
@@ -61,7 +63,7 @@ pub fn clock_offset() -> i64 {
     milliseconds.map_or(0, |text| text.parse::<i64>().expect("BATON_CLOCK_OFFSET_MS is a number") * 1_000_000)
 }
 
-/// The wall clock is as the system has it.
+/// Returns zero, because only test builds can offset the wall clock.
 #[cfg(not(feature = "failpoints"))]
 #[must_use]
 pub const fn clock_offset() -> i64 {

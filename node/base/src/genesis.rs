@@ -1,4 +1,4 @@
-//! The genesis file: read, checked against the key, written.
+//! Reads and writes Baton's genesis file, and checks it against the signing key.
 
 use std::path::{Path, PathBuf};
 
@@ -9,39 +9,36 @@ use zeroize::Zeroizing;
 
 use crate::exit::ExitError;
 
-/// A genesis is a page of text; nothing longer is read.
+/// Maximum size of a genesis file. Real ones are about a page of text.
 const LIMIT: u64 = 1024 * 1024;
 
-/// Why there is no genesis.
+/// Reason why a genesis file cannot be loaded, written or used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no file.
+    /// The file does not exist.
     #[error(
         "{} does not exist: copy the chain's genesis there, or start a new chain with `baton init`",
         path.display()
     )]
     Missing {
-        /// The file.
         path: PathBuf,
     },
-    /// The file was not read or written.
+    /// Reading or writing the file failed.
     #[error(transparent)]
     File(FileError),
-    /// The file is not text.
+    /// The file is not valid UTF-8.
     #[error("{} is not UTF-8 text", path.display())]
     NotText {
-        /// The file.
         path: PathBuf,
     },
-    /// A field breaks a rule.
+    /// A field has an invalid value.
     #[error("{}: {source}", path.display())]
     Invalid {
-        /// The file.
         path: PathBuf,
-        /// Which one.
+        /// The field and the rule that it violates.
         source: GenesisError,
     },
-    /// The chain's proposer is somebody else.
+    /// The genesis names a proposer other than this node's key.
     #[error(
         "{} has proposer_address {proposer}, but the key {} has address {address}: genesis and key must be of the same chain",
         path.display(),
@@ -50,7 +47,7 @@ pub enum Error {
     OtherProposer {
         /// The genesis file.
         path: PathBuf,
-        /// The proposer it names, in hex.
+        /// The proposer address in the genesis, in hex.
         proposer: String,
         /// The key file.
         key: PathBuf,
@@ -65,11 +62,12 @@ impl From<Error> for ExitError {
     }
 }
 
-/// Reads and checks a genesis file.
+/// Reads and validates a genesis file.
 ///
 /// # Errors
 ///
-/// `Error`, naming the file and, where one is at fault, the field and the rule.
+/// Returns an error if the file is missing, unreadable or invalid. The error names the file and any invalid
+/// field.
 pub fn load(path: &Path) -> Result<Genesis, Error> {
     let bytes = files::read_public(path, LIMIT).map_err(|error| match error {
         FileError::Missing { path } => Error::Missing { path },
@@ -80,21 +78,22 @@ pub fn load(path: &Path) -> Result<Genesis, Error> {
     Genesis::from_json(text).map_err(|source| Error::Invalid { path: path.to_path_buf(), source })
 }
 
-/// Writes a genesis file, whole or not at all. Durable when it returns.
+/// Writes a genesis file atomically and durably.
 ///
 /// # Errors
 ///
-/// `Error` when the genesis breaks a rule, the file exists and must stay, or the system refuses.
+/// Returns an error if the genesis is invalid, the file exists and may not be overwritten, or the write
+/// fails.
 pub fn write(path: &Path, genesis: &Genesis, overwrite: Overwrite) -> Result<(), Error> {
     let json = genesis.to_json().map_err(|source| Error::Invalid { path: path.to_path_buf(), source })?;
     files::write_private(path, json.as_bytes(), overwrite).map_err(Error::File)
 }
 
-/// Checks that the key is the chain's proposer.
+/// Checks that the key belongs to the chain's proposer.
 ///
 /// # Errors
 ///
-/// `OtherProposer`.
+/// Returns an error if `address` differs from the proposer address in the genesis.
 pub fn check_proposer(path: &Path, genesis: &Genesis, key: &Path, address: Hash) -> Result<(), Error> {
     if genesis.proposer_address == address.0.as_slice() {
         return Ok(());

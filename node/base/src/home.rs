@@ -1,4 +1,4 @@
-//! Where a node keeps its files: ev-node's layout, and what is Baton's own beside it.
+//! The layout of a node's home directory: ev-node's files, plus Baton's own.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ pub struct Home {
 }
 
 impl Home {
-    /// The home in this directory, laid out as by default.
+    /// Creates a home at `root` with the default layout.
     #[must_use]
     pub fn new(root: impl Into<PathBuf>) -> Self {
         let root = root.into();
@@ -42,35 +42,35 @@ impl Home {
         }
     }
 
-    /// With the key in another directory (`signer.signer_path`), relative to the home.
+    /// Sets the directory of the signing key (`signer.signer_path`), relative to the home.
     #[must_use]
     pub fn with_signer_path(mut self, directory: impl AsRef<Path>) -> Self {
         self.signer = self.root.join(directory);
         self
     }
 
-    /// With the data in another directory (`db_path`), relative to the home.
+    /// Sets the data directory (`db_path`), relative to the home.
     #[must_use]
     pub fn with_db_path(mut self, directory: impl AsRef<Path>) -> Self {
         self.data = self.root.join(directory);
         self
     }
 
-    /// With the record of signatures elsewhere (`audit.path`), relative to the home.
+    /// Sets the path of the signature audit log (`audit.path`), relative to the home.
     #[must_use]
     pub fn with_audit_path(mut self, file: impl AsRef<Path>) -> Self {
         self.audit = self.root.join(file);
         self
     }
 
-    /// With the record of events elsewhere (`audit.events_path`), relative to the home.
+    /// Sets the path of the event audit log (`audit.events_path`), relative to the home.
     #[must_use]
     pub fn with_events_path(mut self, file: impl AsRef<Path>) -> Self {
         self.events = self.root.join(file);
         self
     }
 
-    /// The directory itself.
+    /// The home directory.
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
@@ -100,25 +100,25 @@ impl Home {
         self.signer.join("signer.json")
     }
 
-    /// The guard, beside the key: who moves the one moves the other.
+    /// The double-sign guard. It is stored next to the key, so that the two are moved together.
     #[must_use]
     pub fn guard(&self) -> PathBuf {
         self.signer.join("guard")
     }
 
-    /// `config/lives.json`: which lives of other members were seen last.
+    /// `config/lives.json`: the last observed boot of each other member, used to detect a rolled-back disk.
     #[must_use]
     pub fn lives(&self) -> PathBuf {
         self.root.join("config/lives.json")
     }
 
-    /// `config/import.json`: where the chain was imported from, and where it goes on.
+    /// `config/import.json`: the source of an imported chain, and the point at which this node continues it.
     #[must_use]
     pub fn import_record(&self) -> PathBuf {
         self.root.join("config/import.json")
     }
 
-    /// `config/import-node_key.json`: the old host's key, until this node takes its place.
+    /// `config/import-node_key.json`: the old node's P2P key, kept until this node replaces that node.
     #[must_use]
     pub fn old_node_key(&self) -> PathBuf {
         self.root.join("config/import-node_key.json")
@@ -136,43 +136,45 @@ impl Home {
         self.data.join("baton")
     }
 
-    /// Snapshots of the engine's state, beside the store.
+    /// The directory of engine state snapshots, next to the store.
     #[must_use]
     pub fn snapshots(&self) -> PathBuf {
         self.data.join("snapshots")
     }
 
-    /// The record of everything that was signed and refused.
+    /// The audit log of all signed and refused signing requests.
     #[must_use]
     pub fn audit(&self) -> PathBuf {
         self.audit.clone()
     }
 
-    /// The record of what was committed, who led, and what operators did.
+    /// The audit log of commits, leadership changes and operator actions.
     #[must_use]
     pub fn events(&self) -> PathBuf {
         self.events.clone()
     }
 
-    /// The socket for operators' commands. In the home itself: there only its owner comes in.
+    /// The socket for admin commands. It is directly in the home directory, which only its owner can access.
     #[must_use]
     pub fn admin_socket(&self) -> PathBuf {
         self.root.join("admin.sock")
     }
 
-    /// Says that this home was made for a cluster with others, and must not form one alone.
+    /// Marker file for a home that belongs to a multi-member cluster. The node must not form a cluster alone.
     #[must_use]
     pub fn member_mark(&self) -> PathBuf {
         self.data.join("member")
     }
 
-    /// Names the key that `baton init` has made here, until there is a guard: it has signed nothing.
+    /// Marker file that names the key created by `baton init`. It shows that the key has signed nothing, and
+    /// is needed only until the guard exists.
     #[must_use]
     pub fn beginning_mark(&self) -> PathBuf {
         self.data.join("beginning")
     }
 
-    /// Says that this home was made to restore a sequencer, and must not begin its chain anew.
+    /// Marker file for a home that was created to restore a sequencer. The node must not start the chain from
+    /// scratch.
     #[must_use]
     pub fn restored_mark(&self) -> PathBuf {
         self.data.join("restored")

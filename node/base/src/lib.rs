@@ -1,4 +1,7 @@
-//! What every part of the node uses. It knows none of them.
+//! Utilities shared by all parts of the node: exit codes, logging, home directory, genesis and HTTP body
+//! limits.
+//!
+//! This crate depends on no other crate under `node/`.
 
 pub mod body;
 pub mod engines;

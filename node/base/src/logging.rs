@@ -1,7 +1,8 @@
-//! Logs go to stderr, data to stdout. Neither panics when nobody reads any more.
+//! Logging to stderr and command output to stdout. Neither panics if the reader has closed the stream.
 //!
-//! Log lines are written by a thread of their own, and dropped when too many wait: a reader that stands still, a log
-//! driver with a full pipe for example, must not stop a node whose followers still hear it (hazard E3).
+//! A dedicated thread writes log lines, and lines are dropped when its buffer is full. Otherwise a stalled
+//! reader, such as a log driver with a full pipe, could block a leader that still sends heartbeats to its
+//! followers (hazard E3).
 
 use std::io::{self, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -14,14 +15,14 @@ use tracing_subscriber::reload;
 
 use crate::exit::ExitError;
 
-/// Logging.
+/// Logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
-    /// A level of ev-node, or directives.
+    /// An ev-node log level, or `tracing` filter directives.
     pub level: String,
-    /// JSON instead of text.
+    /// Whether to log JSON instead of text.
     pub json: bool,
-    /// Directives per module; empty: none.
+    /// Additional per-module directives. May be empty.
     pub filter: String,
 }
 
@@ -31,16 +32,16 @@ impl Default for Log {
     }
 }
 
-/// Lines that wait to be written at the most.
+/// Maximum number of log lines waiting to be written.
 const LINES: usize = 16_384;
 
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
 
-/// Puts another filter in force.
+/// A callback that replaces the active filter.
 type Reload = Box<dyn Fn(EnvFilter) -> Result<(), reload::Error> + Send + Sync>;
 
-/// What is logged, and what the configuration wants.
+/// The active log filter, and the configured settings to which it can be reset.
 struct Filter {
     configured: Log,
     now: Mutex<String>,
@@ -49,18 +50,18 @@ struct Filter {
 
 static FILTER: OnceLock<Filter> = OnceLock::new();
 
-/// How many log lines nobody took in time.
+/// Returns the number of log lines dropped because the buffer was full.
 #[must_use]
 pub fn dropped_lines() -> u64 {
     DROPPED.get().map_or(0, |counter| u64::try_from(counter.dropped_lines()).unwrap_or(u64::MAX))
 }
 
-/// Writes what was logged, for a second at the most; what is logged afterwards is lost.
+/// Flushes the log, waiting at most one second. Lines logged afterwards are lost.
 pub fn end() {
     drop(WRITER.lock().unwrap_or_else(PoisonError::into_inner).take());
 }
 
-/// The level of `tracing` for a level of ev-node.
+/// Maps an ev-node log level to a `tracing` level.
 #[must_use]
 pub fn evnode_level(level: &str) -> Option<&'static str> {
     Some(match level.to_ascii_lowercase().as_str() {
@@ -74,11 +75,15 @@ pub fn evnode_level(level: &str) -> Option<&'static str> {
     })
 }
 
-/// The directives of a configuration, in the order in which they count.
+/// Returns the filter directives for `log`. Later directives override earlier ones.
 ///
-/// Libraries that log every message start at `warn`, below what the configuration says of them; openraft, which says
-/// forty times in a second that a member is away, at `error`. Its front logs an error when it is asked after a clean stop;
-/// what stops Raft otherwise is logged by Baton. libp2p's Kademlia warns while a node knows no peer yet.
+/// Noisy libraries get a lower verbosity than the configured level, unless `log.filter` overrides it:
+///
+/// - openraft reports an unreachable member forty times per second.
+/// - `openraft::raft` logs an error when it is called after a clean stop. Baton itself logs any other reason
+///   why Raft stops.
+/// - libp2p's Kademlia warns until the node knows a peer.
+/// - The HTTP libraries log every message.
 #[must_use]
 pub fn directives(log: &Log) -> String {
     let level = evnode_level(&log.level).unwrap_or(&log.level);
@@ -92,7 +97,7 @@ pub fn directives(log: &Log) -> String {
     by_crate(&format!("{level}{quiet}{filter}"))
 }
 
-/// Modules that are named `baton::…` and lie in crates of their own.
+/// Modules that directives address as `baton::<module>`, grouped by the crate that contains them.
 const ELSEWHERE: [(&str, &[&str]); 5] = [
     ("baton_base", &["body", "exit", "logging"]),
     (
@@ -120,7 +125,7 @@ const ELSEWHERE: [(&str, &[&str]); 5] = [
     ("baton_devtools", &["dev_da", "devnet", "load"]),
 ];
 
-/// Directives with the names under which the modules log.
+/// Rewrites directives to use the modules' actual log targets.
 fn by_crate(directives: &str) -> String {
     let named = |part: &str| {
         let path = part.trim_start().strip_prefix("baton::")?;
@@ -128,7 +133,7 @@ fn by_crate(directives: &str) -> String {
         let (name, _) = ELSEWHERE.iter().find(|(_, modules)| modules.contains(&module))?;
         Some(format!("{name}::{path}"))
     };
-    // What members request of each other was a part of `raft`.
+    // `members` was split off from `raft`, so a directive for `raft` covers both.
     let with_members = |part: &str| match part.trim_start().strip_prefix("baton_actors::raft") {
         Some(rest) if !rest.starts_with("::") => format!("{part},baton_actors::members{rest}"),
         Some(_) | None => part.to_owned(),
@@ -137,11 +142,11 @@ fn by_crate(directives: &str) -> String {
     parts.collect::<Vec<_>>().join(",")
 }
 
-/// Starts logging to stderr. Only the first call of a process has an effect.
+/// Starts logging to stderr. Only the first call in a process has an effect.
 ///
 /// # Errors
 ///
-/// A configuration error when the directives cannot be read.
+/// Returns a configuration error if the directives cannot be parsed.
 pub fn start(log: &Log) -> Result<(), ExitError> {
     let directives = directives(log);
     let filter = EnvFilter::builder().parse(&directives);
@@ -156,7 +161,7 @@ pub fn start(log: &Log) -> Result<(), ExitError> {
     let dropped = lines.error_counter();
     let subscriber =
         Subscriber::builder().with_env_filter(filter).with_writer(lines).log_internal_errors(false);
-    // A second subscriber of one process is refused: the first stays.
+    // Setting a second global subscriber fails, and the first one stays active.
     let (started, reload): (_, Reload) = if log.json {
         let subscriber = subscriber.json().flatten_event(true).with_filter_reloading();
         let handle = subscriber.reload_handle();
@@ -177,12 +182,13 @@ pub fn start(log: &Log) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Changes what is logged until the process ends, and returns the directives in force. `default` is the configuration;
-/// `None` changes nothing.
+/// Changes the log filter until the process exits, and returns the active directives.
+///
+/// `default` restores the configured filter. `None` leaves the filter unchanged.
 ///
 /// # Errors
 ///
-/// What is wrong with the level.
+/// Returns an error if the level or directives are invalid, or logging has not been started.
 pub fn change(to: Option<&str>) -> Result<String, String> {
     let filter = FILTER.get().ok_or("this process writes no log")?;
     let mut now = filter.now.lock().unwrap_or_else(PoisonError::into_inner);
@@ -196,12 +202,12 @@ pub fn change(to: Option<&str>) -> Result<String, String> {
     Ok(now.clone())
 }
 
-/// The directives for an operator's word.
+/// Returns the directives for the level or filter that an operator requested.
 fn wanted(configured: &Log, to: &str) -> Result<String, String> {
     if to == "default" {
         return Ok(directives(configured));
     }
-    // A word that is no level would be taken for the name of a module.
+    // Reject unknown levels, because `tracing` would treat them as module names.
     match to.split(',').find(|part| !part.contains('=') && (part.is_empty() || evnode_level(part).is_none()))
     {
         Some(part) => Err(format!(
@@ -212,11 +218,11 @@ fn wanted(configured: &Log, to: &str) -> Result<String, String> {
     }
 }
 
-/// Writes data to stdout. A reader who has gone is no failure: nobody misses the rest.
+/// Writes data to stdout. A broken pipe is not an error, because the reader needs no more output.
 ///
 /// # Errors
 ///
-/// When stdout cannot be written for another reason, like a full disk.
+/// Returns an error if the write fails for another reason, such as a full disk.
 pub fn print(text: &str) -> Result<(), ExitError> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
@@ -227,7 +233,7 @@ pub fn print(text: &str) -> Result<(), ExitError> {
     }
 }
 
-/// Writes a line for a person to stderr. When nobody reads, nothing happens.
+/// Writes a line for the operator to stderr, ignoring write errors.
 pub fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }

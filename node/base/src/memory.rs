@@ -1,26 +1,27 @@
-//! Keeps the C library's allocator from holding on to memory.
+//! Tunes glibc's allocator so that it returns freed memory to the system.
 
-/// From this size on an allocation is a mapping of its own, which freeing gives back to the system.
+/// Minimum size of an allocation that gets its own memory mapping, which `free` returns to the system.
 #[cfg(target_env = "gnu")]
 const MAPPED_FROM: libc::c_int = 128 << 10;
-/// More free memory than this at the end of a heap is given back.
+/// Free memory at the top of a heap beyond this size is returned to the system.
 #[cfg(target_env = "gnu")]
 const KEPT_AT_THE_END: libc::c_int = 256 << 10;
 
-/// Bounds what the allocator keeps. Call before the first thread starts.
+/// Limits the memory that the allocator retains. Call this before the first thread starts.
 ///
-/// Transactions are allocated by the threads that read requests and freed by those that write
-/// blocks. glibc gives threads arenas of their own, up to eight per core, and what is freed in one
-/// is not used by another: two are enough for two handfuls of threads. Unless told otherwise it
-/// also raises the size from which allocations are mapped, up to 32 MiB, once one of that size was
-/// freed; blocks, batches and write buffers then lie between small things that live longer, and
-/// under overload the resident memory grows for as long as anybody looks (`docs/testing.md`).
+/// Transactions are allocated by request threads and freed by block-writing threads. By default, glibc
+/// creates up to eight arenas per core, and memory freed in one arena is not reused by another. Two arenas
+/// are enough for the node's ten or so threads.
+///
+/// glibc also raises its mmap threshold, up to 32 MiB, whenever a large allocation is freed. Blocks, batches
+/// and write buffers then fragment the heap between small, long-lived objects. Under overload, resident
+/// memory kept growing in every measurement (`docs/testing.md`). A fixed threshold prevents this.
 pub fn hold_little() {
     #[cfg(target_env = "gnu")]
     #[allow(unsafe_code)]
     // SAFETY: `mallopt` only sets a parameter of the allocator; no other thread runs yet.
     unsafe {
-        // Each returns zero when it was refused: then memory is used less well, nothing else.
+        // Ignore failures, which only make memory use less efficient.
         let _ = libc::mallopt(libc::M_ARENA_MAX, 2);
         let _ = libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_FROM);
         let _ = libc::mallopt(libc::M_TRIM_THRESHOLD, KEPT_AT_THE_END);

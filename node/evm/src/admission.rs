@@ -1,4 +1,4 @@
-//! Which transactions a node accepts from its users: what geth's pool would take.
+//! Admission checks for transactions submitted by users, following the rules of geth's pool.
 
 use alloy_consensus::Transaction;
 use alloy_primitives::hex;
@@ -16,7 +16,7 @@ use crate::tx::{self, Refusal, Sent};
 ///
 /// # Errors
 ///
-/// `Refusal` of one that is too large, cannot be decoded or has no valid signature.
+/// Returns an error if the transaction is too large, cannot be decoded or has an invalid signature.
 pub fn signed(shared: &Shared, raw: &Tx) -> Result<Sent, Refusal> {
     match raw.0.len() > tx::MAX_TX_BYTES {
         true => Err(Refusal::Oversized { size: raw.0.len(), limit: tx::MAX_TX_BYTES }),
@@ -24,11 +24,12 @@ pub fn signed(shared: &Shared, raw: &Tx) -> Result<Sent, Refusal> {
     }
 }
 
-/// Checks a transaction against the last block and the pool, and puts it into the pool.
+/// Validates a transaction against the latest block and the pool, and adds it to the pool.
 ///
 /// # Errors
 ///
-/// geth's refusal.
+/// Returns an error if geth would reject the transaction, the chain is not initialised, or the store cannot
+/// be read.
 pub fn admit(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<Waiting, RpcError> {
     let sent = signed(shared, raw)?;
     if sent.chain_id().is_none() {
@@ -40,7 +41,7 @@ pub fn admit(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<Waiting
     let account = state::account(backend, sent.signer())?.unwrap_or(Account::EMPTY);
     if account.code_hash != Account::EMPTY.code_hash {
         let code = state::code(backend, account.code_hash)?.unwrap_or_default();
-        // Only code that the account itself authorised lets it send.
+        // An account with code can send only if that code is an EIP-7702 delegation.
         if !code.starts_with(&hex!("ef0100")) {
             return Err(Refusal::Contract { sender: sent.signer(), code: account.code_hash }.into());
         }
@@ -50,12 +51,13 @@ pub fn admit(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<Waiting
     Ok(waiting)
 }
 
-/// As `admit`, of a transaction that may have been posted before: a client that repeats a request learns from the queue
-/// how far its transaction is.
+/// Like `admit`, but also succeeds if the transaction is already pending or executed.
+///
+/// A client that repeats a request can then get the transaction's status from the sequencer's queue.
 ///
 /// # Errors
 ///
-/// As `admit`.
+/// Returns an error if `admit` rejects the transaction and it is neither pending nor executed.
 pub fn admit_again(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<(), RpcError> {
     let is_known = |hash| Ok::<_, RpcError>(execution::place(backend, hash)?.is_some());
     match admit(shared, backend, raw) {

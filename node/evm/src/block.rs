@@ -1,7 +1,7 @@
-//! Running the transactions of one block.
+//! Executes the transactions of one block.
 //!
-//! What surrounds them (time, fees, limits, the parent) comes in: from the chain for the node's own blocks, from
-//! files in Ethereum's public tests.
+//! The caller supplies the block environment (time, fees, limits, parent). The node derives it from the
+//! chain, and Ethereum's public tests read it from fixture files.
 
 use std::collections::BTreeMap;
 
@@ -33,16 +33,16 @@ use crate::state::AccountChange;
 use crate::tables::{Account, ReceiptRecord};
 use crate::tx::{Refusal, Sent};
 
-/// What running a block's transactions gave, before its state root is known.
+/// Result of executing a block's transactions, before the state root is computed.
 #[derive(Debug)]
 pub struct Ran {
-    /// For each transaction, in order: `None` when it took effect, else why it did not.
+    /// One entry per transaction, in order: the reason it was skipped, or `None` if it was executed.
     pub skipped: Vec<Option<Refusal>>,
-    /// Of those that took effect.
+    /// Receipts of the executed transactions.
     pub receipts: Vec<ReceiptEnvelope>,
-    /// The accounts and slots that have other values now.
+    /// Changed accounts and storage slots.
     pub changes: BTreeMap<Address, AccountChange>,
-    /// New code by its hash.
+    /// Newly deployed code, by hash.
     pub codes: BTreeMap<B256, Bytes>,
     gas_used: u64,
     requests: Requests,
@@ -50,10 +50,10 @@ pub struct Ran {
     context: Context,
 }
 
-/// What the EVM does not see of a block: the hashes and lists of its header.
+/// Block data outside the EVM environment, such as the parent hash, ommers and withdrawals.
 pub type Context = EthBlockExecutionCtx<'static>;
 
-/// The context of a block after this one in a chain without beacon chain, uncles and withdrawals.
+/// Returns the context for a child of `parent_hash`, with no beacon root, ommers or withdrawals.
 #[must_use]
 pub fn after(parent_hash: B256) -> Context {
     Context {
@@ -67,11 +67,11 @@ pub fn after(parent_hash: B256) -> Context {
     }
 }
 
-/// Runs the transactions of a block on the current state. Those that cannot run leave no trace.
+/// Executes a block's transactions on the current state. Invalid transactions are skipped and change nothing.
 ///
 /// # Errors
 ///
-/// `StoreError` when the state cannot be read.
+/// Returns an error if the state cannot be read or a system contract call fails.
 pub fn run(
     chain: &Chain,
     backend: &dyn Backend,
@@ -121,7 +121,9 @@ pub fn run(
     Ok(Ran { skipped, receipts, changes, codes, gas_used, requests, env, context })
 }
 
-/// Why a transaction did not run. The same on every member: the state could be read.
+/// Converts an execution error into the reason for skipping a transaction.
+///
+/// The caller has ruled out store failures, so the reason is the same on every member.
 fn refusal(error: &BlockExecutionError) -> Refusal {
     match error {
         BlockExecutionError::Validation(BlockValidationError::InvalidTx { error, .. }) => {
@@ -131,11 +133,12 @@ fn refusal(error: &BlockExecutionError) -> Refusal {
     }
 }
 
-/// What the library says has changed, in an order that is the same everywhere.
+/// Extracts the changed accounts and new code from a `revm` bundle, in a deterministic order.
 pub(crate) fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
     let mut changes = BTreeMap::new();
     for (address, account) in bundle.state {
-        // Since Cancun only what was created in the same transaction is destroyed: it had no storage before.
+        // Since Cancun, only an account created in the same transaction can self-destruct, so there is no
+        // older storage to clear.
         let slots: BTreeMap<U256, U256> = account
             .storage
             .iter()
@@ -158,12 +161,12 @@ pub(crate) fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>,
 }
 
 impl Ran {
-    /// The transactions that took effect, by their index.
+    /// Returns the indices of the transactions that were not skipped.
     pub fn included(&self) -> impl Iterator<Item = usize> + '_ {
         self.skipped.iter().enumerate().filter(|(_, skipped)| skipped.is_none()).map(|(index, _)| index)
     }
 
-    /// What is stored of the receipts.
+    /// Returns the receipts in their storage format.
     #[must_use]
     pub fn receipt_records(&self) -> Vec<ReceiptRecord> {
         let record = |receipt: &ReceiptEnvelope| ReceiptRecord {
@@ -175,7 +178,7 @@ impl Ran {
         self.receipts.iter().map(record).collect()
     }
 
-    /// The block's header over the new state, and its size with these transactions.
+    /// Builds the Ethereum header, and returns it with the encoded size of the block in bytes.
     #[must_use]
     pub fn header(&self, chain: &Chain, state_root: B256, txs: &[&TxEnvelope]) -> (Header, u64) {
         let (block, context) = (&self.env.block_env, &self.context);

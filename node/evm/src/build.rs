@@ -1,4 +1,4 @@
-//! Building blocks: everything that follows from one goes into a batch.
+//! Builds Ethereum blocks and adds all their results to a write batch.
 
 use alloy_consensus::{Header, TxEnvelope};
 use alloy_evm::EvmEnv;
@@ -14,22 +14,21 @@ use crate::tx::{Refusal, Sent};
 
 /// Builds the next block of a chain.
 pub struct Builder<'a> {
-    /// The rules.
     pub chain: &'a Chain,
-    /// The store, with the block before.
+    /// The store. It must contain the parent block.
     pub backend: &'a dyn Backend,
-    /// The state after the block before. After an error, or when the batch is not written, it has to be made anew.
+    /// The state after the parent block. It must be recreated after an error, or if the batch is not written.
     pub state: &'a mut State,
-    /// State, trees, the way back, receipts and records are added to it.
+    /// Output batch for the state, trie nodes, undo log, receipts and block record.
     pub batch: &'a mut Batch,
 }
 
 impl Builder<'_> {
-    /// Block 0, from the genesis.
+    /// Builds block 0 from the genesis.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn genesis(&mut self) -> Result<BlockRecord, StoreError> {
         let (accounts, codes) = self.chain.first_state();
         let root = self.state.change(self.backend, self.batch, 0, &accounts)?;
@@ -50,11 +49,11 @@ impl Builder<'_> {
         Ok(record)
     }
 
-    /// The block of these transactions. `chain_hash` is the hash of Baton's header.
+    /// Executes `txs` and builds their block. `chain_hash` is the hash of the corresponding Baton header.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the store cannot be read.
+    /// Returns an error if the store cannot be read or a system contract call fails.
     pub fn block(
         &mut self,
         env: EvmEnv,
@@ -92,7 +91,7 @@ impl Builder<'_> {
     }
 }
 
-/// Adds a block to a batch, with the way to it from its hash and from those of its transactions.
+/// Adds a block record to `batch`, with index entries for the block hash and each transaction hash.
 pub(crate) fn store_block(batch: &mut Batch, record: &BlockRecord) {
     let number = record.header.number;
     for (index, hash) in record.txs.iter().enumerate() {
@@ -104,7 +103,7 @@ pub(crate) fn store_block(batch: &mut Batch, record: &BlockRecord) {
     batch.put(Family::KvState, Key::Block(number).bytes(), tables::encode(record));
 }
 
-/// A block without transactions, as Ethereum encodes it.
+/// Returns the RLP size of a block without transactions.
 fn first_size(header: &Header) -> u64 {
     let payload = alloy_rlp::Encodable::length(header) + 3;
     (payload + alloy_rlp::length_of_length(payload)) as u64

@@ -1,4 +1,4 @@
-//! The rules of an Ethereum chain, as its genesis file says them: forks, limits, and the first state.
+//! The chain specification from an Ethereum genesis file: fork schedule, limits and initial state.
 
 use std::collections::BTreeMap;
 
@@ -19,25 +19,25 @@ use bytes::Bytes;
 use crate::state::AccountChange;
 use crate::tables::Account;
 
-/// The base fee of a genesis that names none.
+/// Initial base fee in wei, if the genesis does not set one.
 const FIRST_BASE_FEE: u64 = 1_000_000_000;
 
-/// Why a genesis file is refused.
+/// Reason for rejecting a genesis file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GenesisError {
-    /// It is not what geth takes.
+    /// The file is not in geth's genesis format.
     #[error("not an Ethereum genesis: {0}")]
     Malformed(String),
-    /// A value that this engine does not execute as asked.
+    /// A field has a value that this engine does not support.
     #[error("{field}: {rule}")]
     Refused {
         field: &'static str,
-        /// What it must be.
+        /// The requirement that the value violates.
         rule: String,
     },
 }
 
-/// An Ethereum chain.
+/// The specification of an Ethereum chain.
 #[derive(Clone, Debug)]
 pub struct Chain {
     genesis: Genesis,
@@ -46,11 +46,11 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// Reads a genesis file in geth's format.
+    /// Parses a genesis file in geth's format.
     ///
     /// # Errors
     ///
-    /// `GenesisError` naming the field.
+    /// Returns an error if the file is malformed or a field has an unsupported value.
     pub fn read(text: &str) -> Result<Self, GenesisError> {
         let text = text.trim_start_matches('\u{feff}');
         let genesis: Genesis =
@@ -58,11 +58,11 @@ impl Chain {
         Self::new(genesis)
     }
 
-    /// The chain of this genesis.
+    /// Validates a genesis and creates the chain specification.
     ///
     /// # Errors
     ///
-    /// `Refused` when it asks for forks or extensions that are not offered.
+    /// Returns an error if a field has an unsupported value, such as an unknown fork or an extension.
     pub fn new(genesis: Genesis) -> Result<Self, GenesisError> {
         let refuse = |field, rule: &str| Err(GenesisError::Refused { field, rule: rule.to_owned() });
         let config = &genesis.config;
@@ -98,33 +98,35 @@ impl Chain {
             return refuse("number", "it must be 0, the number of the genesis block");
         }
         if let Some((address, _)) = genesis.alloc.iter().find(|(_, account)| is_only_storage(account)) {
-            // The EVM would create a contract there, where Ethereum refuses to (EIP-7610).
+            // `revm` would allow creating a contract at this address, but EIP-7610 forbids it.
             return refuse(
                 "alloc",
                 &format!("account {address} has storage, but no code and no nonce: set its nonce to 0x1"),
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        // Forks are scheduled while a chain runs; everything else is the chain.
+        // The fingerprint excludes the config, because forks can be scheduled on a running chain.
         let unscheduled = Genesis { config: ChainConfig::default(), ..genesis.clone() };
         let text =
             serde_json::to_vec(&unscheduled).map_err(|error| GenesisError::Malformed(error.to_string()))?;
         Ok(Self { fingerprint: keccak256(text), blobs, genesis })
     }
 
-    /// What block 0 is made from, as a hash: another one is another chain.
+    /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.
     #[must_use]
     pub const fn fingerprint(&self) -> B256 {
         self.fingerprint
     }
 
-    /// All forks that are scheduled, as a hash: members must agree on it.
+    /// Returns the hash of the complete fork schedule. All members must agree on it.
     #[must_use]
     pub fn schedule(&self) -> B256 {
         self.rules_until(u64::MAX)
     }
 
-    /// The rules up to a time, as a hash: blocks that were executed under others are other blocks.
+    /// Returns a hash of the chain id, the deposit contract address and the forks active at `time`.
+    ///
+    /// If this hash changes, the blocks up to `time` were executed under different rules.
     #[must_use]
     pub fn rules_until(&self, time: u64) -> B256 {
         let config = &self.genesis.config;
@@ -145,7 +147,7 @@ impl Chain {
         keccak256(rules)
     }
 
-    /// When forks begin, in order. Several may begin at one time.
+    /// Returns the fork activation times, sorted and without duplicates.
     #[must_use]
     pub fn fork_times(&self) -> Vec<u64> {
         let config = &self.genesis.config;
@@ -166,25 +168,24 @@ impl Chain {
         times
     }
 
-    /// The number that signatures are bound to.
+    /// Returns the EIP-155 chain id.
     #[must_use]
     pub const fn id(&self) -> u64 {
         self.genesis.config.chain_id
     }
 
-    /// The whole genesis.
     #[must_use]
     pub const fn genesis(&self) -> &Genesis {
         &self.genesis
     }
 
-    /// Who gets the fees.
+    /// Returns the address that receives transaction fees.
     #[must_use]
     pub const fn fee_recipient(&self) -> Address {
         self.genesis.coinbase
     }
 
-    /// The accounts at the beginning, and code by its hash.
+    /// Returns the genesis accounts, and their code by hash.
     #[must_use]
     pub fn first_state(&self) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
         let (mut accounts, mut codes) = (BTreeMap::new(), BTreeMap::new());
@@ -202,7 +203,7 @@ impl Chain {
         (accounts, codes)
     }
 
-    /// The header of block 0 over this state.
+    /// Builds the header of block 0 with the given state root.
     #[must_use]
     pub fn first_header(&self, state_root: B256) -> Header {
         let genesis = &self.genesis;
@@ -228,7 +229,7 @@ impl Chain {
         }
     }
 
-    /// The limits of blobs at a time.
+    /// Returns the blob parameters in effect at `time`.
     #[must_use]
     pub fn blob_params(&self, time: u64) -> BlobParams {
         if let Some(params) = self.blobs.active_scheduled_params_at_timestamp(time) {
@@ -243,14 +244,15 @@ impl Chain {
         }
     }
 
-    /// What a unit of gas costs at least in the block after this one.
+    /// Returns the base fee of the block after `parent`.
     #[must_use]
     pub fn next_base_fee(parent: &Header) -> u64 {
         parent.next_block_base_fee(BaseFeeParams::ethereum()).unwrap_or(FIRST_BASE_FEE)
     }
 
-    /// What the EVM knows about the block after `parent`. The values are ev-node's, so that an engine behind it makes
-    /// the same block.
+    /// Returns the EVM environment for the block after `parent`.
+    ///
+    /// The attributes match ev-node's, so an execution client driven by ev-node builds the same block.
     #[must_use]
     pub fn next(&self, parent: &Header, time: u64) -> EvmEnv {
         let attributes = NextEvmEnvAttributes {
@@ -263,14 +265,14 @@ impl Chain {
         self.next_with(parent, attributes)
     }
 
-    /// As `next`, with everything that is free to choose for a block.
+    /// Returns the EVM environment for the block after `parent`, with attributes chosen by the caller.
     #[must_use]
     pub fn next_with(&self, parent: &Header, attributes: NextEvmEnvAttributes) -> EvmEnv {
         let blobs = Some(self.blob_params(attributes.timestamp));
         EvmEnv::for_eth_next_block(parent, attributes, Self::next_base_fee(parent), self, self.id(), blobs)
     }
 
-    /// What the EVM knew about a block.
+    /// Returns the EVM environment of an existing block.
     #[must_use]
     pub fn env_of(&self, header: &Header) -> EvmEnv {
         let blobs = Some(self.blob_params(header.timestamp()));
@@ -278,7 +280,9 @@ impl Chain {
     }
 }
 
-/// No account comes to this on a chain: what has storage was created, and has a nonce since.
+/// Returns whether an account has storage but neither code nor a nonce.
+///
+/// Execution never produces such an account, because contract creation sets the nonce.
 fn is_only_storage(account: &GenesisAccount) -> bool {
     let is_blank = account.nonce.unwrap_or(0) == 0 && account.non_empty_code().is_none();
     is_blank && account.storage_slots().any(|(_, value)| !value.is_zero())

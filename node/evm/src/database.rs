@@ -1,4 +1,4 @@
-//! The state as the EVM reads it.
+//! Implements the `revm` database traits on top of the stored state.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,29 +12,31 @@ use revm::{Database, DatabaseRef};
 use crate::state;
 use crate::tables::{self, BlockRecord, Key, damaged};
 
-/// The store failed while the EVM ran.
+/// A store error during EVM execution.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(transparent)]
 pub struct ReadError(#[from] pub StoreError);
 
 impl DBErrorMarker for ReadError {}
 
-/// The first failure of the store, for who runs the EVM: it wraps errors until nobody knows them.
+/// Handle to the first store error during EVM execution.
+///
+/// The EVM wraps database errors in its own types, so callers use this handle to get the original error.
 #[derive(Clone, Debug, Default)]
 pub struct Failure(Rc<RefCell<Option<StoreError>>>);
 
 impl Failure {
-    /// The failure, if there was one.
+    /// Takes the recorded error, if any.
     #[must_use]
     pub fn take(&self) -> Option<StoreError> {
         self.0.borrow_mut().take()
     }
 }
 
-/// The state after a block.
+/// Read-only view of the state after a block.
 pub struct StateAt<'a> {
     backend: &'a dyn Backend,
-    /// `None`: the current one, which nobody changes meanwhile.
+    /// The block number, or `None` for the current state.
     number: Option<u64>,
     failure: Failure,
 }
@@ -46,19 +48,20 @@ impl std::fmt::Debug for StateAt<'_> {
 }
 
 impl<'a> StateAt<'a> {
-    /// The current state, for the one who changes it.
+    /// Creates a view of the current state. Only for the state's writer, because a concurrent write would
+    /// change the view.
     #[must_use]
     pub fn now(backend: &'a dyn Backend) -> Self {
         Self { backend, number: None, failure: Failure::default() }
     }
 
-    /// The state after a block, whatever is executed meanwhile.
+    /// Creates a view of the state after block `number`. Executing further blocks does not affect the view.
     #[must_use]
     pub fn after(backend: &'a dyn Backend, number: u64) -> Self {
         Self { backend, number: Some(number), failure: Failure::default() }
     }
 
-    /// Where failures are seen.
+    /// Returns a handle to the first store error.
     #[must_use]
     pub fn failure(&self) -> Failure {
         self.failure.clone()

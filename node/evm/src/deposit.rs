@@ -1,7 +1,8 @@
-//! Events of Ethereum's deposit contract (EIP-6110).
+//! Validates events of Ethereum's deposit contract (EIP-6110).
 //!
-//! Since Prague a block's header covers its deposits, and a block with an event that cannot be read is invalid. A
-//! genesis may name any contract. So a transaction with such an event is skipped, or it would stop the chain.
+//! Since Prague, a header commits to the block's deposits, and a malformed deposit event makes the block
+//! invalid. A genesis can name any contract as the deposit contract, so such events are possible. The engine
+//! skips the transaction that emits one, because the chain would otherwise halt.
 
 use alloy_evm::eth::eip6110::{DepositEvent, MAINNET_DEPOSIT_CONTRACT_ADDRESS};
 use alloy_evm::eth::spec::EthExecutorSpec;
@@ -10,10 +11,11 @@ use alloy_sol_types::SolEvent;
 
 use crate::chain::Chain;
 
-/// Bytes of an event's data.
+/// Length of a deposit event's data, in bytes.
 const LENGTH: usize = 576;
 
-/// The words that are the same in every event: first where the five fields begin, then how long each one is.
+/// The constant words of a deposit event, as `(byte position, value)`: five field offsets, then five field
+/// lengths.
 const LAYOUT: [(usize, u64); 10] = [
     (0, 160),
     (32, 256),
@@ -27,7 +29,7 @@ const LAYOUT: [(usize, u64); 10] = [
     (512, 8),
 ];
 
-/// Whether every deposit among these logs can be read.
+/// Returns whether all deposit events in `logs` are well-formed.
 #[must_use]
 pub fn are_valid(chain: &Chain, logs: &[Log]) -> bool {
     let contract = chain.deposit_contract_address().unwrap_or(MAINNET_DEPOSIT_CONTRACT_ADDRESS);

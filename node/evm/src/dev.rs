@@ -1,4 +1,4 @@
-//! Keys that everybody has, and transactions signed with them: for devnets, tests and benchmarks.
+//! Publicly known keys and transaction signing for devnets, tests and benchmarks.
 
 pub mod blocks;
 pub mod evnode;
@@ -8,7 +8,7 @@ use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, b256, keccak256};
 use secp256k1::{Message, SECP256K1, SecretKey};
 
-/// The key of the first of the accounts that development tools know.
+/// Private key of the first default account of Ethereum development tools.
 pub const FIRST_KEY: B256 = b256!("0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80");
 
 /// A private key.
@@ -16,23 +16,23 @@ pub const FIRST_KEY: B256 = b256!("0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbe
 pub struct Key(SecretKey);
 
 impl Key {
-    /// The key of these bytes; `None` when they are none.
+    /// Creates a key from raw bytes. Returns `None` if they are not a valid secp256k1 key.
     #[must_use]
     pub fn new(bytes: B256) -> Option<Self> {
         SecretKey::from_byte_array(bytes.0).ok().map(Self)
     }
 
-    /// A key for each number, for tests with many accounts.
+    /// Derives a deterministic key from `number`, for tests that need many accounts.
     ///
     /// # Panics
     ///
-    /// Never: nearly every hash is a key, and the first that is none would be a discovery.
+    /// Panics if the hash of `number` is not a valid key, which is practically impossible.
     #[must_use]
     pub fn of(number: u64) -> Self {
         Self::new(keccak256(number.to_be_bytes())).expect("a hash is a key")
     }
 
-    /// Whose it is.
+    /// Returns the address of this key.
     #[must_use]
     pub fn address(&self) -> Address {
         let public = self.0.public_key(SECP256K1).serialize_uncompressed();
@@ -57,7 +57,7 @@ impl Key {
         tx.into_signed(signature).into()
     }
 
-    /// A signed transfer, as it is sent.
+    /// Returns a signed EIP-1559 transfer in its EIP-2718 encoding.
     #[must_use]
     pub fn transfer(&self, chain_id: u64, nonce: u64, to: Address, value: U256, max_fee: u128) -> Bytes {
         let tx = TxEip1559 {
@@ -73,7 +73,7 @@ impl Key {
         self.raw(tx)
     }
 
-    /// A signed transaction, as it is sent.
+    /// Signs a transaction and returns its EIP-2718 encoding.
     #[must_use]
     pub fn raw<T>(&self, tx: T) -> Bytes
     where

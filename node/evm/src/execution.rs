@@ -1,8 +1,8 @@
-//! The engine: blocks in, state roots out.
+//! The built-in EVM engine: executes committed blocks and returns their state roots.
 //!
-//! Everything that follows from a block goes into one batch, unsynced: state, trees, receipts, the way back and
-//! the position. It follows the block in the store's write-ahead log, so after a crash the engine may be behind the
-//! blocks but never ahead of them (P4), and is replayed.
+//! All results of a block (state, tries, receipts, undo log and the engine's position) are written in one
+//! unsynced batch. That batch follows the block in the store's write-ahead log. After a crash, the engine can
+//! therefore be behind the stored blocks but never ahead of them (P4), and the missing blocks are replayed.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -33,19 +33,19 @@ use crate::state::{self, State};
 use crate::tables::{self, BlockRecord, Head, Key, PlaceRecord, ReceiptRecord, damaged};
 use crate::tx::{Refusal, Senders, Sent};
 
-/// The key of the position.
+/// Key of the engine's position in `Family::KvMeta`.
 pub(crate) const HEAD: &[u8] = b"evm";
 
-/// The key of the first block after the genesis that is kept; absent while that is the first one.
+/// Key of the number of the oldest retained block after the genesis. If absent, that number is 1.
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
 
-/// The position of a key-value app, which may have used the store before.
+/// Key of the key-value app's position. Its presence shows that the store belongs to that app.
 const OTHER_HEAD: &[u8] = b"head";
 
-/// What can be set.
+/// Settings of the EVM engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// States of so many of the last blocks are kept: for the way back, and for who asks about the past. Zero: all.
+    /// Number of recent block states to keep for rollbacks and historical queries. Zero keeps all.
     pub keep_states: u64,
 }
 
@@ -55,23 +55,22 @@ impl Default for Config {
     }
 }
 
-/// What engine and JSON-RPC share.
+/// State shared by the engine and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Shared {
-    /// The rules.
     pub chain: Arc<Chain>,
-    /// Who sent what.
+    /// Cache of recovered senders.
     pub senders: Senders,
-    /// What waits.
+    /// Pending transactions.
     pub pool: Pool,
     /// The number of the last executed block.
     pub head: Arc<watch::Sender<u64>>,
-    /// Its header, where the engine is in this process.
+    /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Arc<Header>>>>,
 }
 
 impl Shared {
-    /// Nothing is known yet but the rules.
+    /// Creates the shared state with an empty pool and no head block.
     #[must_use]
     pub fn new(chain: Arc<Chain>) -> Self {
         Self {
@@ -83,7 +82,9 @@ impl Shared {
         }
     }
 
-    /// The header of the last executed block; `None` before the chain has begun. Each transaction is judged by it.
+    /// Returns the header of the last executed block, or `None` before the chain is initialised.
+    ///
+    /// New transactions are validated against this header.
     #[must_use]
     pub fn newest(&self) -> Option<Arc<Header>> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -96,40 +97,40 @@ impl Shared {
     }
 }
 
-/// The engine.
+/// The built-in EVM engine.
 pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
     config: Config,
     pub(crate) shared: Shared,
     /// `None` before `init_chain`.
     at: Option<At>,
-    /// A write failed: what is stored is read again before anything else.
+    /// Whether `at` may differ from the store after a failed write, and must be reloaded before use.
     doubtful: bool,
-    /// The store's generation that the position was read in.
+    /// The store generation from which `at` was loaded. The generation changes when the store is reopened.
     generation: u64,
-    /// A snapshot that is taken in.
+    /// The snapshot import in progress.
     pub(crate) importing: Import,
 }
 
-/// Where the engine stands.
+/// The engine's position, last executed block and state writer.
 pub(crate) struct At {
     pub(crate) head: Head,
     block: BlockRecord,
     state: State,
 }
 
-/// Why the engine's state cannot be used.
+/// Reason why the engine's state cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// It cannot be read.
+    /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The store is another chain's.
+    /// The store belongs to a different chain.
     #[error("{0}")]
     OtherChain(&'static str),
 }
 
-/// What each failure of the store means to who asks the engine.
+/// Converts a store error into an engine error.
 pub(crate) fn failed(error: StoreError) -> EngineError {
     match error {
         StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
@@ -141,52 +142,53 @@ pub(crate) fn root(hash: B256) -> StateRoot {
     StateRoot(Bytes::copy_from_slice(hash.as_slice()))
 }
 
-/// The record of a block; `None` when it is not executed or not kept.
+/// Reads a block record. Returns `None` if the block has not been executed or has been pruned.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn block_record(backend: &dyn Backend, number: u64) -> Result<Option<BlockRecord>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Block(number).bytes())?;
     bytes.map(|bytes| tables::decode("a block", &bytes)).transpose()
 }
 
-/// Where a transaction stands; `None` when it was not executed.
+/// Reads the block number and index of a transaction. Returns `None` if no stored block executed it.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn place(backend: &dyn Backend, hash: &B256) -> Result<Option<PlaceRecord>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Place(*hash).bytes())?;
     bytes.map(|bytes| tables::decode("the place of a transaction", &bytes)).transpose()
 }
 
-/// What is kept of a block's receipts; `None` when it is not executed.
+/// Reads a block's receipts. Returns `None` if the block has not been executed or has been pruned.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn receipts(backend: &dyn Backend, number: u64) -> Result<Option<Vec<ReceiptRecord>>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Receipts(number).bytes())?;
     bytes.map(|bytes| tables::decode("receipts", &bytes)).transpose()
 }
 
-/// The first block after the genesis that is kept here: older ones were never here, or are pruned.
+/// Returns the number of the oldest retained block after the genesis. Older blocks were pruned or skipped by
+/// a snapshot.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn first_block(backend: &dyn Backend) -> Result<u64, StoreError> {
     let Some(bytes) = backend.get(Family::KvMeta, FIRST_BLOCK)? else { return Ok(1) };
     let number = <[u8; 8]>::try_from(&bytes[..]);
     number.map(u64::from_be_bytes).map_err(|_| damaged("the first block", &"it is no number"))
 }
 
-/// Where the engine stands; `None` before the chain has begun.
+/// Reads the engine's position. Returns `None` before the chain is initialised.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn head(backend: &dyn Backend) -> Result<Option<Head>, StoreError> {
     let bytes = backend.get(Family::KvMeta, HEAD)?;
     bytes.map(|bytes| tables::decode("the engine's position", &bytes)).transpose()
@@ -204,11 +206,12 @@ impl At {
 }
 
 impl Evm {
-    /// Opens the engine's state in a store; a new store is empty.
+    /// Opens the engine's state in a store, which may be empty.
     ///
     /// # Errors
     ///
-    /// `OtherChain` when the store belongs to a chain that began otherwise, or executed blocks under other rules.
+    /// Returns an error if the store cannot be read, belongs to a different engine or genesis, or has blocks
+    /// that were executed under different fork rules.
     pub fn open(backend: Arc<dyn Backend>, shared: Shared, config: Config) -> Result<Self, OpenError> {
         let generation = backend.generation();
         if backend.get(Family::KvMeta, OTHER_HEAD)?.is_some() {
@@ -236,7 +239,7 @@ impl Evm {
     }
 
     fn begun(&mut self) -> Result<Option<&mut At>, EngineError> {
-        // A store that was opened again may have lost the last executions.
+        // A reopened store may have lost its most recent unsynced writes.
         let generation = self.backend.generation();
         if self.doubtful || generation != self.generation {
             self.at = At::load(self.backend.as_ref()).map_err(failed)?;
@@ -253,7 +256,7 @@ impl Evm {
         self.begun()?.ok_or_else(|| EngineError::Unavailable("the chain is not initialised".into()))
     }
 
-    /// Writes a batch with the new position; only then it holds.
+    /// Writes `batch` together with the new position, and updates the in-memory position on success.
     pub(crate) fn commit(
         &mut self,
         mut batch: Batch,
@@ -279,7 +282,7 @@ impl Evm {
         Ok(())
     }
 
-    /// The transactions as Ethereum has them, with their senders.
+    /// Decodes transactions and recovers their senders, reusing entries of the pool.
     fn read(&self, txs: &[Tx]) -> Vec<Result<Sent, Refusal>> {
         let known = |tx: &Tx| self.shared.pool.by_id(&tx.hash()).map(|waiting| (*waiting.tx).clone());
         let known: Vec<Option<Sent>> = txs.iter().map(known).collect();
@@ -306,7 +309,7 @@ impl Evm {
         }
         let txs = self.read(block.txs());
         let time = block.header().time.0 / 1_000_000_000;
-        // Until the batch is written, what is in memory may be ahead.
+        // The in-memory state is ahead of the store until the batch is written.
         self.doubtful = true;
         let result = self.run(hash, time, &txs);
         let (ran, batch, head, record) = result.map_err(failed)?;
@@ -331,7 +334,7 @@ impl Evm {
         let chain = &self.shared.chain;
         let at = self.at.as_mut().expect("the caller has read it");
         let parent = &at.block;
-        // Blocks may follow each other within a second, but no clock goes back.
+        // Consecutive blocks may share a timestamp, but timestamps never decrease.
         let time = time.max(parent.header.timestamp);
         let (env, context) = (chain.next(&parent.header, time), block::after(parent.hash));
         let mut batch = Batch::default();
@@ -344,7 +347,7 @@ impl Evm {
         Ok((ran, batch, head, record))
     }
 
-    /// What a block has used up waits no longer.
+    /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
     fn forget_used(&self, txs: &[Result<Sent, Refusal>]) {
         for tx in txs.iter().flatten() {
             self.shared.pool.forget(tx.tx_hash());
@@ -352,7 +355,7 @@ impl Evm {
         }
     }
 
-    /// Writes the state before the first block.
+    /// Writes the genesis state and block 0, and returns the state root.
     fn begin(&mut self, chain_id: String) -> Result<B256, EngineError> {
         let chain = Arc::clone(&self.shared.chain);
         let (mut batch, mut state) = (Batch::default(), State::new(EMPTY_ROOT_HASH));
@@ -368,7 +371,7 @@ impl Evm {
         Ok(root)
     }
 
-    /// Takes the last block back.
+    /// Reverts the last executed block.
     fn step_back(&mut self) -> Result<(), EngineError> {
         self.doubtful = true;
         let backend = Arc::clone(&self.backend);
@@ -398,7 +401,8 @@ impl Evm {
         self.commit(batch, head, Some(parent))
     }
 
-    /// What looks damaged while the store is opened again is read anew.
+    /// Reports a corruption error as temporary if the store was reopened during the call, so that the caller
+    /// retries.
     fn settled<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
@@ -419,7 +423,10 @@ impl Evm {
     }
 }
 
-/// Forgets states below a block, never those that may be gone back to. A few at a time: a block is waited for.
+/// Prunes the states of blocks below `below`, but keeps all states from the last final block onwards for
+/// rollbacks.
+///
+/// Prunes at most 16 states per call, because it delays the block being executed.
 fn forget_states(
     backend: &dyn Backend,
     batch: &mut Batch,
@@ -458,7 +465,7 @@ impl Execution for Evm {
         self.begin(chain_id).map(root)
     }
 
-    /// Transactions are in the sequencer's queue.
+    /// Always returns an empty list, because pending transactions are already in the sequencer's queue.
     async fn pending_txs(&mut self, _: PendingTxs) -> Result<Vec<Tx>, EngineError> {
         Ok(vec![])
     }

@@ -1,4 +1,4 @@
-//! Which of the transactions that wait go into the next block, and in which order.
+//! Selects and orders the queued transactions for the next block.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,38 +13,39 @@ use crate::pool::{self, Pool, Waiting};
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Senders};
 
-/// How long a transaction waits for an earlier nonce or a lower base fee, in seconds.
+/// Maximum time that a transaction waits for an earlier nonce or a lower base fee, in seconds.
 const LONGEST_WAIT: u64 = 3 * 60 * 60;
 
-/// What is known where transactions are filtered.
+/// The inputs for filtering one batch of transactions.
 #[derive(Debug)]
 pub struct Filter<'a> {
-    /// The rules.
     pub chain: &'a Chain,
-    /// The last executed block.
+    /// Header of the last executed block.
     pub head: &'a Header,
-    /// What a unit of gas costs at least in the next block.
+    /// Base fee of the next block.
     pub base_fee: u64,
-    /// Who sent what.
+    /// Cache of recovered senders.
     pub senders: &'a Senders,
-    /// What waits.
+    /// Pending transactions.
     pub pool: &'a Pool,
 }
 
-/// A queued transaction that may run.
+/// A queued transaction that passed the stateless checks.
 struct Candidate {
     index: usize,
     waiting: Waiting,
 }
 
 impl Filter<'_> {
-    /// A status for each transaction. Forced ones come first and are judged by what they are alone, so that
-    /// every node judges alike. The others are judged by what their senders have: each sender's in the order of
-    /// nonces, as long as it can pay. `account` reads a sender after the last block.
+    /// Returns a status for each transaction in the request.
+    ///
+    /// Forced transactions (posted directly to DA) come first. They are checked without account state, so
+    /// every node reaches the same result. The remaining transactions are selected per sender in nonce order,
+    /// as long as the balance covers them. `account` looks up a sender at the last executed block.
     ///
     /// # Errors
     ///
-    /// What `account` fails with.
+    /// Returns an error if `account` fails.
     pub fn judge<E>(
         &self,
         request: &FilterTxs,
@@ -65,7 +66,8 @@ impl Filter<'_> {
                 Err(_) => statuses[index] = FilterStatus::Remove,
             }
         }
-        // A forced transaction may use the nonce of a queued one: the latter waits for the next block.
+        // A forced transaction may use the nonce of a queued one, so the queued transactions of its sender
+        // wait for the next block.
         let forced: Vec<Address> = forced
             .iter()
             .zip(&statuses)
@@ -79,7 +81,7 @@ impl Filter<'_> {
                 true => vec![],
                 false => self.of_sender(candidates, &account, &mut statuses),
             };
-            // They take the places that they have in the queue, in the order of nonces.
+            // A sender's transactions fill the same queue positions as before, but in nonce order.
             let mut sorted = runs.clone();
             sorted.sort_unstable();
             places.extend(runs.into_iter().zip(sorted));
@@ -89,7 +91,8 @@ impl Filter<'_> {
         in_order.sort_unstable();
         let mut is_full = false;
         for (place, index) in in_order {
-            // Once one does not fit, what comes later in the queue waits too, or a large one would wait for ever.
+            // Once a transaction does not fit, defer all later ones too. Otherwise small transactions could
+            // starve a large one.
             is_full |= needed[index] > gas;
             if is_full {
                 statuses[index] = FilterStatus::Later;
@@ -124,7 +127,8 @@ impl Filter<'_> {
         }
     }
 
-    /// Queued transactions, each read once.
+    /// Decodes and checks queued transactions. Those already in the pool are reused, and new valid ones are
+    /// added to it.
     fn read(&self, queued: &[Tx]) -> Vec<Result<Waiting, Refusal>> {
         let known: Vec<Option<Waiting>> = queued.iter().map(|raw| self.pool.by_id(&raw.hash())).collect();
         let unknown: Vec<&Tx> =
@@ -139,7 +143,9 @@ impl Filter<'_> {
         known.into_iter().map(|known| known.map_or_else(|| new.next().expect("one for each"), Ok)).collect()
     }
 
-    /// Which of a sender's transactions can run one after the other, in the order of nonces.
+    /// Returns the indices of one sender's executable transactions, in nonce order.
+    ///
+    /// Marks replaced, stale, expired and unaffordable transactions for removal in `statuses`.
     fn of_sender(
         &self,
         mut candidates: Vec<Candidate>,
@@ -151,7 +157,8 @@ impl Filter<'_> {
         let (mut next, mut balance, mut runs) = (account.nonce, account.balance, Vec::new());
         let mut left = candidates.into_iter().peekable();
         while let Some(mut candidate) = left.next() {
-            // Of several with one nonce the one stays that replaces the others.
+            // Among transactions with the same nonce, keep the first unless a later one pays enough to
+            // replace it.
             while let Some(other) =
                 left.next_if(|other| other.waiting.tx.nonce() == candidate.waiting.tx.nonce())
             {
@@ -167,7 +174,7 @@ impl Filter<'_> {
             if tx.nonce() < next {
                 statuses[candidate.index] = FilterStatus::Remove;
             } else if tx.nonce() > next || tx.max_fee_per_gas() < base_fee {
-                // Later nonces wait for this one.
+                // Hold the transaction until it expires. The sender's later nonces are held too.
                 if is_old {
                     statuses[candidate.index] = FilterStatus::Remove;
                 }

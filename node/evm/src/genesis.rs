@@ -1,4 +1,4 @@
-//! Making a genesis file for a new chain.
+//! Generates the Ethereum genesis file for a new chain.
 
 use std::str::FromStr;
 
@@ -7,27 +7,27 @@ use alloy_primitives::utils::parse_ether;
 use alloy_primitives::{Address, Bytes, U256, address, bytes};
 use serde_json::{Map, Value, json};
 
-/// An account with money from the beginning.
+/// An account that is funded in the genesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fund {
     pub address: Address,
-    /// How much, in wei.
+    /// Initial balance, in wei.
     pub balance: U256,
 }
 
-/// What an account gets when nobody says how much.
+/// Default balance of a funded account, in ether.
 const USUAL: u64 = 10_000;
 
 impl FromStr for Fund {
     type Err = String;
 
-    /// `ADDRESS` or `ADDRESS=ETHER`.
+    /// Parses `ADDRESS` or `ADDRESS=ETHER`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (address, ether) = text.split_once('=').unwrap_or((text, ""));
         let address = address.trim();
         let known =
             match address.strip_prefix("0x").is_some_and(|hex| hex.chars().any(|c| c.is_ascii_uppercase())) {
-                // Letters of both cases are a checksum.
+                // A mixed-case address carries an EIP-55 checksum.
                 true if address.chars().any(|c| c.is_ascii_lowercase() && c != 'x') => {
                     Address::parse_checksummed(address, None).map_err(|error| error.to_string())
                 }
@@ -44,8 +44,10 @@ impl FromStr for Fund {
     }
 }
 
-/// The accounts of the mnemonic "test test test test test test test test test test test junk", which development tools
-/// know. Everybody has their keys.
+/// Returns the default accounts of Ethereum development tools.
+///
+/// Their keys are public: they derive from the mnemonic "test test test test test test test test test test
+/// test junk".
 #[must_use]
 pub fn dev_accounts() -> Vec<Fund> {
     let accounts = [
@@ -64,7 +66,7 @@ pub fn dev_accounts() -> Vec<Fund> {
     accounts.into_iter().map(|address| Fund { address, balance }).collect()
 }
 
-/// What Ethereum's forks call in each block, and the factory that tools deploy with.
+/// Returns the predeployed contracts: Ethereum's system contracts and the `CREATE2` factory.
 fn contracts() -> [(Address, Bytes); 5] {
     [
         (eip4788::BEACON_ROOTS_ADDRESS, eip4788::BEACON_ROOTS_CODE.clone()),
@@ -78,13 +80,13 @@ fn contracts() -> [(Address, Bytes); 5] {
     ]
 }
 
-/// Deploys code at an address that follows from the code, the same on every chain.
+/// Code of the standard `CREATE2` factory, which tools use to deploy a contract at the same address on every
+/// chain.
 static FACTORY: Bytes = bytes!(
     "7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffe03601600081602082378035828234f58015156039578182fd5b8082525050506014600cf3"
 );
 
-/// A genesis file in geth's format, with the rules of Osaka and the contracts that Ethereum has from the beginning of its
-/// forks.
+/// Returns a genesis file in geth's format, with Osaka active and the system contracts predeployed.
 #[must_use]
 pub fn new(chain_id: u64, funds: &[Fund]) -> String {
     let mut alloc: Map<String, Value> = funds

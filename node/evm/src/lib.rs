@@ -1,7 +1,7 @@
-//! An Ethereum chain inside Baton: the EVM, its state on disk, and Ethereum's JSON-RPC.
+//! An Ethereum chain inside Baton: the EVM, its persistent state, and the Ethereum JSON-RPC.
 //!
-//! The EVM itself is `revm`, as `alloy-evm` runs blocks with it. State, trees, receipts and the way back are here,
-//! in the node's one store.
+//! Blocks are executed by `revm`, through `alloy-evm`. This crate keeps the state, tries, receipts and undo
+//! log in the node's store.
 
 pub mod admission;
 pub mod block;

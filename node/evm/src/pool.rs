@@ -1,8 +1,8 @@
-//! What wallets see of transactions that are in no block yet.
+//! The mempool: an in-memory index of pending transactions by sender and nonce.
 //!
-//! The durable queue is the sequencer's; this is its index by sender and nonce. It answers for pending
-//! transactions, and judges new ones as geth's pool does, so that wallets behave. On a leader it also knows what
-//! other members forwarded.
+//! The durable queue belongs to the sequencer. This index serves queries about pending transactions. It
+//! admits new transactions by geth's rules, which wallets rely on. On the leader it also contains the
+//! transactions forwarded by other members.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,28 +16,27 @@ use tokio::sync::broadcast;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Sent};
 
-/// By how many per cent a transaction must pay more than the one that it replaces.
+/// Minimum fee increase for a replacement transaction, in percent.
 const PRICE_BUMP: u128 = 10;
 
-/// Most transactions of one sender that wait for an earlier nonce.
+/// Maximum number of transactions per sender that wait behind a nonce gap.
 const MAX_GAPPED: usize = 1024;
 
-/// Where so many wait in all, or so many bytes of them, only what can run next is taken: a gap that is never filled keeps
-/// its place for hours.
+/// Pool size, in transactions and in bytes, at which transactions with a nonce gap are rejected. A gap that
+/// is never filled would occupy the pool for hours.
 const MOST_WITH_GAPS: usize = 25_000;
 const MOST_BYTES_WITH_GAPS: usize = 16 << 20;
 
-/// Hashes that a slow subscriber may be behind.
+/// Number of transactions that a slow subscriber may lag behind.
 const FEED: usize = 4096;
 
-/// A transaction that waits.
+/// A pending transaction.
 #[derive(Clone, Debug)]
 pub struct Waiting {
-    /// The transaction.
     pub tx: Arc<Sent>,
-    /// What the sequencer calls it.
+    /// The transaction's id in the sequencer's queue.
     pub id: Hash,
-    /// The time of the last block when it came, in seconds.
+    /// Timestamp of the latest block when the transaction arrived, in seconds.
     pub since: u64,
 }
 
@@ -47,7 +46,7 @@ impl Waiting {
     }
 }
 
-/// The transactions that wait, shared by the engine and the JSON-RPC.
+/// Pending transactions, shared by the engine and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Pool {
     inner: Arc<Mutex<Inner>>,
@@ -59,7 +58,7 @@ struct Inner {
     by_sender: HashMap<Address, BTreeMap<u64, Waiting>>,
     by_hash: HashMap<B256, (Address, u64)>,
     by_id: HashMap<Hash, B256>,
-    /// Of all of them, as they are sent.
+    /// Total encoded size of all transactions.
     bytes: usize,
 }
 
@@ -74,11 +73,11 @@ impl Pool {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a new transaction, or says why not. `account` is its sender's at the last block.
+    /// Validates a new transaction and adds it. `account` is the sender's account at the latest block.
     ///
     /// # Errors
     ///
-    /// What geth's pool would answer.
+    /// Returns an error if geth's pool would reject the transaction.
     pub fn admit(&self, waiting: Waiting, account: &Account) -> Result<(), Refusal> {
         let mut inner = self.lock();
         inner.judge(&waiting, account)?;
@@ -88,7 +87,10 @@ impl Pool {
         Ok(())
     }
 
-    /// Notes a transaction that is in the queue already, unless a better one of its nonce is known.
+    /// Adds a transaction that is already in the sequencer's queue, without admission checks.
+    ///
+    /// If the pool has a transaction with the same sender and nonce, the new one must pay enough to replace
+    /// it.
     pub fn note(&self, waiting: Waiting) {
         let mut inner = self.lock();
         let same_nonce =
@@ -100,12 +102,12 @@ impl Pool {
         }
     }
 
-    /// Forgets a transaction that was not taken after all, or never will be.
+    /// Removes a transaction that is no longer pending.
     pub fn forget(&self, hash: &B256) {
         self.lock().remove(hash);
     }
 
-    /// Forgets what a sender has used up: everything below this nonce.
+    /// Removes the sender's transactions with a nonce below `next`.
     pub fn used(&self, sender: Address, next: u64) {
         let mut inner = self.lock();
         let Some(waiting) = inner.by_sender.get(&sender) else { return };
@@ -113,7 +115,7 @@ impl Pool {
         old.iter().for_each(|hash| inner.remove(hash));
     }
 
-    /// A transaction by its hash.
+    /// Looks up a transaction by its Ethereum hash.
     #[must_use]
     pub fn get(&self, hash: &B256) -> Option<Waiting> {
         let inner = self.lock();
@@ -121,14 +123,15 @@ impl Pool {
         inner.by_sender.get(sender)?.get(nonce).cloned()
     }
 
-    /// A transaction by what the sequencer calls it.
+    /// Looks up a transaction by its id in the sequencer's queue.
     #[must_use]
     pub fn by_id(&self, id: &Hash) -> Option<Waiting> {
         let hash = *self.lock().by_id.get(id)?;
         self.get(&hash)
     }
 
-    /// The nonce that a sender uses next, if its next one at the last block is this.
+    /// Returns the sender's next nonce, counting pending transactions. `next` is the account nonce at the
+    /// latest block.
     #[must_use]
     pub fn next_nonce(&self, sender: Address, next: u64) -> u64 {
         let inner = self.lock();
@@ -138,7 +141,7 @@ impl Pool {
             + next
     }
 
-    /// Everything that waits, by sender and nonce.
+    /// Returns all pending transactions, grouped by sender and sorted by nonce.
     #[must_use]
     pub fn all(&self) -> BTreeMap<Address, Vec<Waiting>> {
         let inner = self.lock();
@@ -146,7 +149,7 @@ impl Pool {
         each.map(|(sender, waiting)| (*sender, waiting.values().cloned().collect())).collect()
     }
 
-    /// What the sequencer calls those that came before this time, in seconds.
+    /// Returns the queue ids of the transactions that arrived before `time`, in seconds.
     #[must_use]
     pub fn since_before(&self, time: u64) -> Vec<Hash> {
         let inner = self.lock();
@@ -154,26 +157,25 @@ impl Pool {
         all.filter(|waiting| waiting.since < time).map(|waiting| waiting.id).collect()
     }
 
-    /// How many wait.
+    /// Returns the number of pending transactions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.lock().by_hash.len()
     }
 
-    /// Whether nothing waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// New transactions from now on.
+    /// Subscribes to transactions added after this call.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<Arc<Sent>> {
         self.feed.subscribe()
     }
 }
 
-/// Whether a transaction pays enough to take the place of another one.
+/// Returns whether `new` pays enough to replace `old`.
 #[must_use]
 pub fn replaces(new: &Sent, old: &Sent) -> bool {
     let enough = |new: u128, old: u128| new > old && new >= old.saturating_mul(100 + PRICE_BUMP) / 100;
@@ -198,7 +200,7 @@ impl Inner {
         let waiting = self.by_sender.get(&tx.signer()).unwrap_or(&none);
         let others = waiting.range(account.nonce..).filter(|(nonce, _)| **nonce != tx.nonce());
         let (mut queued, mut gapped, mut next) = (U256::ZERO, 0, account.nonce);
-        // What waits behind a gap costs nothing until the gap is filled.
+        // Transactions behind a nonce gap do not count against the balance until the gap is filled.
         let replaces_one = waiting.contains_key(&tx.nonce());
         for (nonce, other) in others {
             next += u64::from(replaces_one && next == tx.nonce());
@@ -232,7 +234,7 @@ impl Inner {
         self.bytes += waiting.bytes();
         if let Some(old) = self.by_sender.entry(sender).or_default().insert(nonce, waiting) {
             self.bytes -= old.bytes();
-            // The same one may come in again.
+            // A transaction can be inserted twice. Its index entries must then stay.
             if *old.tx.tx_hash() != hash {
                 self.by_hash.remove(old.tx.tx_hash());
                 self.by_id.remove(&old.id);
@@ -260,7 +262,7 @@ mod tests {
     use super::*;
     use crate::dev::Key;
 
-    /// As if this address had sent it.
+    /// Returns a pending transaction attributed to `sender`, regardless of its signature.
     fn waiting(sender: u64, nonce: u64) -> Waiting {
         let raw = Key::of(1).transfer(1, nonce, Address::ZERO, U256::from(sender), 1);
         let tx = tx::decode(&raw).unwrap();

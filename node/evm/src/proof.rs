@@ -1,7 +1,7 @@
-//! Proofs of what an account and its storage were after a block, and the trees that they are read from.
+//! Merkle proofs for accounts and storage slots, at the latest or a recent block.
 //!
-//! Only the newest trees are on disk. Those of an older block are made from them in memory, by taking back what later
-//! blocks changed.
+//! Only the latest tries are stored on disk. The tries of an older block are rebuilt in memory by reverting
+//! the changes of all later blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,39 +17,41 @@ use crate::state::{self, StoredNodes};
 use crate::tables::{Account, damaged};
 use crate::trie::Trie;
 
-/// Trees reach so many blocks back, as geth's do.
+/// Maximum age of a block whose tries can be rebuilt, in blocks. Matches geth.
 const MOST_BLOCKS: u64 = 128;
 
-/// A block that is executed meanwhile changes the trees on disk: then they are read again.
+/// Number of attempts to read the tries. A read fails if a block is executed concurrently.
 const TRIES: usize = 5;
 
-/// What an account was, and the nodes that show it.
+/// An account and some of its storage slots, with their Merkle proofs.
 #[derive(Debug)]
 pub struct Proof {
     pub account: Account,
-    /// From the state root to the account.
+    /// Trie nodes on the path from the state root to the account.
     pub nodes: Vec<Bytes>,
-    /// The value of each slot, and the nodes from the storage root to it.
+    /// For each requested slot, its value and the trie nodes on the path from the storage root.
     pub slots: Vec<(U256, Vec<Bytes>)>,
 }
 
-/// The trees over the state after a block, in memory.
+/// In-memory view of the state tries after a given block.
 pub(crate) struct Trees<'a> {
     backend: &'a dyn Backend,
     number: u64,
-    /// The tree of accounts.
+    /// The account trie.
     pub(crate) accounts: Trie,
-    /// The slots that later blocks changed, by account.
+    /// Slots changed by later blocks, by account.
     changed: BTreeMap<Address, BTreeSet<U256>>,
 }
 
-/// Whether trees can be made of a block, which is not too old for it.
+/// Returns whether the block is recent enough for its tries to be rebuilt.
 pub(crate) fn has_trees(backend: &dyn Backend, header: &Header) -> Result<bool, StoreError> {
     let head = execution::head(backend)?.map_or(0, |head| head.number);
     Ok(head.saturating_sub(header.number) <= MOST_BLOCKS)
 }
 
-/// Repeats what reads trees until no block was executed meanwhile.
+/// Calls `read` until it succeeds, at most `READ_ATTEMPTS` times.
+///
+/// Retries are needed because concurrent block execution changes the stored tries.
 pub(crate) fn settled<T>(mut read: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
     let mut last = read();
     for _ in 1..TRIES {
@@ -66,11 +68,12 @@ fn changed(what: &str) -> StoreError {
 }
 
 impl<'a> Trees<'a> {
-    /// The trees after a block.
+    /// Rebuilds the account trie as it was after the given block.
     ///
     /// # Errors
     ///
-    /// `StoreError` also when a block is executed meanwhile: see `settled`.
+    /// Returns an error if the store cannot be read or a block is executed concurrently. Use `retry_read` to
+    /// handle the second case.
     pub(crate) fn after(backend: &'a dyn Backend, header: &Header) -> Result<Self, StoreError> {
         let (number, head) = (header.number, execution::head(backend)?.map_or(0, |head| head.number));
         let newest = execution::block_record(backend, head)?.ok_or_else(|| damaged("a block", &"missing"))?;
@@ -96,11 +99,11 @@ impl<'a> Trees<'a> {
         }
     }
 
-    /// An account, and the tree of its storage.
+    /// Returns an account and its storage trie.
     ///
     /// # Errors
     ///
-    /// As `after`.
+    /// Returns an error if the store cannot be read or a block is executed concurrently.
     pub(crate) fn storage(&self, address: Address) -> Result<(Account, Trie), StoreError> {
         let (backend, number) = (self.backend, self.number);
         let account = state::account_at(backend, address, number)?.unwrap_or(Account::EMPTY);
@@ -117,7 +120,7 @@ impl<'a> Trees<'a> {
     }
 }
 
-/// Sets a slot in the tree of an account's storage.
+/// Sets a slot in a storage trie. A zero value removes the slot.
 pub(crate) fn set_slot(
     trie: &mut Trie,
     nodes: &StoredNodes<'_>,
@@ -131,16 +134,16 @@ pub(crate) fn set_slot(
     }
 }
 
-/// The key of a slot in the tree.
+/// Returns the trie key of a storage slot.
 pub(crate) fn slot_key(slot: U256) -> B256 {
     keccak256(B256::from(slot))
 }
 
-/// Proves an account and some of its slots after a block.
+/// Builds the proof for an account and the given slots, as of the end of a block.
 ///
 /// # Errors
 ///
-/// The block is too old, or the store cannot be read.
+/// Returns an error if the block is too old or the store cannot be read.
 pub fn prove(
     backend: &dyn Backend,
     header: &Header,

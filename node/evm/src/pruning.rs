@@ -1,4 +1,4 @@
-//! Removing old blocks: records, receipts, what leads to them, and the way back to before them.
+//! Prunes old blocks: their records, receipts, hash indexes and undo logs.
 
 use std::sync::Arc;
 
@@ -11,12 +11,15 @@ use crate::snapshot::HISTORY;
 use crate::state;
 use crate::tables::{Head, Key};
 
-/// Blocks in one batch, and in one call: others wait for the engine meanwhile.
+/// Limits on the blocks pruned per write batch and per call. The engine serves no other request during a
+/// call.
 const TOGETHER: u64 = 256;
 const MOST: u64 = 4_096;
 
 impl Evm {
-    /// Removes blocks up to a height, or as many of them as one call may. `BLOCKHASH` still reaches as far as it can.
+    /// Prunes blocks up to the given height, or until the limit per call is reached.
+    ///
+    /// Keeps blocks that are not final or that `BLOCKHASH` can still access.
     pub(crate) fn forget_blocks(&mut self, up_to: u64) -> Result<(), EngineError> {
         let head = self.at()?.head.clone();
         let up_to = up_to.min(head.finalized).min(head.number.saturating_sub(HISTORY));
@@ -36,7 +39,8 @@ impl Evm {
         let mut head = self.at()?.head.clone();
         let mut batch = Batch::default();
         let mut add = |head: &mut Head| -> Result<(), StoreError> {
-            // Whoever goes back to a block needs its record: the first that stays is the oldest.
+            // A rollback needs the record of its target block, so the first retained block becomes the oldest
+            // possible target.
             for number in head.oldest.max(first - 1) + 1..=last + 1 {
                 state::forget(&mut batch, number, &state::undo(backend.as_ref(), number)?);
                 head.oldest = number;

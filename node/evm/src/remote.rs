@@ -1,9 +1,11 @@
-//! An Ethereum client beside the node, driven over the Engine API: ev-reth, geth or reth.
+//! An engine that drives an external Ethereum execution client (ev-reth, geth or reth) over the Engine API.
 //!
-//! The client holds state, receipts and history, and answers wallets. The engine here makes it execute exactly the
-//! committed transactions: the client builds a payload from them, checks it (`newPayload`) and makes it the head
-//! (`forkchoiceUpdated`). Which block of the chain became which block of the client is recorded in the node's store, so a
-//! client that lost blocks is replayed, and one on another chain is noticed.
+//! Throughout this module, *client* means that execution client. It holds the state, receipts and history,
+//! and serves wallet queries. For each committed block, the client builds a payload from the block's
+//! transactions, validates it (`newPayload`) and makes it the head (`forkchoiceUpdated`).
+//!
+//! The node's store maps each Baton block to the client's block. With these records, the node replays blocks
+//! that the client has lost, and detects a client that is on a different chain.
 
 pub mod accounts;
 pub mod client;
@@ -36,7 +38,7 @@ pub use execution::{Remote, Shared};
 use self::client::Seconds;
 use self::token::Secret;
 
-/// How a client is made to execute a given list of transactions.
+/// The API through which a client builds a block from a given list of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// ev-reth: the payload attributes carry the transactions and the gas limit.
@@ -46,10 +48,11 @@ pub enum Dialect {
 }
 
 impl Dialect {
-    /// All of them, by the names in the configuration.
+    /// The dialect names accepted in the configuration.
     pub const NAMES: &'static [&'static str] = &["evolve", "testing"];
 
-    /// Whether each block needs a later second than its parent. ev-reth takes several blocks within a second.
+    /// Returns whether each block needs a later timestamp than its parent. ev-reth allows several blocks per
+    /// second.
     #[must_use]
     pub const fn needs_rising_seconds(self) -> bool {
         matches!(self, Self::Testing)
@@ -77,29 +80,28 @@ impl fmt::Display for Dialect {
     }
 }
 
-/// Where the client is and what its blocks are made of.
+/// Settings for connecting to the client and building its blocks.
 #[derive(Clone)]
 pub struct Config {
-    /// Ethereum's JSON-RPC of the client, without authentication.
+    /// URL of the client's unauthenticated Ethereum JSON-RPC.
     pub eth_url: String,
-    /// The Engine API of the client.
+    /// URL of the client's Engine API.
     pub engine_url: String,
-    /// The secret that both share.
+    /// The JWT secret of the Engine API.
     pub secret: Secret,
     /// The hash of the client's block 0.
     pub genesis: B256,
     /// The account that receives the fees.
     pub fee_recipient: Address,
-    /// How the client is given the transactions.
     pub dialect: Dialect,
-    /// Longest time for one request.
+    /// Timeout of each request.
     pub within: Duration,
-    /// Most bytes of transactions in a block, forced ones included.
+    /// Maximum total size of a block's transactions, including forced ones.
     pub block_bytes: usize,
-    /// Another sequencer still drives the client, whose chain an import takes over: its blocks are compared, and nothing is
-    /// changed there.
+    /// Whether another sequencer still drives the client, as during an import of its chain. The node then
+    /// only compares blocks and never modifies the client.
     pub follows: bool,
-    /// The wall clock, in seconds: tokens carry the time.
+    /// The wall clock in seconds, for JWT timestamps.
     pub clock: Seconds,
 }
 

@@ -1,4 +1,7 @@
-//! Ethereum's JSON-RPC, as geth answers it. Nothing that changes the node is reachable here.
+//! A geth-compatible Ethereum JSON-RPC API. It exposes no administrative methods.
+//!
+//! Cheap requests are answered from memory. Requests that read the store or run the EVM use a bounded number
+//! of blocking threads. Transactions go to this member's queue or, on a full node, are forwarded to a member.
 
 mod accounts;
 mod blocks;
@@ -45,28 +48,28 @@ use self::methods::Number;
 use self::params::Params;
 use crate::execution::Shared;
 
-/// What a request may ask for.
+/// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Most gas of a call that is run for a request.
+    /// Gas cap for calls such as `eth_call`.
     pub call_gas: u64,
-    /// Most blocks that are searched for logs.
+    /// Maximum block range of a log query.
     pub log_blocks: u64,
-    /// Most logs of an answer.
+    /// Maximum number of logs in a response.
     pub logs: usize,
-    /// Most requests that read or run something at a time; others wait for their turn.
+    /// Maximum number of requests that read the store or run the EVM concurrently. Further requests wait.
     pub at_a_time: usize,
-    /// Most bytes of a request, batches included.
+    /// Maximum size of a request or batch.
     pub request_bytes: usize,
-    /// Most requests of a batch.
+    /// Maximum number of requests in a batch.
     pub batch: usize,
-    /// Most bytes of an answer to a batch.
+    /// Maximum size of a batch response.
     pub answer_bytes: usize,
-    /// Most web sockets at a time.
+    /// Maximum number of open WebSocket connections.
     pub sockets: usize,
-    /// Pages of these origins may send requests; `*`: all.
+    /// Allowed CORS origins. `*` allows all.
     pub origins: Vec<String>,
-    /// Requests may name this node by these host names; `*`: all. Addresses and `localhost` always may.
+    /// Allowed names in the `Host` header. `*` allows all. IP addresses and `localhost` are always allowed.
     pub hosts: Vec<String>,
 }
 
@@ -87,27 +90,27 @@ impl Default for Config {
     }
 }
 
-/// Where signed transactions go.
+/// Destination of submitted transactions.
 #[derive(Debug)]
 pub enum Submission {
-    /// Into the durable queue of this member.
+    /// This member's durable queue.
     Queue(Recipient<PostTxs>),
-    /// On to members: this node follows the chain and has no queue.
+    /// The cluster's members. Used by a full node, which has no queue.
     Forward(Forward),
 }
 
-/// What a request needs before it can be answered.
+/// The resource that a request needs, which determines how it is dispatched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Needs {
-    /// Nothing: the answer is in memory.
+    /// None: the result is in memory.
     Nothing,
-    /// A turn on a thread that may block.
+    /// A blocking thread, to read the store or run the EVM.
     Turn,
-    /// An answer of the queue, of a member or of a later block.
+    /// A reply from the sequencer or a member, or a future block.
     Others,
 }
 
-/// Everything that answers a request.
+/// The JSON-RPC request handler. Clones share their state.
 #[derive(Clone)]
 pub struct Api {
     config: Arc<Config>,
@@ -131,7 +134,7 @@ fn shown(value: impl Serialize) -> Result<Value, RpcError> {
 }
 
 impl Api {
-    /// Answers from this store and hands transactions on.
+    /// Creates a handler that reads from the given store and passes transactions to `submission`.
     #[must_use]
     pub fn new(
         config: Config,
@@ -146,7 +149,7 @@ impl Api {
         Self { config, shared, backend, reader, submission, filters, turns, sockets }
     }
 
-    /// Runs what blocks on threads that may, a few at a time.
+    /// Runs a closure on a blocking thread. At most `Config::at_a_time` closures run concurrently.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         what: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
@@ -160,7 +163,7 @@ impl Api {
         done.await.unwrap_or_else(|error| Err(RpcError::new(-32603, error.to_string())))
     }
 
-    /// What a request needs.
+    /// Determines how a request is dispatched.
     fn needs(&self, method: &str, params: &Value) -> Needs {
         let forwards = matches!(&*self.submission, Submission::Forward(members) if !members.is_empty());
         let is_pending = || {
@@ -177,11 +180,11 @@ impl Api {
         }
     }
 
-    /// Answers one request.
+    /// Handles one request.
     ///
     /// # Errors
     ///
-    /// What the client receives.
+    /// Returns the JSON-RPC error for the client if the request is invalid or cannot be served.
     pub async fn answer(&self, method: &str, params: Value) -> Result<Value, RpcError> {
         match self.needs(method, &params) {
             Needs::Nothing => self.read(method, Params::new(params)?),
@@ -193,7 +196,7 @@ impl Api {
         }
     }
 
-    /// Answers a request that needs others.
+    /// Handles a request that waits for the sequencer, a member or a future block.
     async fn wait_for(&self, method: &str, list: Value) -> Result<Value, RpcError> {
         let mut params = Params::new(list.clone())?;
         match (method, &*self.submission) {
@@ -202,7 +205,7 @@ impl Api {
                 let (raw, timeout) = (params.next()?, params.optional::<Number>()?);
                 shown(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
             }
-            // What is pending is in the queues of members.
+            // Only members know the pending nonce, because they hold the queues.
             ("eth_getTransactionCount", Submission::Forward(members)) => {
                 members.ask(method, list).await?.result
             }

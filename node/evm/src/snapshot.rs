@@ -1,7 +1,8 @@
-//! The engine's state in a snapshot: code, storage, accounts, and the last blocks with their receipts.
+//! Exports and imports the engine's state as a snapshot.
 //!
-//! The trees are not in it: whoever takes the snapshot computes them anew, and so the root. Of the past there is what
-//! `BLOCKHASH` reaches; older blocks are answered as pruned history.
+//! A snapshot holds code, storage, accounts, and the most recent blocks with their receipts. It omits the
+//! tries: the importing node rebuilds them and thereby verifies the state root. It includes only the blocks
+//! that `BLOCKHASH` can access, so the RPC reports older blocks as pruned history.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,13 +20,14 @@ use crate::execution::{self, Evm, HEAD, failed, root};
 use crate::state::{self, AccountChange, State, set_slots};
 use crate::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damaged};
 
-/// Blocks that the EVM can ask the hash of.
+/// Number of recent blocks that `BLOCKHASH` can access.
 pub(crate) const HISTORY: u64 = 256;
 
-/// Roots of storage whose account has not come yet. Keys of nodes begin with `a` or `s`.
+/// Key prefix for storage roots whose account has not been imported yet. It cannot collide with trie node
+/// keys, which begin with `a` or `s`.
 const WAITING_ROOT: u8 = 0xfe;
 
-/// A snapshot on its way into the trees.
+/// State of a snapshot import in progress.
 #[derive(Debug)]
 pub(crate) struct Import {
     accounts: State,
@@ -39,7 +41,7 @@ impl Default for Import {
     }
 }
 
-/// Keys of `Family::KvState` of one kind, from one to another.
+/// Returns the key range `from..to` in `Family::KvState`.
 fn between(from: Bytes, to: Bytes) -> KeyRange {
     KeyRange { family: Family::KvState, from, to: Some(to) }
 }
@@ -52,7 +54,7 @@ fn waiting_root(address: Address) -> Bytes {
     [&[WAITING_ROOT][..], address.as_slice()].concat().into()
 }
 
-/// The records of a chunk, by what they are.
+/// The slots and accounts of one snapshot chunk.
 #[derive(Default)]
 struct Sorted {
     slots: BTreeMap<Address, BTreeMap<U256, U256>>,
@@ -65,7 +67,7 @@ impl Evm {
         let head = &self.at()?.head;
         let number = head.number;
         let first = first.max((number + 1).saturating_sub(HISTORY)).max(1);
-        // Storage before accounts, which name its root; code before both.
+        // An account refers to its code and storage root, so code and storage are exported first.
         let ranges = vec![
             kind(b'c'),
             kind(b's'),
@@ -121,9 +123,9 @@ impl Evm {
         if last.header.state_root != self.importing.state_root {
             return Err(wrong("its accounts have another root than its last block"));
         }
-        // The beginning of the chain is known here.
+        // Snapshots omit block 0, so take it from the local store.
         let first = execution::block_record(self.backend.as_ref(), 0)?;
-        // An import that was cut short may have removed it.
+        // An interrupted import may have removed block 0. In that case, rebuild it from the genesis.
         let first = match first {
             Some(first) => first,
             None => {
@@ -145,7 +147,7 @@ impl Evm {
 
 impl Import {
     fn take(&mut self, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
-        // What comes later in a chunk reads what was before.
+        // Write a separate batch per step, because each step reads the results of the previous one.
         let mut batch = Batch::default();
         let mut sorted = Sorted::default();
         for record in records {
@@ -208,7 +210,7 @@ impl Import {
         Ok(())
     }
 
-    /// Takes a block, with what leads to it and to its transactions.
+    /// Verifies a block and adds it to `batch`, with its block and transaction index entries.
     fn block(&mut self, batch: &mut Batch, number: u64, block: BlockRecord) -> Result<(), StoreError> {
         let wrong = |what: &str| Err(damaged("a snapshot", &format!("block {number} {what}")));
         if block.header.number != number || block.header.hash_slow() != block.hash {
@@ -226,7 +228,7 @@ impl Import {
     }
 }
 
-/// The root of the slots that came so far.
+/// Returns the storage root of the slots imported so far for `address`.
 fn storage_root(store: &dyn Backend, address: Address) -> Result<B256, StoreError> {
     let found = store.get(Family::KvTree, &waiting_root(address))?;
     Ok(found.map_or(EMPTY_ROOT_HASH, |root| B256::from_slice(&root)))

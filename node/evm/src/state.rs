@@ -1,8 +1,8 @@
-//! Accounts, storage and code: the current ones, what they were before each block, and the trees over them.
+//! The Ethereum state: accounts, storage and code, with their history and tries.
 //!
-//! Values are stored flat, so that the EVM reads each with one look-up. A block's changes become one batch
-//! together with everything else that follows from it. What a value was before is kept under the block's number: it
-//! is the way back, and answers for old states.
+//! Values are stored flat, so the EVM reads each with one lookup. A block's state changes go into the same
+//! write batch as its other results. Each overwritten value is saved under the block's number. These saved
+//! values form the undo log, which serves rollbacks and historical queries.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -15,50 +15,51 @@ use bytes::Bytes;
 use crate::tables::{self, Account, Key, SlotName, UndoRecord};
 use crate::trie::{Nodes, Trie};
 
-/// Nodes of the tree of accounts stay in memory down to this depth: some tens of thousands.
+/// Depth down to which the account trie stays in memory. This caches some tens of thousands of nodes.
 const KEPT_DEPTH: usize = 4;
 
-/// What a block makes of an account.
+/// A block's changes to one account.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccountChange {
-    /// The account afterwards, without its storage root; `None`: there is none.
+    /// The account after the block, or `None` if it does not exist. Its storage root is ignored.
     pub account: Option<Account>,
-    /// The slots that have another value.
+    /// New values of the changed slots.
     pub slots: BTreeMap<U256, U256>,
 }
 
-/// The current account.
+/// Reads an account from the current state.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn account(backend: &dyn Backend, address: Address) -> Result<Option<Account>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Account(address).bytes())?;
     Account::read(&bytes.unwrap_or_default())
 }
 
-/// The current value of a slot.
+/// Reads a storage slot from the current state.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn slot(backend: &dyn Backend, address: Address, slot: U256) -> Result<U256, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Slot(address, slot).bytes())?;
     tables::read_slot(&bytes.unwrap_or_default())
 }
 
-/// Code by its hash; `None` when no account has it.
+/// Reads code by its hash. Returns `None` if the hash is unknown.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn code(backend: &dyn Backend, hash: B256) -> Result<Option<Bytes>, StoreError> {
     backend.get(Family::KvState, &Key::Code(hash).bytes())
 }
 
-/// What a value was after a block: what the first later change replaced, else what is now.
+/// Reads a value as it was after block `number`.
 ///
-/// The current value is read first: a change that comes in between shows in what is read then.
+/// This is the value saved by the first later change, or the current value if there was no such change. The
+/// current value is read first, so the history scan sees any block executed between the two reads.
 fn at(
     backend: &dyn Backend,
     now: &Key,
@@ -72,11 +73,11 @@ fn at(
     Ok(later.into_iter().next().map(|(_, replaced)| replaced).or(current).unwrap_or_default())
 }
 
-/// The account after a block.
+/// Reads an account as it was after block `number`.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn account_at(
     backend: &dyn Backend,
     address: Address,
@@ -86,20 +87,20 @@ pub fn account_at(
     Account::read(&at(backend, &Key::Account(address), before, number)?)
 }
 
-/// The value of a slot after a block.
+/// Reads a storage slot as it was after block `number`.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn slot_at(backend: &dyn Backend, address: Address, slot: U256, number: u64) -> Result<U256, StoreError> {
     let before = |number| Key::SlotBefore(address, slot, number);
     tables::read_slot(&at(backend, &Key::Slot(address, slot), before, number)?)
 }
 
-/// The stored nodes of one tree.
+/// Reader for the stored nodes of one trie.
 pub(crate) struct StoredNodes<'a> {
     pub(crate) backend: &'a dyn Backend,
-    /// Whose storage; `None`: the tree of accounts.
+    /// The account that owns the storage trie, or `None` for the account trie.
     pub(crate) owner: Option<Address>,
 }
 
@@ -109,29 +110,29 @@ impl Nodes for StoredNodes<'_> {
     }
 }
 
-/// The leaf of a slot's value.
+/// Encodes a slot value as a trie leaf.
 pub(crate) fn slot_leaf(value: U256) -> Vec<u8> {
     alloy_rlp::encode(value)
 }
 
-/// The writer of the state. After an error it has to be made anew.
+/// The state writer. It must be recreated after an error.
 #[derive(Debug)]
 pub struct State {
     accounts: Trie,
 }
 
 impl State {
-    /// The state with this root.
+    /// Creates a writer for the state with the given root.
     #[must_use]
     pub fn new(root: B256) -> Self {
         Self { accounts: Trie::new(root) }
     }
 
-    /// Adds a block's changes to a batch and returns the new root. What was before goes under the block's number.
+    /// Adds a block's changes and its undo log to `batch`, and returns the new state root.
     ///
     /// # Errors
     ///
-    /// `StoreError` when what is there cannot be read.
+    /// Returns an error if the current state cannot be read.
     pub fn change(
         &mut self,
         backend: &dyn Backend,
@@ -156,11 +157,11 @@ impl State {
         Ok(self.root(batch))
     }
 
-    /// Adds to a batch what takes the last block back, and returns the root before it.
+    /// Adds the writes that revert the last block to `batch`, and returns the previous state root.
     ///
     /// # Errors
     ///
-    /// `StoreError` when the way back cannot be read.
+    /// Returns an error if the undo log or the current state cannot be read.
     pub fn take_back(
         &mut self,
         backend: &dyn Backend,
@@ -188,7 +189,7 @@ impl State {
         Ok(self.root(batch))
     }
 
-    /// Brings one account, its slots and its leaf from what they are to what they become.
+    /// Applies `change` to one account, its slots and its trie leaf. `now` is the account before the change.
     pub(crate) fn set(
         &mut self,
         backend: &dyn Backend,
@@ -217,7 +218,7 @@ impl State {
         }
     }
 
-    /// Adds the changed nodes of the tree of accounts to a batch, and returns its root.
+    /// Adds the changed nodes of the account trie to `batch`, and returns the state root.
     pub(crate) fn root(&mut self, batch: &mut Batch) -> B256 {
         let (root, changes) = self.accounts.commit();
         store_nodes(batch, None, changes);
@@ -230,7 +231,7 @@ fn stored(account: Option<&Account>) -> Bytes {
     account.map(Account::bytes).unwrap_or_default()
 }
 
-/// Changes slots of one account in the tree with this root, and returns the new one.
+/// Updates slots in the storage trie with the given root, and returns the new root.
 pub(crate) fn set_slots(
     backend: &dyn Backend,
     batch: &mut Batch,
@@ -263,18 +264,18 @@ fn store_nodes(batch: &mut Batch, owner: Option<Address>, changes: crate::trie::
     }
 }
 
-/// What a block changed.
+/// Reads the list of accounts and slots that a block changed.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read or is not kept any more.
+/// Returns an error if the record cannot be read or has been pruned.
 pub fn undo(backend: &dyn Backend, number: u64) -> Result<UndoRecord, StoreError> {
     let bytes = backend.get(Family::KvUndo, &number.to_be_bytes())?;
     let missing = || tables::damaged("the way back", &format!("that of block {number} is missing"));
     tables::decode("the way back", &bytes.ok_or_else(missing)?)
 }
 
-/// Forgets what was before a block: the states below it, and the way back.
+/// Deletes a block's undo log. Earlier states can then no longer be queried or restored.
 pub fn forget(batch: &mut Batch, number: u64, undo: &UndoRecord) {
     for address in &undo.accounts {
         batch.delete(Family::KvState, Key::AccountBefore(*address, number).bytes());

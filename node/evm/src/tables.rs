@@ -1,7 +1,11 @@
-//! What is stored where, and how it is encoded.
+//! Storage layout and record encodings of the EVM engine.
 //!
-//! Everything is in the four families that the store has for engines: the current state and what follows from
-//! blocks in `KvState`, the nodes of the trees in `KvTree`, what each block changed in `KvUndo`, the position in `KvMeta`.
+//! The engine uses the four column families that the store reserves for engines:
+//!
+//! - `KvState`: current and historical state, blocks, receipts and indexes
+//! - `KvTree`: trie nodes
+//! - `KvUndo`: the accounts and slots that each block changed
+//! - `KvMeta`: the engine's position
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Log, U256};
@@ -10,30 +14,30 @@ use alloy_trie::{EMPTY_ROOT_HASH, KECCAK_EMPTY, Nibbles, TrieAccount};
 use baton_storage::StoreError;
 use bytes::Bytes;
 
-/// A key of `Family::KvState`: what it is about, and which one.
+/// A key in `Family::KvState`.
 #[derive(Clone, Copy, Debug)]
 pub enum Key {
-    /// An account as it is now.
+    /// The current value of an account.
     Account(Address),
-    /// A storage slot as it is now.
+    /// The current value of a storage slot.
     Slot(Address, U256),
     /// Code by its hash.
     Code(B256),
-    /// What an account was before this block changed it.
+    /// The value of an account before the given block changed it.
     AccountBefore(Address, u64),
-    /// What a slot was before this block changed it.
+    /// The value of a slot before the given block changed it.
     SlotBefore(Address, U256, u64),
     Block(u64),
     /// The receipts of a block.
     Receipts(u64),
     /// The number of the block with this hash.
     Number(B256),
-    /// Where a transaction is.
+    /// The location of the transaction with this hash.
     Place(B256),
 }
 
 impl Key {
-    /// The key on disk.
+    /// Encodes the key.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
         let mut key = Vec::with_capacity(61);
@@ -60,7 +64,8 @@ impl Key {
     }
 }
 
-/// The key of a node in `Family::KvTree`: of the tree of accounts, or of one account's storage.
+/// Returns the key of a trie node in `Family::KvTree`. `owner` selects a storage trie, and `None` the account
+/// trie.
 #[must_use]
 pub fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
     let mut key = Vec::with_capacity(21 + path.len());
@@ -75,23 +80,23 @@ pub fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
     key.into()
 }
 
-/// Bytes that cannot be read back.
+/// Returns a corruption error for the record named `what`.
 #[must_use]
 pub fn damaged(what: &str, error: &dyn std::fmt::Display) -> StoreError {
     StoreError::Corrupt(format!("{what}: {error}"))
 }
 
-/// Reads an RLP record.
+/// Decodes an RLP record.
 ///
 /// # Errors
 ///
-/// `Corrupt` with the name of the record.
+/// Returns an error that names `what` if the bytes are malformed or have trailing data.
 pub fn decode<T: Decodable>(what: &str, mut bytes: &[u8]) -> Result<T, StoreError> {
     let value = T::decode(&mut bytes).map_err(|error| damaged(what, &error))?;
     if bytes.is_empty() { Ok(value) } else { Err(damaged(what, &format!("{} bytes too many", bytes.len()))) }
 }
 
-/// Writes an RLP record.
+/// Encodes an RLP record.
 #[must_use]
 pub fn encode(value: &impl Encodable) -> Bytes {
     alloy_rlp::encode(value).into()
@@ -99,13 +104,11 @@ pub fn encode(value: &impl Encodable) -> Bytes {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// Transactions sent, or contracts created.
+    /// Number of transactions sent or contracts created.
     pub nonce: u64,
-    /// Wei.
+    /// Balance in wei.
     pub balance: U256,
-    /// The root of its storage.
     pub storage_root: B256,
-    /// The hash of its code.
     pub code_hash: B256,
 }
 
@@ -114,23 +117,23 @@ impl Account {
     pub const EMPTY: Self =
         Self { nonce: 0, balance: U256::ZERO, storage_root: EMPTY_ROOT_HASH, code_hash: KECCAK_EMPTY };
 
-    /// The leaf in the tree of accounts.
+    /// Encodes the account as a leaf of the account trie.
     #[must_use]
     pub fn leaf(&self) -> Vec<u8> {
         alloy_rlp::encode(self.in_trie())
     }
 
-    /// The account as others write it.
+    /// Converts the account to Ethereum's standard trie representation.
     #[must_use]
     pub const fn in_trie(&self) -> TrieAccount {
         TrieAccount::new(self.nonce, self.balance, self.storage_root, self.code_hash)
     }
 
-    /// Reads what `bytes` wrote; no bytes are no account.
+    /// Decodes the output of `bytes`. Returns `None` for empty input.
     ///
     /// # Errors
     ///
-    /// `Corrupt` when it is none.
+    /// Returns an error if the record is malformed.
     pub fn read(bytes: &[u8]) -> Result<Option<Self>, StoreError> {
         if bytes.is_empty() {
             return Ok(None);
@@ -149,7 +152,7 @@ impl Account {
         }))
     }
 
-    /// The record on disk: hashes of nothing are left out.
+    /// Encodes the account for storage, omitting the hashes of empty storage and empty code.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
         let hash = |hash: B256, empty: B256| match hash == empty {
@@ -173,90 +176,88 @@ struct SlimAccount {
     code_hash: alloy_primitives::Bytes,
 }
 
-/// The value of a slot on disk; zero is nothing.
+/// Encodes a slot value without leading zeros. Zero becomes an empty byte string.
 #[must_use]
 pub fn slot_bytes(value: U256) -> Bytes {
     Bytes::from(value.to_be_bytes_trimmed_vec())
 }
 
-/// Reads what `slot_bytes` wrote.
+/// Decodes the output of `slot_bytes`.
 ///
 /// # Errors
 ///
-/// `Corrupt` when it is longer than a slot.
+/// Returns an error if the input is longer than 32 bytes.
 pub fn read_slot(bytes: &[u8]) -> Result<U256, StoreError> {
     U256::try_from_be_slice(bytes).ok_or_else(|| damaged("a storage slot", &"it is too long"))
 }
 
-/// A block that was executed.
+/// An executed block.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct BlockRecord {
     /// The Ethereum header.
     pub header: Header,
     pub hash: B256,
-    /// The hash of Baton's header of the same height; zero for the genesis.
+    /// Hash of the Baton header at the same height. Zero for the genesis.
     pub chain_hash: B256,
-    /// Which of the transactions of Baton's block took effect, by their index there.
+    /// Indices in the Baton block of the transactions that were executed rather than skipped.
     pub included: Vec<u64>,
-    /// Their hashes.
+    /// Hashes of the executed transactions.
     pub txs: Vec<B256>,
-    /// Who sent them.
+    /// Senders of the executed transactions.
     pub senders: Vec<Address>,
-    /// Bytes of the block as Ethereum encodes it.
+    /// Size of the RLP-encoded Ethereum block, in bytes.
     pub size: u64,
 }
 
-/// What a transaction did, without what follows from the transaction itself.
+/// A stored receipt, without the fields that can be derived from the transaction.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct ReceiptRecord {
-    /// The type of the transaction.
+    /// The EIP-2718 transaction type.
     pub kind: u8,
-    /// It was not reverted.
+    /// Whether the transaction succeeded.
     pub success: bool,
-    /// Gas of the block up to here.
+    /// Gas used in the block up to and including this transaction.
     pub cumulative_gas_used: u64,
-    /// What contracts reported.
     pub logs: Vec<Log>,
 }
 
-/// Where a transaction is.
+/// The location of an executed transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct PlaceRecord {
-    /// The block.
+    /// The block number.
     pub number: u64,
-    /// Its index among those that took effect.
+    /// Index among the block's executed transactions.
     pub index: u64,
 }
 
-/// What a block changed; what it was before is beside the state.
+/// The accounts and slots that a block changed. Their previous values are stored under `Key::AccountBefore`
+/// and `Key::SlotBefore`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct UndoRecord {
     pub accounts: Vec<Address>,
-    /// The storage slots.
     pub slots: Vec<SlotName>,
 }
 
-/// Which slot.
+/// Identifies a storage slot of an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct SlotName {
     pub address: Address,
-    /// Which one.
     pub slot: U256,
 }
 
-/// Where the engine stands.
+/// The engine's persistent position.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct Head {
-    /// The chain's name in Baton's genesis.
+    /// The chain id from Baton's genesis.
     pub chain_id: String,
-    /// What block 0 was made from.
+    /// Fingerprint of the Ethereum genesis.
     pub genesis: B256,
-    /// The rules up to the last block.
+    /// Hash of the fork rules up to the last executed block.
     pub rules: B256,
     /// The last executed block.
     pub number: u64,
-    /// The last block made final.
+    /// The last final block.
     pub finalized: u64,
-    /// The lowest block whose state is kept.
+    /// The oldest block whose state is retained.
     pub oldest: u64,
 }

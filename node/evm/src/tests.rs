@@ -1,4 +1,4 @@
-//! The engine over a disk that crashes like one.
+//! Tests the built-in EVM engine on an in-memory disk that simulates crashes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const CHAIN: u64 = 1234;
 const FEE: u128 = 2_000_000_000;
 const ETHER: u128 = 1_000_000_000_000_000_000;
 
-/// The engine of a chain with ten accounts of a hundred ether each.
+/// An engine whose genesis funds ten accounts with 100 ether each.
 struct Rig {
     disk: Disk,
     shared: Shared,
@@ -53,7 +53,7 @@ fn open(disk: &Disk, config: Config) -> (Shared, Evm) {
     (shared, engine)
 }
 
-/// Runs what never waits.
+/// Runs a future that completes without waiting.
 fn now<T>(future: impl Future<Output = T>) -> T {
     futures::executor::block_on(future)
 }
@@ -79,7 +79,7 @@ impl Rig {
 
     fn block(&self, txs: Vec<Tx>) -> Arc<Block> {
         let height = Height(self.blocks.len() as u64 + 1);
-        // Three blocks in each second.
+        // Three blocks per second.
         let time = Timestamp(1_700_000_000_000_000_000 + height.0 * 333_333_333);
         let metadata = Metadata { height, time, ..Metadata::default() };
         let all: Vec<u8> = txs.iter().flat_map(|tx| tx.0.to_vec()).collect();
@@ -125,7 +125,7 @@ fn a_transfer_moves_money_and_leaves_a_receipt() {
     let block = execution::block_record(&rig.disk.attach(), 1).unwrap().unwrap();
     assert_eq!(&executed.root.0[..], block.header.state_root);
     assert_eq!((block.header.gas_used, block.txs.len()), (21_000, 1));
-    // The same block again gives the same answer, another one at its height is refused.
+    // Re-executing the same block returns the same result. A different block at that height is rejected.
     let again = now(rig.engine.execute_block(Arc::clone(&rig.blocks[0]))).unwrap();
     assert_eq!((again.root, again.hash), (executed.root, executed.hash));
     let other = Rig::new().block(vec![transfer(1, 0, 2, 1)]);
@@ -166,13 +166,13 @@ fn transactions_that_cannot_run_leave_no_trace() {
     assert_eq!(with.hash(1), without.hash(1));
 }
 
-/// Since Prague a block with such an event is invalid. The genesis says which contract's events are deposits.
+/// Since Prague, a malformed deposit event makes a block invalid. The genesis names the deposit contract.
 #[test]
 fn an_event_that_is_no_deposit_does_not_stop_the_chain() {
     let (fund, contract) =
         (Fund { address: Key::of(0).address(), balance: U256::from(ETHER) }, Address::repeat_byte(7));
     let mut genesis: serde_json::Value = serde_json::from_str(&genesis::new(CHAIN, &[fund])).unwrap();
-    // It reports a deposit without data.
+    // This contract emits a deposit event without data.
     let code = [&[0x7f][..], &DepositEvent::SIGNATURE_HASH[..], &[0x60, 0, 0x60, 0, 0xa1]].concat();
     genesis["config"]["depositContractAddress"] = contract.to_string().into();
     genesis["alloc"][contract.to_string()] =
@@ -191,8 +191,7 @@ fn an_event_that_is_no_deposit_does_not_stop_the_chain() {
     assert!(matches!(results[1], TxResult::Applied(_)), "the nonce was not used: {results:?}");
 }
 
-/// Money moves, contracts are made, blocks are taken back, the power goes off: what is there is always what the blocks
-/// say.
+/// Transfers and contract creations produce the same blocks after a rollback or a crash.
 #[test]
 fn every_way_to_a_height_gives_the_same_block() {
     let mut rig = Rig::new();
@@ -224,7 +223,7 @@ fn every_way_to_a_height_gives_the_same_block() {
     let roots: Vec<_> =
         (0..=30).map(|number| execution::block_record(&rig.disk.attach(), number).unwrap()).collect();
 
-    // Back to any height, and forward again.
+    // Roll back to several heights and re-execute.
     for height in [29, 17, 0] {
         let position = now(rig.engine.rollback(Height(height))).unwrap();
         assert_eq!(&position.root.0[..], roots[height as usize].as_ref().unwrap().header.state_root);
@@ -235,7 +234,7 @@ fn every_way_to_a_height_gives_the_same_block() {
         assert_eq!((0..=30).map(|number| rig.hash(number)).collect::<Vec<_>>(), hashes);
     }
 
-    // A crash takes the last executions back; the log replays them.
+    // A crash loses the latest executions, which are then replayed.
     rig.disk.crash(Keep::None);
     let (shared, engine) = open(&rig.disk, Config::default());
     (rig.shared, rig.engine) = (shared, engine);
@@ -246,7 +245,7 @@ fn every_way_to_a_height_gives_the_same_block() {
     }
     assert_eq!((0..=30).map(|number| rig.hash(number)).collect::<Vec<_>>(), hashes);
 
-    // What was is proven against the header of its time.
+    // Proofs for past states verify against the headers of their blocks.
     for number in [0, 3, 12, 30] {
         let block = roots[number].as_ref().unwrap();
         let address = Key::of(3).address();
@@ -285,9 +284,9 @@ fn the_filter_orders_each_senders_transactions_by_nonce() {
         transfer(1, 0, 9, 1),
         transfer(0, 0, 9, 1), // runs first
         transfer(0, 3, 9, 1), // nonce 2 is missing
-        transfer(5, 0, 9, 1), // was used
+        transfer(5, 0, 9, 1), // nonce already used
         transfer(2, 0, 9, 60),
-        transfer(2, 1, 9, 60), // cannot be paid any more
+        transfer(2, 1, 9, 60), // exceeds the remaining balance
         Tx(Bytes::from_static(b"garbage")),
     ];
     assert_eq!(rig.filter(&txs), [At(2), At(1), At(0), Hold, Remove, At(5), Remove, Remove]);
@@ -304,7 +303,7 @@ fn of_two_transactions_with_one_nonce_the_better_paid_stays() {
     let judged = rig.filter(&[cheap.clone(), hardly.clone()]);
     assert_eq!(judged, [FilterStatus::At(0), FilterStatus::Remove], "a tenth more at least");
     let judged = rig.filter(&[cheap, better]);
-    // The tip of both is the same, and it counts too.
+    // A replacement must raise the priority fee too, but both transactions have the same one.
     assert_eq!(judged, [FilterStatus::At(0), FilterStatus::Remove]);
     let legacy = |price| {
         let tx =
@@ -354,7 +353,7 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
     assert!(Chain::read("\u{feff}{}").is_err());
 }
 
-/// `ev_nodes_genesis_makes_the_block_0_that_geth_makes` compares with a running geth.
+/// `ev_nodes_genesis_makes_the_block_0_that_geth_makes` checks the same genesis against a running geth.
 #[test]
 fn a_chain_begins_with_ev_nodes_own_genesis() {
     let shared = Shared::new(Arc::new(Chain::read(&evnode::genesis()).unwrap()));
@@ -364,13 +363,14 @@ fn a_chain_begins_with_ev_nodes_own_genesis() {
     now(engine.init_chain(InitChain { time, initial_height, chain_id: "evolve".to_owned() })).unwrap();
     let first = execution::block_record(&disk.attach(), 0).unwrap().unwrap();
     assert_eq!(first.hash.to_string(), evnode::GENESIS_HASH);
-    // It is at Prague and has none of Prague's contracts: blocks are made all the same, as ev-reth makes them.
+    // This genesis activates Prague without its system contracts. Like ev-reth, the engine still builds
+    // blocks.
     let header = Header { height: Height(1), time: Timestamp(1_000_000_000), ..Header::default() };
     let executed = now(engine.execute_block(Block::shared(header, Data::default()))).unwrap();
     assert_eq!(&executed.root.0[..], first.header.state_root);
 }
 
-/// `the_evm_makes_the_blocks_that_geth_makes` compares with a running geth, and has written these.
+/// The expected hashes were recorded from a running geth by `the_evm_makes_the_blocks_that_geth_makes`.
 #[test]
 fn blocks_have_the_hashes_that_geth_gives_them() {
     let genesis = genesis::new(crate::dev::blocks::CHAIN_ID, &crate::dev::blocks::funds());
@@ -391,7 +391,7 @@ fn blocks_have_the_hashes_that_geth_gives_them() {
     }
 }
 
-/// What a node would serve of its state, and an engine that takes it.
+/// Exports a snapshot of `source` and imports it into a new engine.
 fn from_snapshot(source: &mut Evm, disk: &Disk) -> (Manifest, Result<(Store, Evm), ImportError>) {
     let options = baton_storage::memory::options("evm");
     let snapshots = Snapshots::open(Arc::new(MemoryFiles::default()), Hash::default(), 1).unwrap();
@@ -465,7 +465,7 @@ fn old_blocks_go_and_what_the_chain_needs_stays() {
     now(rig.engine.prune(Height(290))).unwrap();
     let backend = rig.disk.attach();
     let block = |number| execution::block_record(&backend, number).unwrap();
-    // `BLOCKHASH` reaches back 256 blocks.
+    // Pruning keeps the 256 blocks that `BLOCKHASH` can access.
     assert_eq!(execution::first_block(&backend), Ok(45));
     assert!(block(44).is_none() && block(45).is_some() && block(0).is_some());
     assert_eq!(execution::receipts(&backend, 44), Ok(None));

@@ -1,7 +1,7 @@
-//! The Merkle-Patricia trie that Ethereum's state roots are made of, on disk by path.
+//! Ethereum's Merkle Patricia trie, with path-based storage.
 //!
-//! Keys have 64 nibbles. Of the tree only what was touched is in memory. A node is stored under its
-//! path, so a changed one takes the place of the one before and nothing is left over.
+//! Keys have 64 nibbles. Nodes are loaded into memory on first access. Each node is stored under its path, so
+//! a new version overwrites the old one and no stale nodes remain.
 
 use alloy_primitives::{B256, keccak256};
 use alloy_rlp::Decodable;
@@ -14,40 +14,40 @@ mod range;
 #[cfg(test)]
 mod tests;
 
-/// Where the nodes of one tree are read from.
+/// Source of the stored nodes of one trie.
 pub trait Nodes {
-    /// The encoded node at a path; `None` when there is none.
+    /// Returns the encoded node at `path`, if any.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it cannot be read.
+    /// Returns an error if the store cannot be read.
     fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError>;
 }
 
-/// What a change does to the stored nodes, in this order.
+/// Updates to the stored nodes. Apply the removals before the writes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Nothing is at these paths any more.
+    /// Paths of the nodes to delete.
     pub removed: Vec<Nibbles>,
-    /// These nodes are.
+    /// Paths and encodings of the nodes to write.
     pub written: Vec<(Nibbles, Vec<u8>)>,
 }
 
-/// A tree, loaded as far as it was used.
+/// A lazily loaded trie.
 #[derive(Debug)]
 pub struct Trie {
     root: Link,
     removed: Vec<Nibbles>,
 }
 
-/// A place in the tree.
+/// A pointer to a node that is in memory, on disk, or both.
 #[derive(Debug)]
 struct Link {
-    /// How the parent refers to it; `None` since it was changed.
+    /// The hash or inline encoding that the parent stores. `None` if the node has uncommitted changes.
     reference: Option<RlpNode>,
-    /// `None` while it is only on disk.
+    /// The node, or `None` if it is not loaded.
     node: Option<Node>,
-    /// It was used since `forget_below`.
+    /// Whether the node was accessed since the last `forget_below`.
     used: bool,
 }
 
@@ -63,7 +63,7 @@ fn damaged(path: &Nibbles, what: &dyn std::fmt::Display) -> StoreError {
     StoreError::Corrupt(format!("the state tree's node at {path:?}: {what}"))
 }
 
-/// One step further down.
+/// Returns the path of the child at `nibble`.
 fn below(path: &Nibbles, nibble: u8) -> Nibbles {
     let mut path = *path;
     path.push(nibble);
@@ -79,7 +79,7 @@ impl Link {
         Self { reference: Some(reference), node: None, used: false }
     }
 
-    /// Reads the node, where it is not in memory.
+    /// Returns the node, loading it first if necessary.
     fn load(&mut self, nodes: &dyn Nodes, path: &Nibbles) -> Result<&mut Node, StoreError> {
         self.used = true;
         if self.node.is_none() {
@@ -125,7 +125,7 @@ impl Node {
 }
 
 impl Trie {
-    /// The tree with this root.
+    /// Opens the trie with the given root.
     #[must_use]
     pub fn new(root: B256) -> Self {
         let root = if root == EMPTY_ROOT_HASH {
@@ -140,27 +140,27 @@ impl Trie {
     ///
     /// # Errors
     ///
-    /// `StoreError` when a node cannot be read or is damaged.
+    /// Returns an error if a node cannot be read or is corrupt.
     pub fn set(&mut self, nodes: &dyn Nodes, key: B256, value: Vec<u8>) -> Result<(), StoreError> {
         set(&mut self.root, nodes, &Nibbles::default(), &Nibbles::unpack(key), value)
     }
 
-    /// Removes a key, if it is there.
+    /// Removes a key, if present.
     ///
     /// # Errors
     ///
-    /// `StoreError` when a node cannot be read or is damaged.
+    /// Returns an error if a node cannot be read or is corrupt.
     pub fn remove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<(), StoreError> {
         let key = Nibbles::unpack(key);
         remove(&mut self.root, nodes, &mut self.removed, &Nibbles::default(), &key).map(drop)
     }
 
-    /// The encoded nodes from the root to a key, or to where it would be. What was changed must have been
-    /// committed.
+    /// Returns the encoded nodes on the path to `key`, which prove its value or its absence. All changes must
+    /// have been committed.
     ///
     /// # Errors
     ///
-    /// `StoreError` when a node cannot be read or is damaged.
+    /// Returns an error if a node cannot be read or is corrupt.
     pub fn prove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<Vec<Bytes>, StoreError> {
         let (mut proof, key) = (vec![], Nibbles::unpack(key));
         let (mut link, mut path) = (&mut self.root, Nibbles::default());
@@ -194,14 +194,16 @@ impl Trie {
         }
     }
 
-    /// The root of what was set and removed, and what has to be stored for it. What is in memory stays.
+    /// Hashes the pending changes, and returns the new root and the updates to store. Loaded nodes stay in
+    /// memory.
     pub fn commit(&mut self) -> (B256, Changes) {
         let mut changes = Changes { removed: std::mem::take(&mut self.removed), written: vec![] };
         let root = commit(&mut self.root, &mut changes, &Nibbles::default());
         (root.as_hash().unwrap_or_else(|| keccak256(&root)), changes)
     }
 
-    /// Forgets the nodes below a depth that were used since the last time. They must have been committed.
+    /// Evicts the nodes below `depth` that were accessed since the last call. All changes must have been
+    /// committed.
     pub fn forget_below(&mut self, depth: usize) {
         forget_below(&mut self.root, depth);
     }
@@ -239,7 +241,8 @@ fn set(
         }
         Node::Empty | Node::Leaf { .. } | Node::Extension { .. } => {}
     }
-    // The key leaves the tree here: what is here and the new leaf become neighbours.
+    // The key diverges from this node's path. Insert a branch that holds both the existing node and the new
+    // leaf.
     let leaf = |rest: Nibbles, value| Link::changed(Node::Leaf { rest, value });
     let mut children = [const { None }; 16];
     let common = match link.take() {
@@ -272,7 +275,7 @@ fn set(
     Ok(())
 }
 
-/// Says whether anything changed.
+/// Removes `key` from the subtree, and returns whether it was present.
 fn remove(
     link: &mut Link,
     nodes: &dyn Nodes,
@@ -312,7 +315,7 @@ fn remove(
             }
             let mut left = (0..16u8).filter(|nibble| children[usize::from(*nibble)].is_some());
             if let (Some(last), None) = (left.next(), left.next()) {
-                // A branch with one child is none.
+                // Collapse a branch that has only one child left.
                 let at = below(path, last);
                 let mut child = children[usize::from(last)].take().expect("it was counted");
                 child.load(nodes, &at)?;
@@ -331,7 +334,7 @@ fn remove(
     Ok(true)
 }
 
-/// A leaf or an extension that begins earlier.
+/// Prepends `before` to the path of a leaf or extension.
 fn join(before: Nibbles, node: Node) -> Node {
     match node {
         Node::Leaf { rest, value } => Node::Leaf { rest: before.join(&rest), value },
@@ -386,7 +389,8 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
     }
     let mut encoded = vec![];
     let reference = encode(node, &mut encoded);
-    // Small nodes are in their parent. The root has none.
+    // Nodes shorter than 32 bytes are inlined in their parent. The root has no parent, so it is stored at any
+    // size.
     match (reference.is_hash() || path.is_empty()) && !matches!(node, Node::Empty) {
         true => changes.written.push((*path, encoded)),
         false => changes.removed.push(*path),
@@ -396,13 +400,14 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
 }
 
 fn forget_below(link: &mut Link, depth: usize) {
-    // What was not used since has forgotten already: the time follows the changes, not the size of the tree.
+    // A subtree that was not accessed has already been trimmed. Skipping it keeps the cost proportional to
+    // the changes rather than the trie size.
     if link.reference.is_none() || !std::mem::take(&mut link.used) {
         return;
     }
     match &mut link.node {
         None | Some(Node::Empty) => {}
-        // What is in its parent stays there.
+        // Evict only nodes referenced by hash. Inlined nodes stay with their parent.
         Some(_) if depth == 0 && link.reference.as_ref().is_some_and(RlpNode::is_hash) => link.node = None,
         Some(Node::Extension { child, .. }) => forget_below(child, depth.saturating_sub(1)),
         Some(Node::Branch(children)) => {

@@ -1,6 +1,6 @@
-//! Transactions: reading them, who sent them, and the rules that need no state.
+//! Transaction decoding, sender recovery and stateless validation.
 //!
-//! Refusals have geth's words, because wallets and libraries match on them.
+//! Error messages use geth's wording, because wallets and libraries match on it.
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,156 +19,151 @@ use secp256k1::{Message, SECP256K1};
 
 use crate::chain::Chain;
 
-/// A transaction and who sent it.
+/// A transaction with its recovered sender.
 pub type Sent = Recovered<TxEnvelope>;
 
-/// Most bytes of a transaction that is taken from a user.
+/// Maximum size of a transaction submitted by a user.
 pub const MAX_TX_BYTES: usize = 128 * 1024;
 
-/// Senders that are remembered.
+/// Capacity of the sender cache, in transactions.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(1 << 17).expect("not zero");
 
-/// Why a transaction is refused.
+/// Reason for rejecting or skipping a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// It cannot be decoded.
+    /// The transaction cannot be decoded.
     #[error("{0}")]
     Malformed(String),
-    /// Blobs, or a type nobody knows.
+    /// The transaction type is unknown or unsupported, such as a blob transaction.
     #[error("transaction type not supported: tx type {0} not supported by this pool")]
     Type(u8),
-    /// It is too large for the pool.
+    /// The transaction exceeds the pool's size limit.
     #[error("oversized data: transaction size {size}, limit {limit}")]
     Oversized { size: usize, limit: usize },
-    /// The signature fits to nobody.
+    /// The signature is invalid or made for a different chain id.
     #[error("invalid sender: {0}")]
     Sender(String),
-    /// It is signed for every chain.
+    /// The signature has no chain id, so it could be replayed on any chain.
     #[error("only replay-protected (EIP-155) transactions allowed over RPC")]
     Unprotected,
-    /// It asks for more gas than a block has.
+    /// The gas limit exceeds the block gas limit.
     #[error("exceeds block gas limit")]
     BlockGas,
-    /// It asks for more gas than a transaction may have.
+    /// The gas limit exceeds the cap per transaction.
     #[error("transaction gas limit too high (cap: {cap}, tx: {gas})")]
     GasCap {
-        /// The limit.
         cap: u64,
         gas: u64,
     },
-    /// Its gas does not pay for its data.
+    /// The gas limit is below the intrinsic gas.
     #[error("intrinsic gas too low: have {have}, want {want}")]
     IntrinsicGas {
-        /// Its gas.
+        /// The transaction's gas limit.
         have: u64,
-        /// The least.
+        /// The required minimum.
         want: u64,
     },
-    /// Its gas does not pay for the least that data cost.
+    /// The gas limit is below the floor cost of the calldata (EIP-7623).
     #[error("insufficient gas for floor data gas cost: have {have}, want {want}")]
     FloorGas {
-        /// Its gas.
+        /// The transaction's gas limit.
         have: u64,
-        /// The least.
+        /// The required minimum.
         want: u64,
     },
-    /// The tip is above the fee.
+    /// The priority fee exceeds the maximum fee.
     #[error("max priority fee per gas higher than max fee per gas")]
     TipAboveFee,
-    /// The fee is below what the next block costs.
+    /// The maximum fee is below the base fee of the next block.
     #[error(
         "max fee per gas less than block base fee: address {sender}, maxFeePerGas: {fee}, baseFee: {base}"
     )]
     FeeTooLow {
-        /// Who sent it.
         sender: Address,
-        /// What it pays.
+        /// The transaction's maximum fee per gas.
         fee: u128,
-        /// What is asked.
+        /// The base fee.
         base: u64,
     },
-    /// The code that creates a contract is too long.
+    /// The init code of a contract creation is too long.
     #[error("max initcode size exceeded: code size {size} limit {limit}")]
     InitCode { size: usize, limit: usize },
-    /// The nonce cannot be followed by another one.
+    /// The nonce is `u64::MAX` and cannot be incremented.
     #[error("nonce has max value")]
     NonceMax,
-    /// A list of authorisations without entries.
+    /// An EIP-7702 transaction has an empty authorisation list.
     #[error("EIP-7702 transaction with empty auth list")]
     NoAuthorizations,
-    /// The nonce was used.
+    /// The nonce has already been used.
     #[error("nonce too low: next nonce {next}, tx nonce {nonce}")]
     NonceTooLow {
-        /// What comes next.
+        /// The sender's next nonce.
         next: u64,
         nonce: u64,
     },
     /// An earlier nonce is missing.
     #[error("nonce too high: tx nonce {nonce}, gapped nonce {next}")]
     NonceGap {
-        /// What comes next.
+        /// The first missing nonce.
         next: u64,
         nonce: u64,
     },
-    /// The sender cannot pay.
+    /// The sender's balance does not cover the transaction.
     #[error("insufficient funds for gas * price + value: balance {balance}, tx cost {cost}, overshot {over}")]
     Funds {
-        /// What the sender has.
         balance: U256,
-        /// What it costs at the most.
+        /// Maximum cost of the transaction.
         cost: U256,
-        /// What is missing.
+        /// The shortfall.
         over: U256,
     },
-    /// The sender cannot pay for this one and those that wait.
+    /// The sender's balance does not cover both this transaction and its other pending ones.
     #[error(
         "insufficient funds for gas * price + value: balance {balance}, queued cost {queued}, tx cost {cost}, overshot {over}"
     )]
     QueuedFunds {
-        /// What the sender has.
         balance: U256,
-        /// What those that wait cost at the most.
+        /// Maximum cost of the sender's other pending transactions.
         queued: U256,
-        /// What it costs at the most.
+        /// Maximum cost of this transaction.
         cost: U256,
-        /// What is missing.
+        /// The shortfall.
         over: U256,
     },
     /// The sender is a contract.
     #[error("sender not an eoa: address {sender}, codehash: {code}")]
     Contract {
-        /// Who sent it.
         sender: Address,
         code: B256,
     },
-    /// It waits already.
+    /// The transaction is already in the pool.
     #[error("already known")]
     Known,
-    /// Another one with its nonce pays nearly as much.
+    /// The fee increase is too small to replace a pending transaction with the same nonce.
     #[error("replacement transaction underpriced")]
     ReplacementUnderpriced,
-    /// Another one with its nonce pays more.
+    /// A transaction with the same nonce and a higher fee replaced this one.
     #[error("replaced by a transaction with the same nonce")]
     Replaced,
-    /// It waited too long, or too much waits before it.
+    /// The pool has no room for the transaction.
     #[error("txpool is full")]
     Full,
-    /// It waited longer than transactions wait.
+    /// The transaction expired after waiting for the given number of hours.
     #[error("transaction expired: it waited {0} hours for an earlier nonce or a lower base fee")]
     Expired(u64),
-    /// The deposit contract reported something that is no deposit (EIP-6110).
+    /// The transaction emitted a malformed deposit event (EIP-6110).
     #[error("the deposit contract's event has an invalid layout")]
     Deposit,
-    /// What only the EVM finds out.
+    /// Any other validation error reported by the EVM.
     #[error("{0}")]
     Other(String),
 }
 
-/// Reads a transaction as Ethereum encodes it.
+/// Decodes a transaction from its EIP-2718 encoding.
 ///
 /// # Errors
 ///
-/// `Malformed`, or `Type` when it is of a kind that is not executed here.
+/// Returns an error if the encoding is malformed or the transaction type is unsupported.
 pub fn decode(raw: &[u8]) -> Result<TxEnvelope, Refusal> {
     if raw.is_empty() {
         return Err(Refusal::Malformed("typed transaction too short".to_owned()));
@@ -180,17 +175,17 @@ pub fn decode(raw: &[u8]) -> Result<TxEnvelope, Refusal> {
     if tx.is_eip4844() {
         return Err(Refusal::Type(tx.ty()));
     }
-    // One transaction has one encoding: its hash is over that.
+    // Accept only the canonical encoding, because the transaction hash is computed from it.
     if tx.encode_2718_len() != raw.len() {
         return Err(Refusal::Malformed("rlp: non-canonical encoding".to_owned()));
     }
     Ok(tx)
 }
 
-/// Fewer signatures than this are checked sooner than a thread starts.
+/// Minimum number of signatures per thread. Fewer are recovered faster than a thread starts.
 const WORTH_A_THREAD: usize = 32;
 
-/// The sender of each transaction, recovered once and shared by engine, filter and JSON-RPC.
+/// Cache of recovered senders, shared by the engine, the filter and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Senders {
     known: Arc<Mutex<lru::LruCache<B256, Address>>>,
@@ -204,18 +199,19 @@ impl Default for Senders {
 }
 
 impl Senders {
-    /// Recovers many senders on so many threads: a signature takes longer than the transfer that it signs.
+    /// Sets the number of threads that `read_all` uses. Recovering a sender takes longer than executing a
+    /// transfer.
     #[must_use]
     pub const fn on_threads(mut self, threads: usize) -> Self {
         self.threads = threads;
         self
     }
 
-    /// Who sent a transaction.
+    /// Returns the sender of a transaction, recovering it on a cache miss.
     ///
     /// # Errors
     ///
-    /// `Sender` when the signature fits to nobody.
+    /// Returns an error if the signature is invalid.
     pub fn of(&self, tx: &TxEnvelope) -> Result<Address, Refusal> {
         let hash = *tx.tx_hash();
         if let Some(known) = self.known.lock().unwrap_or_else(PoisonError::into_inner).get(&hash) {
@@ -226,18 +222,18 @@ impl Senders {
         Ok(sender)
     }
 
-    /// A transaction with its sender.
+    /// Decodes a transaction and recovers its sender.
     ///
     /// # Errors
     ///
-    /// As `decode` and `of`.
+    /// Returns an error if the transaction cannot be decoded or its signature is invalid.
     pub fn read(&self, raw: &[u8]) -> Result<Sent, Refusal> {
         let tx = decode(raw)?;
         let sender = self.of(&tx)?;
         Ok(Recovered::new_unchecked(tx, sender))
     }
 
-    /// As `read`, of many transactions, in their order.
+    /// Calls `read` on each transaction, in parallel, and returns the results in input order.
     #[must_use]
     pub fn read_all(&self, txs: &[&Tx]) -> Vec<Result<Sent, Refusal>> {
         let read = |txs: &[&Tx]| txs.iter().map(|tx| self.read(&tx.0)).collect::<Vec<_>>();
@@ -257,7 +253,7 @@ impl Senders {
 fn recover(tx: &TxEnvelope) -> Result<Address, Refusal> {
     let invalid = || Refusal::Sender("invalid transaction v, r, s values".to_owned());
     let signature = tx.signature();
-    // EIP-2: of the two signatures that fit only the lower one counts.
+    // EIP-2 allows only signatures with a low `s` value.
     if signature.normalize_s().is_some() {
         return Err(invalid());
     }
@@ -269,18 +265,19 @@ fn recover(tx: &TxEnvelope) -> Result<Address, Refusal> {
     Ok(Address::from_slice(&keccak256(&key.serialize_uncompressed()[1..])[12..]))
 }
 
-/// What a transaction costs its sender at the most; `None` beyond all money.
+/// Returns the maximum cost of a transaction to its sender, or `None` on overflow.
 #[must_use]
 pub fn cost(tx: &TxEnvelope) -> Option<U256> {
     U256::from(tx.max_fee_per_gas()).checked_mul(U256::from(tx.gas_limit()))?.checked_add(tx.value())
 }
 
-/// The rules that need no state: whether a transaction can be in the block after `head` at all. The base fee is not
-/// among them, as it falls again.
+/// Runs the stateless checks for including a transaction in the block after `head`.
+///
+/// The base fee is not checked, because it can fall later.
 ///
 /// # Errors
 ///
-/// What it breaks.
+/// Returns an error for the first check that fails.
 pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     let env = chain.next(head, head.timestamp);
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));

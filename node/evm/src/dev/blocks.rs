@@ -1,5 +1,5 @@
-//! Blocks with every kind of transaction, the same each time: to be executed by this engine and by others, and
-//! compared.
+//! Generates deterministic blocks with every supported transaction type, for comparing this engine with other
+//! execution clients.
 
 use alloy_consensus::{TxEip1559, TxEip2930, TxEip7702, TxLegacy};
 use alloy_eips::eip2718::Encodable2718;
@@ -11,44 +11,46 @@ use baton_messages::types::Hash;
 use super::Key;
 use crate::genesis::Fund;
 
-/// The chain of these blocks.
+/// Chain id of the generated transactions.
 pub const CHAIN_ID: u64 = 4_242;
 
-/// Accounts that send.
+/// Number of sending accounts.
 const SENDERS: u64 = 12;
 
-/// What a unit of gas may cost.
+/// Maximum fee per gas, in wei.
 const FEE: u128 = 50_000_000_000;
 
-/// A contract that calls the address in the first word of its input with the rest, stores a hash of what came back
-/// under that address, and reports it. Without input it reverts.
+/// A contract that calls the address in its first input word with the remaining input.
+///
+/// It stores a hash of the result in the slot named by that address, and logs the result. It reverts on empty
+/// input.
 pub const CALLER: &[u8] = &hex!(
     "36600957" "60006000fd" "5b" "60203603" "8060206000" "37" "60006000" "82" "6000" "600035" "5afa"
     "3d60006000" "3e" "3d600020" "01" "60003555" "600035" "3d6000a1" "5000"
 );
 
-/// A contract that writes as many slots as its input says.
+/// A contract that writes the number of storage slots given in its input.
 pub const WRITER: &[u8] = &hex!("600035" "5b" "80156015" "57" "80430181" "55" "60019003" "600356" "5b00");
 
-/// The code that creates a contract with this code, of at most 255 bytes.
+/// Returns init code that deploys `code`.
 ///
 /// # Panics
 ///
-/// When it is longer.
+/// Panics if `code` is longer than 255 bytes.
 #[must_use]
 pub fn creation(code: &[u8]) -> Bytes {
     let length = u8::try_from(code.len()).expect("a short contract");
     [&[0x60, length, 0x80, 0x60, 0x0b, 0x60, 0x00, 0x39, 0x60, 0x00, 0xf3][..], code].concat().into()
 }
 
-/// The accounts that have money in the genesis.
+/// Returns the sending accounts, which the genesis must fund.
 #[must_use]
 pub fn funds() -> Vec<Fund> {
     let balance = U256::from(10).pow(U256::from(24));
     (0..SENDERS).map(|number| Fund { address: Key::of(number).address(), balance }).collect()
 }
 
-/// Makes blocks, one after the other.
+/// An endless iterator over generated blocks.
 #[derive(Debug, Default)]
 pub struct Blocks {
     number: u64,
@@ -59,7 +61,7 @@ pub struct Blocks {
 impl Iterator for Blocks {
     type Item = Vec<Bytes>;
 
-    /// The transactions of the next block.
+    /// Returns the transactions of the next block.
     fn next(&mut self) -> Option<Vec<Bytes>> {
         self.number += 1;
         let count = if self.number.is_multiple_of(10) { 60 } else { self.number % 7 };
@@ -68,7 +70,7 @@ impl Iterator for Blocks {
 }
 
 impl Blocks {
-    /// A transaction that follows from a number and what was before.
+    /// Generates a transaction from the seed `choice` and the contracts deployed so far.
     fn tx(&mut self, choice: u64) -> Bytes {
         let chance = keccak256(choice.to_be_bytes());
         let sender = u64::from(chance[0]) % SENDERS;
@@ -114,7 +116,7 @@ impl Blocks {
                 key.sign(TxEip2930 { input, access_list, ..tx })
             }
             (4, Some(contract)) => {
-                // Somebody's account gets the code of a contract, and is called.
+                // Delegate an account to a contract (EIP-7702), then call that account.
                 let authority = Key::of(1_000 + u64::from(chance[6] % 8));
                 let authorization =
                     Authorization { chain_id: U256::from(chain_id), address: contract.0, nonce: 0 };
@@ -131,7 +133,7 @@ impl Blocks {
             }
             (kind, Some(contract)) => {
                 let (to, input) = call(contract);
-                // One in six has too little gas for what it does, or no input, and fails.
+                // Make some calls fail, with too little gas or with empty input.
                 let gas_limit = if kind == 5 { 45_000 } else { gas_limit };
                 let input = if kind == 6 && chance[7] > 127 { Bytes::new() } else { input };
                 let tx = TxEip1559 { chain_id, nonce, gas_limit, to, input, ..TxEip1559::default() };
@@ -142,23 +144,23 @@ impl Blocks {
     }
 }
 
-/// Something to do for a contract.
+/// Generates calldata for the contract with the given code.
 fn input(code: &[u8], chance: &B256) -> Bytes {
     if code == WRITER {
         return B256::with_last_byte(chance[8] % 24).into();
     }
-    // Every precompile, and two that are none.
+    // Cover every precompile, plus two addresses that are not precompiles.
     let which = u16::from(chance[9] % 20);
     let which = if which == 19 { 0x100 } else { which };
     [&B256::from(U256::from(which))[..], &precompile_input(which, chance)].concat().into()
 }
 
-/// A word that begins with this.
+/// Left-pads `bytes` to a 32-byte word.
 fn word(bytes: &[u8]) -> B256 {
     B256::left_padding_from(bytes)
 }
 
-/// Input that a precompile takes, with something by chance in it.
+/// Generates valid, partly random input for the precompile at address `which`.
 fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
     let g1 = || {
         let mut point = vec![0; 16];
@@ -180,7 +182,7 @@ fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
             let length = word(&[32]);
             [&length[..], &length[..], &length[..], &chance[..], &keccak256(chance)[..], &chance[..]].concat()
         }
-        // Twice the generator, and a multiple of it.
+        // BN254: add the generator to itself (6), or multiply it by a random scalar (7).
         6 => [word(&[1]), word(&[2]), word(&[1]), word(&[2])].concat(),
         7 => [word(&[1]), word(&[2]), *chance].concat(),
         8 => pairing(),
@@ -192,7 +194,7 @@ fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
             input
         }
         10 => {
-            // The polynomial that is zero everywhere.
+            // A KZG proof for the zero polynomial.
             let infinity = [&[0xc0][..], &[0; 47]].concat();
             let mut hash = Hash::of(&infinity).0;
             hash[0] = 1;
@@ -209,7 +211,8 @@ fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
     }
 }
 
-/// A point and its negative, each with the same point of the other curve: together they are one.
+/// Returns input for a successful BN254 pairing check: a G1 point and its negation, each paired with the same
+/// G2 point.
 fn pairing() -> Vec<u8> {
     let other = hex!(
         "198e9393920d483a7260bfb731fb5d25f1aa493335a9e71297e485b7aef312c2"

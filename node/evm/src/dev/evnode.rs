@@ -1,11 +1,11 @@
-//! The Ethereum chain that ev-node's own set-ups begin with.
+//! The Ethereum genesis used by ev-node's example setups.
 
 use serde_json::json;
 
-/// The hash of its block 0, which those set-ups give to ev-node as `--evm.genesis-hash`.
+/// Hash of block 0, which those setups pass to ev-node as `--evm.genesis-hash`.
 pub const GENESIS_HASH: &str = "0x2b8bbb1ea1e04f9c9809b4b278a8687806edc061a356c7dbc491930d8e922503";
 
-/// A genesis file with the values of ev-node's `apps/evm/chain/genesis.json`.
+/// Returns a genesis file with the values of ev-node's `apps/evm/chain/genesis.json`.
 #[must_use]
 pub fn genesis() -> String {
     let zero = format!("0x{}", "0".repeat(64));

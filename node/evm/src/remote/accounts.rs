@@ -1,4 +1,4 @@
-//! Accounts as the client has them.
+//! Reads accounts and the base fee from the execution client.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -8,31 +8,31 @@ use serde::Deserialize;
 use super::client::{CallError, Client};
 use crate::tables::Account;
 
-/// What the code of an account that a user's key controls begins with (EIP-7702).
+/// Code prefix of an EIP-7702 delegation. An account with such code is still controlled by its key.
 const DELEGATED: [u8; 3] = hex!("ef0100");
 
-/// A sender at the last block.
+/// A sender's account at the parent block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sender {
-    /// Nonce, balance and code.
+    /// Nonce, balance and code hash.
     pub account: Account,
-    /// Other contracts may spend its balance.
+    /// Whether the account has an EIP-7702 delegation, which lets contract code spend its balance.
     pub is_delegated: bool,
 }
 
 impl Sender {
-    /// Whether it is a contract, which sends nothing.
+    /// Returns whether the account is a contract, which cannot send transactions.
     #[must_use]
     pub fn is_contract(&self) -> bool {
         self.account.code_hash != Account::EMPTY.code_hash && !self.is_delegated
     }
 }
 
-/// Reads nonces and balances after a block.
+/// Reads the nonces and balances of accounts after block `number`.
 ///
 /// # Errors
 ///
-/// `CallError` when there is no answer.
+/// Returns an error if a request fails.
 pub async fn read(
     eth: &Client,
     addresses: &BTreeSet<Address>,
@@ -46,11 +46,11 @@ pub async fn read(
     Ok(addresses.iter().copied().zip(accounts).collect())
 }
 
-/// As `read`, with the accounts' code.
+/// Like `read`, but also reads each account's code.
 ///
 /// # Errors
 ///
-/// `CallError` when there is no answer.
+/// Returns an error if a request fails.
 pub async fn read_with_code(
     eth: &Client,
     addresses: &BTreeSet<Address>,
@@ -76,11 +76,11 @@ struct FeeHistory {
     base_fee_per_gas: Vec<U256>,
 }
 
-/// The base fee of the next block, as the client computes it.
+/// Returns the base fee of the next block, as computed by the client.
 ///
 /// # Errors
 ///
-/// `CallError` when there is no answer.
+/// Returns an error if the request fails.
 pub async fn next_base_fee(eth: &Client) -> Result<u64, CallError> {
     let history: FeeHistory = eth.call("eth_feeHistory", (U64::from(1), "latest", [(); 0])).await?;
     Ok(history.base_fee_per_gas.last().map_or(0, U256::saturating_to))

@@ -1,4 +1,4 @@
-//! JSON-RPC over HTTP to the client beside the node. Every exchange has a limit of time and size.
+//! JSON-RPC over HTTP to the execution client. Every request has a timeout and a response size limit.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,76 +12,69 @@ use serde_json::Value;
 
 use super::token::Secret;
 
-/// The wall clock, in seconds.
+/// A wall clock that returns Unix time in seconds.
 pub type Seconds = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// Longest answer to the engine, in bytes: the largest block in hex, several times.
+/// Default response size limit. It is several times the size of the largest block in hex.
 const LONGEST: usize = 512 << 20;
 
-/// Requests that are sent together. geth takes 1 000.
+/// Maximum number of requests per batch. geth allows 1 000.
 const TOGETHER: usize = 500;
 
-/// Letters of an error text that are kept.
+/// Maximum number of characters quoted from an error message.
 const SHOWN: usize = 300;
 
-/// Errors of the Engine API by their code.
+/// Engine API error codes.
 pub mod code {
     /// The method does not exist.
     pub const NO_METHOD: i64 = -32601;
-    /// The payload is not known.
+    /// The payload is unknown.
     pub const UNKNOWN_PAYLOAD: i64 = -38001;
-    /// The state of the fork choice contradicts itself.
+    /// The fork choice state is inconsistent.
     pub const INVALID_FORKCHOICE: i64 = -38002;
-    /// The method is not that of the payload's fork.
+    /// The method version does not match the payload's fork.
     pub const UNSUPPORTED_FORK: i64 = -38005;
 }
 
-/// Why a request has no result.
+/// Reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// No answer, or none in time.
+    /// The connection failed or the request timed out.
     #[error("no reply from {url} to {method}: {reason}")]
     NoAnswer {
-        /// The address.
         url: String,
         method: String,
-        /// The cause.
         reason: String,
     },
-    /// The HTTP server refuses the request.
+    /// The server returned an HTTP error status.
     #[error("{url} refuses {method} with HTTP status {status}: {text}{}", advice(.status, .text))]
     Http {
-        /// The address.
         url: String,
         method: String,
         status: u16,
-        /// What the server wrote.
+        /// The beginning of the response body.
         text: String,
     },
-    /// The client answers with an error.
+    /// The execution client returned a JSON-RPC error.
     #[error("{url} replies to {method} with an error: {} (code {code})", shorten(.message))]
     Rpc {
-        /// The address.
         url: String,
         method: String,
         code: i64,
-        /// The text.
         message: String,
-        /// What came with it.
+        /// The error's optional `data` member.
         data: Option<Value>,
     },
-    /// The answer is not what the method returns.
+    /// The response is too large or cannot be parsed.
     #[error("cannot read the reply of {url} to {method}: {reason}")]
     Unreadable {
-        /// The address.
         url: String,
         method: String,
-        /// The cause.
         reason: String,
     },
 }
 
-/// What helps against a refusal of the HTTP server.
+/// Returns advice for the operator on fixing an HTTP error.
 fn advice(status: &u16, text: &str) -> &'static str {
     match *status {
         401 | 403 if text.contains("token") && !text.contains("signature") && !text.contains("missing") => {
@@ -96,7 +89,7 @@ fn advice(status: &u16, text: &str) -> &'static str {
 }
 
 impl CallError {
-    /// The code of the client's error.
+    /// Returns the JSON-RPC error code, if any.
     #[must_use]
     pub const fn code(&self) -> Option<i64> {
         match self {
@@ -107,20 +100,20 @@ impl CallError {
 }
 
 impl From<CallError> for EngineError {
-    /// Whatever a client answers may pass: texts are not stable enough to conclude more from them.
+    /// Treats every error as temporary, because clients' error messages are too unstable to classify.
     fn from(error: CallError) -> Self {
         Self::Unavailable(error.to_string())
     }
 }
 
-/// One HTTP endpoint of the client.
+/// A JSON-RPC client for one HTTP endpoint of the execution client.
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
     url: String,
-    /// For the Engine API.
+    /// JWT secret and clock. Set only for the Engine API.
     secret: Option<(Secret, Seconds)>,
-    /// Longest answer, in bytes.
+    /// Response size limit.
     longest: usize,
 }
 
@@ -158,17 +151,17 @@ struct Failure {
     data: Option<Value>,
 }
 
-/// The beginning of a foreign text.
+/// Trims and truncates text received from the execution client.
 fn shorten(text: &str) -> String {
     text.trim().chars().take(SHOWN).collect()
 }
 
 impl Client {
-    /// An endpoint, which is first used with the first request.
+    /// Creates a client. It does not connect until the first request.
     ///
     /// # Errors
     ///
-    /// When the system offers no HTTP client.
+    /// Returns an error if the HTTP client cannot be initialised.
     pub fn new(url: &str, secret: Option<(Secret, Seconds)>, within: Duration) -> Result<Self, String> {
         let http = reqwest::Client::builder()
             .no_proxy()
@@ -184,24 +177,24 @@ impl Client {
         })
     }
 
-    /// The same endpoint with shorter answers.
+    /// Sets the response size limit.
     #[must_use]
     pub const fn with_longest(mut self, bytes: usize) -> Self {
         self.longest = bytes;
         self
     }
 
-    /// The address as it may be shown.
+    /// Returns the URL without credentials, for logs and errors.
     #[must_use]
     pub fn shown(&self) -> String {
         credentials::shown(&self.url)
     }
 
-    /// Sends a request and reads the result; `null` and a missing result are the same.
+    /// Sends a request and parses the result. A missing result is treated as `null`.
     ///
     /// # Errors
     ///
-    /// `CallError` for everything else than a result.
+    /// Returns an error if the request fails, or the response is a JSON-RPC error or cannot be parsed.
     pub async fn call<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -215,11 +208,11 @@ impl Client {
         self.result(method, answer)
     }
 
-    /// Sends one method with each of these parameters, many at a time. The results have the order of the parameters.
+    /// Calls `method` once per element of `params`, in batches. Returns the results in the same order.
     ///
     /// # Errors
     ///
-    /// The first `CallError`.
+    /// Returns the first error if any call fails.
     pub async fn call_each<P: Serialize, T: DeserializeOwned>(
         &self,
         method: &str,
@@ -266,11 +259,11 @@ impl Client {
         }
     }
 
-    /// Sends a body as it is and returns the answer as it is; `method` is for messages.
+    /// Posts a raw body and returns the raw response. `method` is used only in error messages.
     ///
     /// # Errors
     ///
-    /// `NoAnswer`, `Http`, and `Unreadable` when the answer is too long.
+    /// Returns an error if there is no response, the response is too large, or it has an HTTP error status.
     pub async fn exchange(&self, method: &str, body: impl Into<reqwest::Body>) -> Result<Vec<u8>, CallError> {
         let lost = |error: reqwest::Error| {
             let error = error.without_url();

@@ -1,4 +1,4 @@
-//! The steps that make a client execute a block, one method for each.
+//! The Engine API and JSON-RPC calls that make an execution client build, validate and adopt a block.
 
 use std::cell::Cell;
 use std::fmt;
@@ -14,16 +14,16 @@ use super::client::{CallError, Client, code};
 use super::payload::{Payload, Seen, Wanted};
 use super::{Config, Dialect};
 
-/// Versions of `getPayload`, for the forks from Prague on. The last one that fitted is tried first.
+/// Versions of `engine_getPayload` for Prague and later forks. The last successful version is tried first.
 const GET_PAYLOAD: [u8; 3] = [4, 5, 6];
 
-/// Why a step failed.
+/// Reason why an operation on the client failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// No result.
+    /// The request failed.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The client lacks the block or its parents.
+    /// The client is missing the block or its ancestors.
     #[error(
         "the engine is syncing instead of executing block {block}: it lacks earlier blocks or their state. If that lasts, stop \
          it cleanly and start it again; geth needs `--state.scheme hash --gcmode archive --syncmode full`"
@@ -32,31 +32,31 @@ pub enum Fault {
         /// The client's hash of the block.
         block: B256,
     },
-    /// The client calls the block invalid.
+    /// The client rejected the block as invalid.
     #[error("the engine rejects block {block} as invalid: {reason}")]
     Invalid {
         /// The client's hash of the block.
         block: B256,
-        /// What the client says.
+        /// The validation error reported by the client.
         reason: String,
     },
-    /// The client accepted another head and did not change to it.
+    /// The client accepted a new head but did not switch to it.
     #[error(
         "the engine stays at block {at} instead of changing to {asked}: reth needs `--engine.allow-unwind-canonical-header` to go \
          back, and no engine goes below a final block"
     )]
     Stays {
-        /// The wanted head.
+        /// The requested head.
         asked: B256,
-        /// The number of the head.
+        /// The number of the client's actual head.
         at: u64,
     },
-    /// The client did not begin to build.
+    /// The client did not start building a payload.
     #[error(
         "the engine returns no payload id for block {0}: reth needs `--engine.always-process-payload-attributes-on-canonical-head`"
     )]
     NoPayload(u64),
-    /// The client built another block than it was asked for.
+    /// Any other failure, such as a payload that does not match the request.
     #[error("{0}")]
     Other(String),
 }
@@ -67,13 +67,13 @@ impl From<Fault> for EngineError {
     }
 }
 
-/// Why there is no payload.
+/// Reason why the client did not build a payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
-    /// A transaction of the list cannot run, or the client has a trouble of its own.
+    /// The client refused the list because of an invalid transaction or an internal error.
     #[error("{0}")]
     Refused(String),
-    /// Something else is wrong.
+    /// A failure that is unrelated to the transactions.
     #[error(transparent)]
     Fault(#[from] Fault),
 }
@@ -93,7 +93,7 @@ struct Status {
 }
 
 impl Status {
-    /// What the client says about a block.
+    /// Converts the client's payload status for `block` into a result.
     fn judge(self, block: B256) -> Result<(), Fault> {
         match self.status.as_str() {
             "VALID" => Ok(()),
@@ -114,12 +114,12 @@ struct Updated {
     payload_id: Option<String>,
 }
 
-/// Both endpoints of a client.
+/// A handle to a client's Ethereum JSON-RPC and Engine API endpoints.
 pub struct Driver {
     eth: Client,
     engine: Client,
     dialect: Dialect,
-    /// The version of `getPayload` that fitted last, as an index.
+    /// Index in `GET_PAYLOAD` of the last successful version.
     get_payload: Cell<usize>,
 }
 
@@ -130,11 +130,11 @@ impl fmt::Debug for Driver {
 }
 
 impl Driver {
-    /// Both endpoints of this configuration; nothing is sent yet.
+    /// Creates the driver without sending any request.
     ///
     /// # Errors
     ///
-    /// When the system offers no HTTP client.
+    /// Returns an error if the HTTP client cannot be initialised.
     pub fn new(config: &Config) -> Result<Self, String> {
         let secret = (config.secret.clone(), config.clock.clone());
         Ok(Self {
@@ -145,42 +145,43 @@ impl Driver {
         })
     }
 
-    /// Ethereum's JSON-RPC.
+    /// Returns the Ethereum JSON-RPC endpoint.
     #[must_use]
     pub const fn eth(&self) -> &Client {
         &self.eth
     }
 
-    /// The head.
+    /// Fetches the client's head block.
     ///
     /// # Errors
     ///
-    /// `CallError` when there is no answer.
+    /// Returns an error if the request fails.
     pub async fn latest(&self) -> Result<Seen, CallError> {
         self.eth.call("eth_getBlockByNumber", ("latest", false)).await
     }
 
-    /// The block with this number on the chain of the head; `None` above it.
+    /// Fetches the canonical block with the given number. Returns `None` if the number is above the head.
     ///
     /// # Errors
     ///
-    /// `CallError` when there is no answer.
+    /// Returns an error if the request fails.
     pub async fn block(&self, number: u64) -> Result<Option<Seen>, CallError> {
         self.eth.call("eth_getBlockByNumber", (U64::from(number), false)).await
     }
 
-    /// Refuses a client that takes no requests as long as the largest block.
+    /// Checks that the client accepts requests large enough to carry a full block.
     ///
     /// # Errors
     ///
-    /// `CallError` naming the flag.
+    /// Returns an error if the request fails. If the client's size limit is too low, the error names the flag
+    /// that raises it.
     pub async fn check_request_size(&self, block_bytes: usize) -> Result<(), CallError> {
         if self.dialect != Dialect::Testing {
-            // The port of the Engine API takes large requests.
+            // This dialect sends blocks through the Engine API, which accepts large requests.
             return Ok(());
         }
         let mut body = br#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}"#.to_vec();
-        // Two digits for each byte, and a frame around each transaction.
+        // Allow two hex digits per byte, plus the JSON overhead of each transaction.
         body.resize(block_bytes.saturating_mul(2).saturating_add(64 << 10), b' ');
         self.eth.exchange("eth_chainId", body).await.map(drop)
     }
@@ -203,18 +204,18 @@ impl Driver {
         }
     }
 
-    /// Makes a block the head, and looks whether it is.
+    /// Makes a block the head, and verifies that the client switched to it.
     ///
     /// # Errors
     ///
-    /// `Fault` when the client does not know the block or stays where it is.
+    /// Returns an error if a request fails, or the client does not know the block or keeps its old head.
     pub async fn set_head(&self, head: B256, finalized: B256) -> Result<Seen, Fault> {
         let state = json!({ "headBlockHash": head, "safeBlockHash": head, "finalizedBlockHash": finalized });
         let mut at = 0;
         for attempt in 0..2 {
             match self.forkchoice(&state, None).await {
                 Ok(updated) => updated.payload_status.judge(head)?,
-                // The head has changed all the same: whether it has is looked at below.
+                // The head may have changed despite this error, so continue with the check below.
                 Err(error) if error.code() == Some(code::INVALID_FORKCHOICE) => debug!(%error, "forkchoice"),
                 Err(error) => return Err(error.into()),
             }
@@ -224,18 +225,19 @@ impl Driver {
             }
             at = latest.header.number;
             if attempt == 0 {
-                // A client that was just started ignores every head but its own.
+                // A freshly started client ignores other heads until its current one is confirmed.
                 self.wake(latest.hash).await?;
             }
         }
         Err(Fault::Stays { asked: head, at })
     }
 
-    /// Names the client its own head. Before that, one that was just started ignores any other.
+    /// Confirms the client's current head with a fork choice update. Until then, a freshly started client
+    /// ignores any other head.
     ///
     /// # Errors
     ///
-    /// `Fault` when it does not know its own head.
+    /// Returns an error if the request fails or the client does not report `head` as valid.
     pub async fn wake(&self, head: B256) -> Result<(), Fault> {
         let unchanged = B256::ZERO;
         let state =
@@ -243,11 +245,12 @@ impl Driver {
         self.forkchoice(&state, None).await?.payload_status.judge(head)
     }
 
-    /// Goes back to a block by number where the fork choice does not: geth's way, which needs its `debug` namespace.
+    /// Rewinds the client to block `to` with geth's `debug_setHead`. This is the fallback when a fork choice
+    /// update does not rewind.
     ///
     /// # Errors
     ///
-    /// `Fault` when the client has no such way.
+    /// Returns an error if the client does not expose that method or ends up at a different head.
     pub async fn unwind(&self, to: u64, head: B256) -> Result<Seen, Fault> {
         self.eth.call::<Value>("debug_setHead", [U64::from(to)]).await?;
         let latest = self.latest().await?;
@@ -258,11 +261,12 @@ impl Driver {
         Ok(latest)
     }
 
-    /// Has the client build the block with these transactions. Its parent is the head.
+    /// Requests a payload with the given transactions. The parent block must be the client's head.
     ///
     /// # Errors
     ///
-    /// `Refused` when a transaction cannot run and the client does not leave it out.
+    /// Returns `Refused` if the client rejects the list instead of omitting an invalid transaction. Returns
+    /// `Fault` if a request fails or the payload does not match `wanted`.
     pub async fn build(
         &self,
         wanted: &Wanted,
@@ -333,11 +337,12 @@ impl Driver {
         Err(last.expect("there is a version").into())
     }
 
-    /// Has the client execute and check a payload. The head stays.
+    /// Makes the client execute and validate a payload, without changing its head.
     ///
     /// # Errors
     ///
-    /// `Invalid` and `Syncing` as the client says.
+    /// Returns an error if the request fails, or the client reports the payload as invalid or itself as
+    /// syncing.
     pub async fn accept(&self, payload: &Payload) -> Result<(), Fault> {
         let (raw, none, root) = (&payload.raw, [(); 0], B256::ZERO);
         let method = if payload.is_amsterdam { "engine_newPayloadV5" } else { "engine_newPayloadV4" };

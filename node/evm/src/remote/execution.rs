@@ -1,8 +1,9 @@
-//! The engine: committed blocks in, state roots out, with the client doing the work.
+//! The engine that executes committed blocks on an external client and returns their state roots.
 //!
-//! A block is built, checked and recorded before it becomes the client's head. So after a crash of either the client may
-//! be behind the record, never ahead of it by a block that the record does not know, unless the record lost its end: what
-//! the client has is taken over then, when it was made of the same transactions.
+//! Each block is built, validated and recorded before it becomes the client's head. After a crash of the node
+//! or the client, the client can therefore be behind the records. It can be ahead only if the crash lost the
+//! latest records. In that case, the engine adopts the client's blocks if they were built from the same
+//! transactions.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -32,12 +33,12 @@ use crate::chain::Chain;
 use crate::pool::Pool;
 use crate::tx::Senders;
 
-/// What the engine and the Ethereum URL of the node share.
+/// State shared by the engine and the JSON-RPC gateway.
 #[derive(Clone, Debug)]
 pub struct Shared {
-    /// The senders of transactions.
+    /// Cache of recovered senders.
     pub senders: Senders,
-    /// The transactions that wait.
+    /// Pending transactions.
     pub pool: Pool,
     /// The number of the last executed block.
     pub head: Arc<watch::Sender<u64>>,
@@ -49,19 +50,19 @@ impl Default for Shared {
     }
 }
 
-/// The engine.
+/// The engine backed by an external execution client.
 pub struct Remote {
     pub(super) config: Config,
     pub(super) driver: Driver,
     pub(super) records: Records,
     pub(super) shared: Shared,
-    /// `None` before the client has answered.
+    /// The chain rules, or `None` until they have been read from the client.
     chain: Option<Arc<Chain>>,
-    /// The client takes requests as long as the largest block.
+    /// Whether the client has been verified to accept requests as large as a full block.
     takes_blocks: bool,
 }
 
-/// What each failure of the store means.
+/// Converts a store error into an engine error.
 pub(super) fn failed(error: StoreError) -> EngineError {
     match error {
         StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
@@ -78,11 +79,11 @@ pub(super) fn unavailable(reason: impl Display) -> EngineError {
 }
 
 impl Remote {
-    /// An engine over this client. Nothing is sent before the first request.
+    /// Creates the engine without contacting the client.
     ///
     /// # Errors
     ///
-    /// When the system offers no HTTP client.
+    /// Returns an error if the HTTP client cannot be initialised.
     pub fn new(config: Config, store: Arc<dyn Backend>, shared: Shared) -> Result<Self, String> {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
@@ -152,7 +153,7 @@ impl Remote {
         Ok(Executed { height, hash, root: root(made.root), results })
     }
 
-    /// What a block has used up waits no longer.
+    /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
     fn forget(&self, txs: &[Tx]) {
         let pool = &self.shared.pool;
         for waiting in txs.iter().filter_map(|tx| pool.by_id(&tx.hash())) {
@@ -227,7 +228,7 @@ impl Execution for Remote {
 
     async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError> {
         match self.pooled(request.max_bytes).await {
-            // Without that namespace nobody sends to the client itself.
+            // If the client does not expose its pool, assume that users do not submit to it directly.
             Err(error) if error.code() == Some(code::NO_METHOD) => Ok(vec![]),
             txs => Ok(txs?),
         }
@@ -301,7 +302,7 @@ impl Execution for Remote {
     }
 
     async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        // A client that was restored from a copy of any age is recognised by the records.
+        // Keep all records. They are needed to locate a client restored from a backup of any age.
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Subscriptions over web sockets: new blocks, their logs, and transactions that wait.
+//! The gateway's WebSocket subscriptions: new blocks, logs and pending transactions.
 
 use alloy_primitives::{B128, U64, hex};
 use serde_json::value::RawValue;
@@ -11,13 +11,13 @@ use super::gateway::{Answer, Gateway, shown};
 use super::server::Subscriptions;
 use crate::rpc::error::RpcError;
 
-/// Most subscriptions of one connection.
+/// Maximum number of subscriptions per connection.
 const MOST: usize = 100;
 
-/// What a block has besides its header.
+/// Block fields that are not part of the header.
 const NO_HEADER: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
 
-/// Begins a subscription; the answer is its name.
+/// Starts a subscription and returns its id.
 pub(super) fn subscribe(
     gateway: &Gateway,
     params: Option<&RawValue>,
@@ -52,7 +52,7 @@ pub(super) fn subscribe(
     shown(&id)
 }
 
-/// Where the notifications of one subscription go.
+/// The sender of one subscription's notifications.
 struct Feed {
     gateway: Gateway,
     id: String,
@@ -60,20 +60,20 @@ struct Feed {
 }
 
 impl Feed {
-    /// `false`: the connection has ended, or reads too slowly.
+    /// Queues a notification. Returns `false` if the connection is closed or the subscriber reads too slowly.
     fn send(&self, result: &Value) -> bool {
         let params = json!({ "subscription": self.id, "result": result });
         let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
         self.notify.try_send(message.to_string().into_bytes()).is_ok()
     }
 
-    /// Each new block, or its logs that match.
+    /// Sends the header of each new block. With a filter, sends the block's matching logs instead.
     async fn blocks(self, filter: Option<Map<String, Value>>) {
         let mut heads = self.gateway.shared.head.subscribe();
         let mut seen = *heads.borrow_and_update();
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
-            // After a rollback the blocks come anew.
+            // After a rollback, report the re-executed blocks again.
             seen = seen.min(head);
             while seen < head {
                 let found = match &filter {

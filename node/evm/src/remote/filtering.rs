@@ -1,4 +1,5 @@
-//! Which transactions go into the next block, and what users have sent to the client itself.
+//! Selects transactions for the next block using the execution client's state, and fetches transactions from
+//! the client's pool.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,20 +14,21 @@ use super::{Dialect, accounts};
 use crate::filter::Filter;
 use crate::tx::{self, Refusal};
 
-/// The type of transactions with blobs, which no rollup takes.
+/// The EIP-2718 type of blob transactions, which rollups do not accept.
 const BLOBS: u8 = 3;
 
-/// So many times the transactions that fit into a block are looked at: reading each sender's account takes time.
+/// Number of transactions to examine, as a multiple of the number that fit into a block. The limit exists
+/// because each sender's account must be fetched from the client.
 const LOOKED_AT: usize = 3;
 
-/// The gas of a transfer.
+/// Gas of a plain transfer, the minimum for any transaction.
 const LEAST_GAS: u64 = 21_000;
 
-/// Transactions that are taken from the client's pool at a time.
+/// Maximum number of transactions fetched from the client's pool per call.
 const MOST_POOLED: usize = 5_000;
 
 impl Remote {
-    /// Which transactions go into the next block, by the client's state.
+    /// Selects and orders the transactions for the next block, based on the client's state.
     pub(super) async fn filter(&self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
         let mut statuses = vec![FilterStatus::Later; request.txs.len()];
@@ -34,7 +36,7 @@ impl Remote {
         let (mut ours, most) = (vec![], request.forced.saturating_add(fit.saturating_mul(LOOKED_AT)));
         for (index, tx) in request.txs.iter().enumerate() {
             match tx::decode(&tx.0) {
-                // ev-reth has types of its own, which it alone can read.
+                // ev-reth has custom transaction types that the node cannot decode, so let them through.
                 Err(Refusal::Type(kind)) if self.config.dialect == Dialect::Evolve && kind != BLOBS => {
                     statuses[index] = FilterStatus::Ok;
                 }
@@ -57,7 +59,7 @@ impl Remote {
         let judged = filter.judge(&request, |sender| Ok::<_, EngineError>(accounts.get(&sender).copied()))?;
         for (index, status) in ours.iter().zip(judged) {
             statuses[*index] = match status {
-                // Its place counts in the whole list.
+                // Map the position in the examined subset back to a position in the full list.
                 FilterStatus::At(place) => {
                     let place = ours.get(place as usize).copied().unwrap_or(*index);
                     FilterStatus::At(u32::try_from(place).unwrap_or(u32::MAX))
@@ -68,7 +70,7 @@ impl Remote {
         Ok(statuses)
     }
 
-    /// What users have sent to the client itself.
+    /// Fetches pending transactions from the client's pool, where users can submit them directly.
     pub(super) async fn pooled(&self, max_bytes: usize) -> Result<Vec<Tx>, CallError> {
         let eth = self.driver.eth();
         let mut raw: Vec<Option<Raw>> = match self.config.dialect {

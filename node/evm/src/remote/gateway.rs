@@ -1,7 +1,8 @@
-//! Ethereum's JSON-RPC of a node whose engine is a client beside it.
+//! The Ethereum JSON-RPC API of a node that uses an external execution client.
 //!
-//! A signed transaction goes into the node's durable queue, and into the client's pool so that wallets see it as pending.
-//! Everything else that users may ask is passed on to the client, with limits of size, number and time.
+//! A submitted transaction goes into the node's durable queue. It also goes into the client's pool, so that
+//! wallets see it as pending. Read-only methods are proxied to the client, with limits on size, concurrency
+//! and time.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,35 +23,36 @@ use crate::pool::Waiting;
 use crate::rpc::error::RpcError;
 use crate::tx::{MAX_TX_BYTES, Refusal};
 
-/// How long `eth_sendRawTransactionSync` waits when the request sets no time, and at the most.
+/// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const WAIT: Duration = Duration::from_secs(20);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// Pause between two comparisons of what is pending with the queue.
+/// Interval between comparisons of the pool with the queue.
 const TEND_EVERY: Duration = Duration::from_secs(2);
 
-/// Seconds until an accepted transaction is in the queue for certain.
+/// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
+/// are not checked.
 const SETTLES: u64 = 5;
 
-/// Transactions that the queue is asked about at a time.
+/// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
 
-/// The limits of requests.
+/// Limits and access rules of the gateway.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Longest time for one request to the client.
+    /// Timeout of each request to the execution client.
     pub within: Duration,
-    /// Most bytes of a request, batches included.
+    /// Maximum size of a request or batch.
     pub request_bytes: usize,
-    /// Most requests of a batch.
+    /// Maximum number of requests in a batch.
     pub batch: usize,
-    /// Most bytes of an answer.
+    /// Maximum size of a response.
     pub answer_bytes: usize,
-    /// Most requests at the client at a time; others wait for their turn.
+    /// Maximum number of concurrent requests to the execution client. Further requests wait.
     pub at_a_time: usize,
-    /// Most web sockets at a time.
+    /// Maximum number of open WebSocket connections.
     pub sockets: usize,
-    /// Pages of these origins may send requests; `*`: all.
+    /// Allowed CORS origins. `*` allows all.
     pub origins: Vec<String>,
 }
 
@@ -68,7 +70,7 @@ impl Default for Limits {
     }
 }
 
-/// Everything that answers a request.
+/// The JSON-RPC request handler. Clones share their state.
 #[derive(Clone)]
 pub struct Gateway {
     pub(super) limits: Arc<Limits>,
@@ -89,25 +91,28 @@ impl fmt::Debug for Gateway {
     }
 }
 
-/// What a request is answered.
+/// The result of a request.
 pub type Answer = Result<Box<RawValue>, RpcError>;
 
-/// What to do with a method.
+/// The way in which the gateway handles a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// The client answers.
+    /// Proxy the request to the execution client.
     Client,
-    /// The transaction goes into the queue.
+    /// Add the transaction to the queue.
     Queue,
-    /// As `Queue`, and the answer is the receipt.
+    /// Add the transaction to the queue and wait for its receipt.
     QueueAndWait,
-    /// It needs a key that the node does not keep.
+    /// Reject the method, because it needs a user's private key.
     Keyless,
-    /// It changes the client, or is of no use to users.
+    /// Reject the method, because it may modify the execution client or is not meant for users.
     Closed,
 }
 
-/// The way of a method. What is not known to be harmless is closed: clients have methods that change their chain.
+/// Returns the route for a method.
+///
+/// Only methods known to be harmless are proxied, because execution clients also have methods that modify
+/// their chain.
 fn way(method: &str) -> Way {
     match method {
         "eth_sendRawTransaction" => Way::Queue,
@@ -141,7 +146,7 @@ impl From<CallError> for RpcError {
     }
 }
 
-/// The parameters of a method that takes a transaction.
+/// The parameters of `eth_sendRawTransaction` and `eth_sendRawTransactionSync`.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Sent {
@@ -161,10 +166,11 @@ impl Sent {
     }
 }
 
-/// The answer to a request while the client is away.
+/// Error message for requests while the execution client is unreachable.
 const NO_ENGINE: &str = "no reply from this node's engine: try again, or use another member";
 
-/// Whether the client's pool refuses a transaction for a reason that the node's queue does not have.
+/// Returns whether an error from the client's pool can be ignored, because it does not apply to the node's
+/// queue.
 fn is_no_obstacle(message: &str) -> bool {
     ["already known", "txpool is full", "AlreadyKnown", "already imported"]
         .iter()
@@ -172,7 +178,7 @@ fn is_no_obstacle(message: &str) -> bool {
 }
 
 impl Gateway {
-    /// Passes requests on to this client and puts transactions into this queue.
+    /// Creates a gateway that proxies requests to `eth` and submits transactions to `post`.
     #[must_use]
     pub fn new(
         limits: Limits,
@@ -187,7 +193,7 @@ impl Gateway {
         Self { limits: limits.into(), eth, shared, post, clock, turns, sockets }
     }
 
-    /// Answers one request.
+    /// Handles one request.
     pub async fn answer(&self, method: &str, params: Option<&RawValue>) -> Answer {
         match way(method) {
             Way::Client => self.ask(method, params).await,
@@ -206,26 +212,30 @@ impl Gateway {
         }
     }
 
-    /// Asks the client, in turn.
+    /// Sends a request to the execution client, waiting if the concurrency limit is reached.
     pub(super) async fn ask(&self, method: &str, params: impl serde::Serialize) -> Answer {
         let _turn = self.turns.acquire().await.expect("the semaphore is never closed");
         let answer: Option<Box<RawValue>> = self.eth.call(method, params).await?;
         answer.map_or_else(|| shown(&()), Ok)
     }
 
-    /// Puts a transaction into the durable queue. It is on disk when this returns, and is forwarded to each new leader until
-    /// it is in a block.
+    /// Adds a transaction to the durable queue.
+    ///
+    /// On success, the transaction is on disk. The node forwards it to each new leader until it is in a
+    /// block.
     async fn send(&self, raw: Bytes) -> Result<B256, RpcError> {
         if raw.len() > MAX_TX_BYTES {
             return Err(Refusal::Oversized { size: raw.len(), limit: MAX_TX_BYTES }.into());
         }
         let hash = keccak256(&raw);
-        // The client's pool checks what only the state can show, and has the words that wallets know.
+        // Submit to the client's pool first. It validates against the state and returns the error messages
+        // that wallets expect.
         let pooled = match self.ask("eth_sendRawTransaction", [&raw]).await {
             Ok(_) => true,
             Err(error) if is_no_obstacle(&error.message) => false,
             Err(error) if error.message == NO_ENGINE => {
-                // The queue outlives the client: what is well-formed is judged by the leader.
+                // The queue works without the client. Accept any well-formed transaction and leave the state
+                // checks to the leader.
                 self.shared.senders.read(&raw)?;
                 false
             }
@@ -254,7 +264,9 @@ impl Gateway {
         Err(refused)
     }
 
-    /// As `send`, and waits for the receipt: a quorum holds the block then (EIP-7966).
+    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
+    ///
+    /// A receipt implies that a quorum has stored the block.
     async fn send_and_wait(&self, raw: Bytes, timeout: Option<u64>) -> Answer {
         let wait =
             timeout.filter(|timeout| *timeout > 0).map_or(WAIT, Duration::from_millis).min(LONGEST_WAIT);
@@ -279,11 +291,13 @@ impl Gateway {
         })
     }
 
-    /// Shows the client what was queued before this start, then keeps what is known as pending in step with the queue. Ends
-    /// with the node.
+    /// Sends the transactions queued before the restart to the client's pool.
+    ///
+    /// If there is a queue, then runs until the node stops, removing transactions that have left the queue
+    /// from the node's pool.
     pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>) {
         for tx in queued {
-            // A client that has it already, or cannot take it, changes nothing about the queue.
+            // A rejection by the client does not affect the queue, so only log it.
             if let Err(error) = self.ask("eth_sendRawTransaction", [Bytes(tx.0)]).await {
                 debug!(%error, "the engine's pool does not accept a queued transaction");
             }

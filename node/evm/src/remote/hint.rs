@@ -1,4 +1,7 @@
-//! What members share of a built payload: everything but its transactions, which the committed block has.
+//! Encodes and checks hints. A hint is the payload that the leader's execution client built, shared so that
+//! followers need not build it again.
+//!
+//! A hint omits the transactions, because followers have them in the committed block.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +13,17 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::Dialect;
 use super::payload::{Payload, Wanted};
 
-/// The field that does not travel.
+/// The payload field that a hint omits.
 const TXS: &str = "transactions";
 
-/// A payload without transactions, as the client wrote it: fields of later forks stay in it.
+/// A payload without its transactions. Fields are kept as raw JSON to preserve those of future forks.
 #[derive(Serialize, Deserialize)]
 struct Hint {
     payload: BTreeMap<String, Box<RawValue>>,
     requests: Vec<Raw>,
 }
 
-/// What the payload's attributes decide: the client would accept any value.
+/// Payload fields that the node must check itself, because the client accepts any value for them.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Attributes {
@@ -30,11 +33,11 @@ struct Attributes {
     withdrawals: Vec<serde::de::IgnoredAny>,
 }
 
-/// What other members need to verify a payload.
+/// Encodes a payload as a hint.
 ///
 /// # Errors
 ///
-/// When the payload is no JSON object.
+/// Returns an error if the payload is not a JSON object.
 pub fn write(payload: &Payload) -> Result<Bytes, serde_json::Error> {
     let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(payload.raw.get())?;
     fields.remove(TXS);
@@ -42,11 +45,13 @@ pub fn write(payload: &Payload) -> Result<Bytes, serde_json::Error> {
     Ok(serde_json::to_vec(&hint)?.into())
 }
 
-/// The payload of the wanted block with these transactions.
+/// Rebuilds a payload from a hint and the transactions, and checks it against `wanted`.
+///
+/// The client later verifies the computed fields, such as the state root.
 ///
 /// # Errors
 ///
-/// Why the hint is of another block. What the client computes, such as the state root, is for the client to verify.
+/// Returns an error if the hint is malformed or belongs to a different block.
 pub fn read(hint: &[u8], wanted: &Wanted, txs: &[Raw], dialect: Dialect) -> Result<Payload, String> {
     let malformed = |error: serde_json::Error| format!("malformed: {error}");
     let Hint { payload: mut fields, requests } = serde_json::from_slice(hint).map_err(malformed)?;
@@ -54,7 +59,8 @@ pub fn read(hint: &[u8], wanted: &Wanted, txs: &[Raw], dialect: Dialect) -> Resu
     let raw = to_raw_value(&fields).map_err(malformed)?;
     let attributes: Attributes = serde_json::from_str(raw.get()).map_err(malformed)?;
     let payload = Payload::of(raw, requests).map_err(malformed)?;
-    // ev-reth may send the fees of the zero address elsewhere, and has extra data of its own settings.
+    // ev-reth may substitute another fee recipient for the zero address. It also sets the extra data from its
+    // own configuration.
     let is_evolve = dialect == Dialect::Evolve;
     let checks = [
         (payload.place == (wanted.parent, wanted.number, wanted.time), "another parent, number or time"),

@@ -1,4 +1,4 @@
-//! Having the client build and check a block from a committed list of transactions.
+//! Makes the execution client build and validate a block from a committed list of transactions.
 
 use std::collections::BTreeSet;
 
@@ -20,20 +20,20 @@ use super::{Dialect, accounts, hint};
 use crate::chain::Chain;
 use crate::tx;
 
-/// Why a client that leaves out transactions has left one out.
+/// The skip reason for a transaction that the client omitted from its payload.
 pub(super) const LEFT_OUT: &str = "the engine left it out: it cannot run in this block";
 
-/// What became of a block.
+/// The result of executing a block on the client.
 pub(super) struct Made {
     pub(super) hash: B256,
     pub(super) root: B256,
-    /// For each transaction: `None` when it is in the block, else why it is not.
+    /// One entry per transaction: the reason it was skipped, or `None` if it is in the client's block.
     pub(super) skipped: Vec<Option<String>>,
-    /// The client had it already.
+    /// Whether the client already had the block.
     pub(super) is_known: bool,
 }
 
-/// An error of the engine, for a search that has texts of its own.
+/// Wraps `EngineError` to provide the `From<String>` conversion that `search` requires.
 struct Trouble(EngineError);
 
 impl From<String> for Trouble {
@@ -43,8 +43,10 @@ impl From<String> for Trouble {
 }
 
 impl Remote {
-    /// Has the client execute a block: the one that the leader's client built, or else one that it builds itself. Its head
-    /// stays where it is.
+    /// Makes the client execute a block, without making that block the head.
+    ///
+    /// Uses the payload that the leader shared (the *hint*) if it is valid. Otherwise the client builds the
+    /// payload itself.
     pub(super) async fn make(
         &self,
         head: &Head,
@@ -69,7 +71,8 @@ impl Remote {
                 Dialect::Evolve => self.build_leniently(wanted, txs, finalized).await?,
                 Dialect::Testing => self.build_strictly(&standing.at, wanted, txs).await?,
             };
-            // Other members have the transactions, and find out by themselves which of them are malformed.
+            // A hint omits the transactions, and followers can only filter out the malformed ones. So share
+            // it only if no other transaction was skipped.
             if sharing.is_wanted() && skipped == self.malformed(txs) {
                 match hint::write(&payload) {
                     Ok(hint) => sharing.share(hint),
@@ -80,7 +83,7 @@ impl Remote {
                 Ok(()) => {
                     return Ok(Made { hash: payload.hash, root: payload.root, skipped, is_known: false });
                 }
-                // The client has built it itself. A second one may be right.
+                // The client rejected its own payload. A second build may succeed.
                 Err(fault @ Fault::Invalid { .. }) => invalid = Some(fault),
                 Err(fault) => return Err(fault.into()),
             }
@@ -89,7 +92,8 @@ impl Remote {
         Err(EngineError::Corrupt(format!("{reason}, although the engine built that block itself, twice")))
     }
 
-    /// Has the client execute what the leader's client built; `None` when that is another block, or an invalid one.
+    /// Makes the client execute the leader's payload. Returns `None` if the payload is invalid or belongs to
+    /// a different block.
     async fn verify(&self, hint: &[u8], wanted: &Wanted, txs: &[Tx]) -> Result<Option<Made>, EngineError> {
         let skipped = self.malformed(txs);
         let runs = txs.iter().zip(&skipped).filter(|(_, skipped)| skipped.is_none());
@@ -101,7 +105,7 @@ impl Remote {
                     let Payload { hash, root, .. } = payload;
                     return Ok(Some(Made { hash, root, skipped, is_known: false }));
                 }
-                // A client that is away builds nothing either.
+                // An unreachable client cannot build the block either, so do not fall back.
                 Err(fault @ Fault::Call(CallError::NoAnswer { .. })) => return Err(fault.into()),
                 Err(fault) => fault.to_string(),
             },
@@ -110,17 +114,18 @@ impl Remote {
         Ok(None)
     }
 
-    /// For each transaction, why no client takes it, whatever the state is.
+    /// Returns one entry per transaction: the skip reason if it is malformed, otherwise `None`. The result
+    /// does not depend on the state.
     fn malformed(&self, txs: &[Tx]) -> Vec<Option<String>> {
         let judge = |tx: &Tx| match self.config.dialect {
-            // ev-reth has types of its own.
+            // ev-reth has custom transaction types, so only an empty transaction is certainly malformed.
             Dialect::Evolve => tx.0.is_empty().then(|| LEFT_OUT.to_owned()),
             Dialect::Testing => tx::decode(&tx.0).err().map(|refusal| refusal.to_string()),
         };
         txs.iter().map(judge).collect()
     }
 
-    /// For a client that leaves out what cannot run.
+    /// Builds a payload with a client that omits invalid transactions by itself (ev-reth).
     pub(super) async fn build_leniently(
         &self,
         wanted: &Wanted,
@@ -134,7 +139,8 @@ impl Remote {
             Err(BuildError::Fault(fault)) => return Err(fault.into()),
             Err(error @ BuildError::Refused(_)) => return Err(unavailable(error)),
         };
-        // ev-reth answers with an earlier payload of the same second while that is under way.
+        // While ev-reth is still building an earlier payload with the same timestamp, it returns that
+        // payload.
         let Some(taken) = taken(&all, &payload.txs) else {
             return Err(unavailable("the engine returned the payload of another list of transactions"));
         };
@@ -142,7 +148,7 @@ impl Remote {
         Ok((payload, skipped))
     }
 
-    /// For a client that refuses the whole list for one that cannot run.
+    /// Builds a payload with a client that rejects the whole list if one transaction is invalid (geth).
     pub(super) async fn build_strictly(
         &self,
         parent: &Seen,
@@ -153,7 +159,7 @@ impl Remote {
             let list: Vec<Raw> = list.iter().map(|index| Raw(txs[*index].0.clone())).collect();
             match self.driver.build(wanted, &list, B256::ZERO).await {
                 Ok(payload) if payload.txs == list => Ok(Ok(payload)),
-                // reth leaves out more than what cannot run.
+                // reth can omit valid transactions too, so treat an incomplete payload as a rejection.
                 Ok(_) => Ok(Err(LEFT_OUT.to_owned())),
                 Err(BuildError::Refused(reason)) => Ok(Err(reason)),
                 Err(BuildError::Fault(fault)) => Err(Trouble(fault.into())),
@@ -161,7 +167,7 @@ impl Remote {
         };
         let mut skipped = self.malformed(txs);
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
-        // What the leader has filtered runs at the first attempt.
+        // A list that the leader has filtered normally succeeds at the first attempt.
         match build(&list).await.map_err(|trouble| trouble.0)? {
             Ok(payload) => return Ok((payload, skipped)),
             Err(reason) => {

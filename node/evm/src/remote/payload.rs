@@ -1,4 +1,4 @@
-//! What a block is made of, and what the client made of it.
+//! Payload attributes sent to the execution client, and the payloads and blocks that it returns.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Dialect;
 
-/// A block that the client has.
+/// A block as returned by the client's `eth_getBlockByNumber`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Seen {
     pub hash: B256,
@@ -21,12 +21,13 @@ pub struct Seen {
     pub transactions: Vec<B256>,
 }
 
-/// What is known of a block before the client builds it. The values are ev-node's, so that the same transactions give the
-/// same block behind ev-node.
+/// The attributes of a block to be built.
+///
+/// The values match ev-node's, so the same transactions produce the same block under ev-node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wanted {
     pub number: u64,
-    /// Its time, in seconds.
+    /// The timestamp, in seconds.
     pub time: u64,
     /// The parent's hash.
     pub parent: B256,
@@ -37,7 +38,8 @@ pub struct Wanted {
 }
 
 impl Wanted {
-    /// The block after `parent`, with this time in its header.
+    /// Returns the attributes for the child of `parent`. Its timestamp is `seconds`, raised if necessary to
+    /// the earliest that the client allows.
     #[must_use]
     pub fn after(parent: &Seen, seconds: u64, dialect: Dialect, fee_recipient: Address) -> Self {
         let earliest = parent.header.timestamp + u64::from(dialect.needs_rising_seconds());
@@ -50,16 +52,16 @@ impl Wanted {
         }
     }
 
-    /// The number, as the client's source of randomness.
+    /// Returns the `prevRandao` value, which is the block number.
     pub(super) fn randao(&self) -> B256 {
         U256::from(self.number).into()
     }
 
-    /// The attributes that every client knows.
+    /// Returns the standard payload attributes.
     #[must_use]
     pub fn attributes(&self) -> Value {
         json!({
-            // geth takes no JSON number.
+            // geth requires a hex string, not a JSON number.
             "timestamp": U64::from(self.time),
             "prevRandao": self.randao(),
             "suggestedFeeRecipient": self.fee_recipient,
@@ -68,21 +70,21 @@ impl Wanted {
         })
     }
 
-    /// The attributes that ev-reth needs besides.
+    /// Returns the payload attributes with ev-reth's extensions: the transactions and the gas limit.
     #[must_use]
     pub fn attributes_with(&self, txs: &[Bytes]) -> Value {
         let mut attributes = self.attributes();
         attributes["transactions"] = json!(txs);
-        // ev-reth takes no hex here.
+        // ev-reth requires a JSON number, not a hex string.
         attributes["gasLimit"] = json!(self.gas_limit);
         attributes
     }
 
-    /// Whether a block that the client has is this one, whatever transactions it holds.
+    /// Returns whether a block of the client has these attributes. Transactions are not compared.
     #[must_use]
     pub fn is(&self, seen: &Seen) -> bool {
         let header = &seen.header;
-        // ev-reth may send the fees of the zero address elsewhere.
+        // If the fee recipient is the zero address, ev-reth may substitute another one.
         let recipient = self.fee_recipient.is_zero() || header.beneficiary == self.fee_recipient;
         header.parent_hash == self.parent
             && header.timestamp == self.time
@@ -92,7 +94,7 @@ impl Wanted {
     }
 }
 
-/// The client's answer to a request for a payload.
+/// The client's response to a payload request.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Envelope {
@@ -117,22 +119,21 @@ struct Fields {
     block_access_list: Option<serde::de::IgnoredAny>,
 }
 
-/// A block that the client has built and not executed yet.
+/// A block that has been built but not yet validated with `newPayload`.
 #[derive(Clone)]
 pub struct Payload {
     pub hash: B256,
-    /// The state root after it.
+    /// The state root after the block.
     pub root: B256,
-    /// Its transactions.
     pub txs: Vec<Bytes>,
     pub gas_limit: u64,
-    /// Its parent, number and time.
+    /// The parent hash, block number and timestamp.
     pub place: (B256, u64, u64),
-    /// It has fields of Amsterdam.
+    /// Whether the payload has fields of the Amsterdam fork.
     pub is_amsterdam: bool,
-    /// As the client wrote it: fields of later forks stay in it.
+    /// The client's original JSON, which preserves the fields of future forks.
     pub raw: Box<RawValue>,
-    /// Requests to the beacon chain, which a rollup has none of.
+    /// Execution requests for the beacon chain (EIP-7685). A rollup has none.
     pub requests: Vec<Bytes>,
 }
 
@@ -146,17 +147,17 @@ impl fmt::Debug for Payload {
 }
 
 impl Payload {
-    /// Reads the client's answer.
+    /// Parses the client's response to a payload request.
     ///
     /// # Errors
     ///
-    /// What is missing.
+    /// Returns an error if a required field is missing or malformed.
     pub fn read(answer: &RawValue) -> Result<Self, serde_json::Error> {
         let Envelope { execution_payload, execution_requests } = serde_json::from_str(answer.get())?;
         Self::of(execution_payload, execution_requests.unwrap_or_default())
     }
 
-    /// Reads an execution payload.
+    /// Parses an execution payload.
     pub(super) fn of(raw: Box<RawValue>, requests: Vec<Bytes>) -> Result<Self, serde_json::Error> {
         let fields: Fields = serde_json::from_str(raw.get())?;
         Ok(Self {
@@ -172,8 +173,8 @@ impl Payload {
     }
 }
 
-/// For each item that was asked for, whether it is in the block; `None` when the block is of another list. What is in the
-/// block has the order in which it was asked for.
+/// Returns, for each item of `asked`, whether `block` includes it. Returns `None` if `block` is not a
+/// subsequence of `asked`.
 #[must_use]
 pub fn taken<T: PartialEq>(asked: &[T], block: &[T]) -> Option<Vec<bool>> {
     let mut left = block.iter().peekable();
@@ -206,7 +207,7 @@ mod tests {
         assert_eq!([99, 100, 105].map(|time| after(time, Dialect::Evolve)), [100, 100, 105]);
     }
 
-    /// ev-reth and geth each refuse what the other takes.
+    /// ev-reth needs `gasLimit` as a JSON number, and geth needs `timestamp` as a hex string.
     #[test]
     fn numbers_are_written_as_the_clients_read_them() {
         let wanted = Wanted::after(&seen(100), 255, Dialect::Evolve, Address::repeat_byte(1));

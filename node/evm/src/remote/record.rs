@@ -1,7 +1,7 @@
-//! Which block of the chain became which block of the client.
+//! The persistent mapping from Baton blocks to the execution client's blocks.
 //!
-//! The records are in the node's store and follow the blocks in its write-ahead log. After a crash the last ones may be
-//! missing: the client is asked then whether it has their blocks.
+//! Records are written to the node's store, after their blocks in its write-ahead log. A crash can lose the
+//! latest records. The engine then checks whether the client already has those blocks.
 
 use std::sync::Arc;
 
@@ -12,29 +12,29 @@ use bytes::Bytes;
 
 use crate::tables;
 
-/// The key of the position.
+/// Key of the engine's position in `Family::KvMeta`.
 const HEAD: &[u8] = b"engine-api";
 
-/// The first byte of a record's key.
+/// Key prefix of records.
 const RECORD: u8 = b'e';
 
 /// A block that the client has executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct Record {
-    /// The hash of the block in the chain.
+    /// The hash of the Baton block.
     pub chain: B256,
-    /// The hash of the block in the client.
+    /// The hash of the client's block.
     pub engine: B256,
-    /// The state root after it.
+    /// The state root after the block.
     pub root: B256,
 }
 
-/// How far the client was led.
+/// The engine's persistent position.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct Head {
-    /// The chain's name.
+    /// The chain id from Baton's genesis.
     pub chain_id: String,
-    /// The client's block 0.
+    /// The hash of the client's block 0.
     pub genesis: B256,
     /// The state root of block 0.
     pub root: B256,
@@ -44,7 +44,7 @@ pub struct Head {
     pub finalized: u64,
 }
 
-/// The records in a node's store.
+/// A handle to the records in the node's store.
 #[derive(Clone)]
 pub struct Records(Arc<dyn Backend>);
 
@@ -55,43 +55,43 @@ fn key(number: u64) -> Bytes {
 }
 
 impl Records {
-    /// The records in this store.
     #[must_use]
     pub const fn new(store: Arc<dyn Backend>) -> Self {
         Self(store)
     }
 
-    /// How far the client was led; `None` before the chain has begun.
+    /// Reads the engine's position. Returns `None` before the chain is initialised.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn head(&self) -> Result<Option<Head>, StoreError> {
         let bytes = self.0.get(Family::KvMeta, HEAD)?;
         bytes.map(|bytes| tables::decode("the engine's position", &bytes)).transpose()
     }
 
-    /// The record of a block above 0; `None` when there is none.
+    /// Reads the record of a block, if any. Block 0 has no record.
     ///
     /// # Errors
     ///
-    /// `StoreError` when it cannot be read.
+    /// Returns an error if the store cannot be read.
     pub fn get(&self, number: u64) -> Result<Option<Record>, StoreError> {
         let bytes = self.0.get(Family::KvState, &key(number))?;
         bytes.map(|bytes| tables::decode("the record of a block", &bytes)).transpose()
     }
 
-    /// Changes each time the store is opened again. What was read before may be gone then.
+    /// Returns the store generation, which changes whenever the store is reopened. Reopening can lose data
+    /// that was read earlier.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.0.generation()
     }
 
-    /// Writes the position, with the record of its last block, while this is the store's generation.
+    /// Atomically writes the position and, if given, the record of its last block.
     ///
     /// # Errors
     ///
-    /// `StoreError` when nothing was written.
+    /// Returns an error if the write fails or `generation` is no longer the store's generation.
     pub fn put(&self, generation: u64, head: &Head, record: Option<&Record>) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         if let Some(record) = record {
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!((records.head(), records.get(7)), (Ok(Some(head)), Ok(Some(record))));
     }
 
-    /// What is stored is read by later versions.
+    /// The encoding must stay stable, because later versions read existing stores.
     #[test]
     fn the_encoding_of_a_record_stays() {
         let record =

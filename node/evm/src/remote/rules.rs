@@ -1,4 +1,4 @@
-//! The rules that the client's chain has, as far as the node needs them to judge a transaction.
+//! Reads the execution client's chain id and fork schedule, which the node needs to validate transactions.
 
 use alloy_primitives::{B256, U64};
 use serde::Deserialize;
@@ -8,10 +8,10 @@ use super::client::{CallError, Client, code};
 use super::payload::Seen;
 use crate::chain::{Chain, GenesisError};
 
-/// The precompile that exists since Osaka.
+/// The precompile whose presence identifies Osaka.
 const OSAKA: &str = "P256VERIFY";
 
-/// What a client answers to `eth_config` (EIP-7910).
+/// The response to `eth_config` (EIP-7910).
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Forks {
     current: Option<Fork>,
@@ -30,23 +30,23 @@ struct Fork {
 }
 
 impl Forks {
-    /// When Osaka begins.
+    /// Returns Osaka's activation time, if it is scheduled.
     fn osaka(&self) -> Option<u64> {
         let all = [&self.current, &self.next, &self.last].into_iter().flatten();
         all.filter(|fork| fork.precompiles.contains_key(OSAKA)).map(|fork| fork.activation_time).min()
     }
 }
 
-/// Reads the rules from the client.
+/// Reads the chain rules from the client.
 ///
 /// # Errors
 ///
-/// `CallError` when it does not answer.
+/// Returns an outer error if a request fails, and an inner error if the rules are unsupported.
 pub async fn read(eth: &Client, first: &Seen) -> Result<Result<Chain, GenesisError>, CallError> {
     let id: U64 = eth.call("eth_chainId", [(); 0]).await?;
     let forks = match eth.call::<Forks>("eth_config", [(); 0]).await {
         Ok(forks) => forks,
-        // Older clients have no such method.
+        // Older clients do not support `eth_config`.
         Err(error) if error.code() == Some(code::NO_METHOD) => Forks::default(),
         Err(error @ CallError::Unreadable { .. }) => {
             tracing::warn!(%error, "cannot read the forks of the chain: checking transactions by the rules of Prague");
@@ -57,7 +57,7 @@ pub async fn read(eth: &Client, first: &Seen) -> Result<Result<Chain, GenesisErr
     Ok(chain(id.to(), first.hash, &forks))
 }
 
-/// The chain with this number. An ev-node chain is at Prague or later.
+/// Builds the rules for chain `id`. Prague is always active, because ev-node chains start at Prague or later.
 fn chain(id: u64, first: B256, forks: &Forks) -> Result<Chain, GenesisError> {
     let genesis = json!({
         "config": {

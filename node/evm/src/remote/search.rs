@@ -1,43 +1,49 @@
-//! Finding out which transactions of a list can run, where a client refuses the whole list for one that cannot.
+//! Finds the invalid transactions in a list by bisection, for execution clients that reject a list as a
+//! whole.
 //!
-//! The answer is the list that a client gives that runs one after the other and leaves out what fails. It depends on the
-//! state and the list alone, so every member finds the same.
+//! The result is the same as executing the transactions in order and omitting those that fail. It depends
+//! only on the state and the list, so all members get the same result.
 
 use std::collections::BTreeSet;
 
-/// Most transactions that are found to fail by trying. What comes after the last of them is left out: with the verdicts of
-/// `verdict` before the search nobody gets that far.
+/// Maximum number of invalid transactions that a search finds. All transactions after the last one found are
+/// skipped.
+///
+/// The limit is not reached in practice, because the `verdict` module removes most invalid transactions
+/// before the search.
 pub const MOST: usize = 16;
 
-/// The list that can run.
+/// The result of a search.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Found<P> {
-    /// What the client made of it.
+    /// The payload built from the valid transactions.
     pub payload: P,
-    /// What was left out, and why.
+    /// The index and skip reason of each omitted transaction.
     pub left_out: Vec<(usize, String)>,
 }
 
-/// Searches the longest list, by trying. `build` returns the reason when it refuses a list; `doubtful` says which
-/// transactions are tried first.
+/// Removes invalid transactions from `list` until `build` accepts it.
+///
+/// `build` returns an inner error with the reason if it rejects a list. The transactions in `doubtful` are
+/// the most likely to be invalid, so they are tested first.
 ///
 /// # Errors
 ///
-/// What `build` fails with, and the reason when not even a block without transactions can be built.
+/// Returns an error if `build` returns an outer error or rejects even the empty list.
 pub async fn search<P, E: From<String>>(
     list: Vec<usize>,
     doubtful: &BTreeSet<usize>,
     mut build: impl AsyncFnMut(&[usize]) -> Result<Result<P, String>, E>,
 ) -> Result<Found<P>, E> {
     let (mut list, mut left_out) = (list, Vec::new());
-    // The list up to here can run.
+    // Length of the prefix that is known to be valid.
     let mut good = 0;
     loop {
         let mut reason = match build(&list).await? {
             Ok(payload) => return Ok(Found { payload, left_out }),
             Err(reason) => reason,
         };
-        // A client that cannot build at all says nothing about transactions.
+        // If even an empty block fails, the client is at fault rather than a transaction.
         if let Err(reason) = build(&[]).await? {
             return Err(E::from(reason));
         }
@@ -65,7 +71,7 @@ pub async fn search<P, E: From<String>>(
     }
 }
 
-/// Where to divide the list next: before or after the doubtful transaction in the middle, or in the middle.
+/// Returns the next split point: next to the median doubtful transaction, or the midpoint if there is none.
 fn middle(list: &[usize], doubtful: &BTreeSet<usize>, good: usize, bad: usize) -> usize {
     let mut places: Vec<usize> =
         (good..bad).filter(|at| doubtful.contains(&list[*at])).flat_map(|at| [at, at + 1]).collect();
@@ -77,7 +83,8 @@ fn middle(list: &[usize], doubtful: &BTreeSet<usize>, good: usize, bad: usize) -
 mod tests {
     use super::*;
 
-    /// Searches where these fail; returns what runs, what does not, and the number of attempts.
+    /// Runs a search in which the transactions in `bad` fail. Returns the kept indices, the omitted indices
+    /// and the number of builds.
     async fn found(count: usize, bad: &[usize], doubtful: &[usize]) -> (Vec<usize>, Vec<usize>, usize) {
         let mut attempts = 0;
         let build = async |list: &[usize]| {

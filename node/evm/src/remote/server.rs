@@ -1,4 +1,4 @@
-//! The gateway over HTTP and web sockets.
+//! Serves the JSON-RPC gateway over HTTP and WebSocket.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,15 +20,17 @@ use super::feed;
 use super::gateway::{Answer, Gateway, shown};
 use crate::rpc::error::RpcError;
 
-/// Notifications that a slow reader may be behind before the connection ends.
+/// Maximum number of undelivered notifications per connection. A subscription ends if its notification does
+/// not fit.
 const BEHIND: usize = 1_000;
 
-/// A field that is there, also when it is null.
+/// Deserialises any present field as `Some`, even if its value is `null`.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(deserializer).map(Some)
 }
 
-/// A request. The client gets a new one with this method: what it would read differently never reaches it.
+/// A user's request. The gateway sends the execution client a newly serialised request, so the client cannot
+/// parse a different method from the same bytes.
 #[derive(Deserialize)]
 struct Request {
     #[serde(default, deserialize_with = "present")]
@@ -39,7 +41,7 @@ struct Request {
     params: Option<Box<RawValue>>,
 }
 
-/// Subscriptions of one connection.
+/// The subscription tasks of one connection, by id.
 pub(super) type Subscriptions = HashMap<String, AbortHandle>;
 
 fn written(id: Option<&RawValue>, answer: &Answer) -> Vec<u8> {
@@ -63,14 +65,14 @@ fn unreadable(error: &serde_json::Error) -> Vec<u8> {
 }
 
 impl Gateway {
-    /// The server's routes.
+    /// Returns the server's router.
     pub fn router(self) -> Router {
         let limit = self.limits.request_bytes;
         let route = get(upgrade).post(post).options(preflight);
         Router::new().route("/", route).layer(DefaultBodyLimit::max(limit)).with_state(self)
     }
 
-    /// Whether pages of an origin may send requests, and what their browser reads about it.
+    /// Returns the `Access-Control-Allow-Origin` value if the request has an allowed origin.
     fn allowed(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let origin = headers.get(header::ORIGIN)?;
         if self.limits.origins.iter().any(|allowed| allowed == "*") {
@@ -80,7 +82,7 @@ impl Gateway {
         is_named.then(|| origin.clone())
     }
 
-    /// The answer to a request or a batch; `None` when there is none.
+    /// Handles a request or batch. Returns `None` if no response is expected.
     async fn respond(&self, body: &[u8]) -> Option<Vec<u8>> {
         if body.iter().find(|byte| !byte.is_ascii_whitespace()) != Some(&b'[') {
             return match serde_json::from_slice::<Request>(body) {
@@ -145,7 +147,7 @@ async fn preflight(State(gateway): State<Gateway>, headers: HeaderMap) -> Respon
 }
 
 async fn post(State(gateway): State<Gateway>, headers: HeaderMap, body: Bytes) -> Response {
-    // A page of another origin cannot send this type without asking first.
+    // Requiring JSON forces browsers to send a CORS preflight before a cross-origin request.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
         kind.to_str().is_ok_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json"))
     });
@@ -165,7 +167,7 @@ async fn upgrade(
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     match socket {
-        // Browsers send the origin and leave it to the server to refuse.
+        // Browsers do not apply CORS to WebSocket connections, so the server must check the origin.
         Ok(_) if headers.contains_key(header::ORIGIN) && gateway.allowed(&headers).is_none() => {
             (StatusCode::FORBIDDEN, "origin not allowed").into_response()
         }
@@ -184,7 +186,7 @@ async fn upgrade(
     }
 }
 
-/// One connection: requests are answered in order, notifications come between.
+/// Serves one WebSocket connection. Requests are handled in order, with notifications sent between them.
 async fn serve(gateway: Gateway, mut socket: WebSocket) {
     let (notify, mut notifications) = mpsc::channel::<Vec<u8>>(BEHIND);
     let mut subscriptions = Subscriptions::new();

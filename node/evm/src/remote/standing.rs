@@ -1,4 +1,4 @@
-//! Finding out where the client is on the recorded chain, and taking it back.
+//! Locates the execution client's head relative to the recorded chain, and rolls the client back.
 
 use alloy_primitives::{B256, keccak256};
 use baton_messages::engine::EngineError;
@@ -13,11 +13,11 @@ use super::payload::{Seen, Wanted, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
 
-/// Where the client is on the recorded chain.
+/// The client's position relative to the recorded chain.
 pub(super) struct Standing {
     /// The last recorded block that the client has.
     pub(super) at: Seen,
-    /// Its record; `None` for block 0.
+    /// The record of `at`, or `None` for block 0.
     pub(super) record: Option<Record>,
     /// The client's head.
     pub(super) latest: Seen,
@@ -30,7 +30,7 @@ impl Standing {
 }
 
 impl Remote {
-    /// The client's hash of a recorded block.
+    /// Returns the client's hash of a recorded block.
     pub(super) fn hash_of(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match number {
             0 => Ok(head.genesis),
@@ -41,7 +41,8 @@ impl Remote {
         }
     }
 
-    /// What the client is to keep for ever, with `number` as its head. Zero: nothing new.
+    /// Returns the finalized block hash for a fork choice update whose head is block `number`. Zero leaves
+    /// the client's finalized block unchanged.
     pub(super) fn finalized(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match head.finalized.min(number) {
             0 => Ok(B256::ZERO),
@@ -49,14 +50,14 @@ impl Remote {
         }
     }
 
-    /// Finds the last recorded block that the client has on the chain of its head.
+    /// Finds the last recorded block on the client's canonical chain.
     pub(super) async fn locate(&self, head: &Head) -> Result<Standing, EngineError> {
         let latest = self.driver.latest().await?;
         let top = head.number.min(latest.header.number);
         if let Some((at, record)) = self.common(head, top, &latest).await? {
             return Ok(Standing { at, record, latest });
         }
-        // Blocks have one parent each: below a common block all are common.
+        // Binary search for the fork point. All ancestors of a common block are common too.
         let (mut common, mut other) = (0, top);
         while other - common > 1 {
             let middle = u64::midpoint(common, other);
@@ -79,7 +80,7 @@ impl Remote {
         Ok(Standing { at, record, latest })
     }
 
-    /// The client's block with this number, when it is the recorded one.
+    /// Returns the client's block at `number` and its record, if their hashes match.
     pub(super) async fn common(
         &self,
         head: &Head,
@@ -99,7 +100,8 @@ impl Remote {
         Ok(seen.filter(|seen| seen.hash == ours).map(|seen| (seen, record)))
     }
 
-    /// The client's own block after `standing`, when it was made of the same transactions in the same way.
+    /// Returns the client's existing block after `position`, if it was built from the same attributes and
+    /// transactions.
     pub(super) async fn known(
         &self,
         standing: &Standing,
@@ -121,7 +123,10 @@ impl Remote {
         Ok(Some(Made { hash: seen.hash, root: seen.header.state_root, skipped, is_known: true }))
     }
 
-    /// Whether a block of the client may be what these transactions give. The root in the next header decides.
+    /// Returns whether executing `txs` could have omitted exactly the transactions that the client's block
+    /// omits.
+    ///
+    /// This is a heuristic. The state root in the next Baton header is the definitive check.
     pub(super) async fn is_plausible(&self, parent: &Seen, txs: &[Tx], taken: &[bool]) -> bool {
         if self.config.dialect == Dialect::Evolve {
             return true;
@@ -139,7 +144,7 @@ impl Remote {
         }
     }
 
-    /// Makes an earlier block the head.
+    /// Rolls the client back to an earlier block, by fork choice update or else by `debug_setHead`.
     pub(super) async fn go_back(&self, number: u64, hash: B256, finalized: B256) -> Result<Seen, Fault> {
         let fault = match self.driver.set_head(hash, finalized).await {
             Ok(seen) => return Ok(seen),

@@ -1,4 +1,6 @@
-//! Engines over clients that compute no state: a state root is a hash over the transactions so far.
+//! Tests how members share payloads as hints, using fake execution clients.
+//!
+//! A fake client has no state. Its state root is a hash of all transactions so far.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,7 +26,7 @@ use crate::dev::Key;
 const SECRET: &str = "0707070707070707070707070707070707070707070707070707070707070707";
 const GAS: u64 = 30_000_000;
 
-/// The state of a client, and the requests that it received.
+/// The state of a fake client, and its request counts by method.
 #[derive(Default)]
 struct Has {
     blocks: HashMap<B256, Value>,
@@ -36,7 +38,7 @@ struct Has {
 struct Client(Arc<Mutex<Has>>);
 
 impl Client {
-    /// A client that answers, and where.
+    /// Starts a fake client and returns it with its URL.
     async fn start() -> (Self, String) {
         let client = Self::default();
         let first = Header { gas_limit: GAS, timestamp: 100, ..Header::default() };
@@ -54,7 +56,7 @@ impl Client {
         self.0.lock().unwrap()
     }
 
-    /// Blocks that were built and executed since the last question.
+    /// Returns the numbers of blocks built and executed since the previous call.
     fn work(&self) -> (usize, usize) {
         let calls = std::mem::take(&mut self.has().calls);
         let count = |method: &str| calls.get(method).copied().unwrap_or_default();
@@ -70,7 +72,7 @@ fn read<T: serde::de::DeserializeOwned>(value: &Value) -> T {
     serde_json::from_value(value.clone()).unwrap_or_else(|error| panic!("{value}: {error}"))
 }
 
-/// The root after these transactions.
+/// Returns the fake state root after applying `txs` to `parent`.
 fn root(parent: &Value, txs: &[Raw]) -> B256 {
     let before: B256 = read(&parent["stateRoot"]);
     txs.iter().fold(before, |root, tx| keccak256([root.as_slice(), tx].concat()))
@@ -144,7 +146,7 @@ impl Has {
     }
 }
 
-/// The header of a payload; the requests and the beacon root are left out.
+/// Builds the header of a payload, without the requests hash and the beacon root.
 fn header(payload: &Value) -> Header {
     let number = |name: &str| read::<U64>(&payload[name]).to::<u64>();
     let txs: Vec<Raw> = read(&payload["transactions"]);
@@ -200,7 +202,7 @@ impl Member {
         Self { client, engine }
     }
 
-    /// Executes as the leader. Returns the hint too.
+    /// Executes a block as the leader, and returns the result and the shared hint.
     async fn lead(&mut self, block: &Arc<Block>) -> (Executed, Option<Bytes>) {
         let shared = Arc::new(Mutex::new(None));
         let sender = Arc::clone(&shared);
@@ -209,7 +211,7 @@ impl Member {
         (executed, shared.lock().unwrap().take())
     }
 
-    /// Executes with this hint, and returns whether it was used.
+    /// Executes a block as a follower, and returns the result and whether the hint was used.
     async fn follow(&mut self, block: &Arc<Block>, hint: Option<Bytes>) -> (Executed, bool) {
         let mut sharing = Sharing::following(hint);
         let executed = self.engine.execute_shared(Arc::clone(block), &mut sharing).await.unwrap();
@@ -231,7 +233,7 @@ fn block(number: u64, txs: Vec<Tx>) -> Arc<Block> {
 async fn a_follower_executes_what_the_leader_built_once() {
     let (mut leader, mut follower) = (Member::start().await, Member::start().await);
     for number in 1..=3 {
-        // Forced transactions may be anything: a malformed one is in no payload.
+        // Forced transactions can be arbitrary bytes. A malformed one is omitted from the payload.
         let block =
             block(number, vec![transfer(2 * number), Tx(vec![0xc0, 1].into()), transfer(2 * number + 1)]);
         let (built, hint) = leader.lead(&block).await;
@@ -247,7 +249,7 @@ async fn a_follower_executes_what_the_leader_built_once() {
         assert_eq!(follower.client.head(), leader.client.head());
         assert_eq!((leader.client.work(), follower.client.work()), ((1, 1), (0, 1)));
     }
-    // Without a hint it builds the same.
+    // Without a hint, the follower builds the same block itself.
     let block = block(4, vec![]);
     let (_, hint) = leader.lead(&block).await;
     assert!(!follower.follow(&block, None).await.1);
@@ -271,14 +273,14 @@ async fn a_wrong_hint_changes_nothing() {
         ("prevRandao", json!(B256::ZERO)),
         ("withdrawals", json!([{ "index": "0x0" }])),
         ("extraData", json!("0x01")),
-        // The client finds these.
+        // The client, not the node, detects these two.
         ("stateRoot", json!(B256::ZERO)),
         ("blockHash", json!(B256::ZERO)),
     ] {
         let mut other = hint.clone();
         other["payload"][field] = value;
         if field != "blockHash" {
-            // A leader's client may be wrong and consistent.
+            // Recompute the block hash, because a faulty leader's payload can be wrong yet self-consistent.
             let mut payload = other["payload"].clone();
             payload["transactions"] = json!([transfer(0).0]);
             other["payload"]["blockHash"] = json!(header(&payload).hash_slow());
@@ -291,7 +293,7 @@ async fn a_wrong_hint_changes_nothing() {
         assert_eq!((is_used, follower.client.head()), (false, head), "{wrong}");
         assert_eq!(follower.client.work().0, 1, "it built the block");
     }
-    // The hint of another list of transactions is wrong as well.
+    // A hint for a different list of transactions is rejected too.
     let mut follower = Member::start().await;
     let other = block(1, vec![transfer(0), transfer(1)]);
     assert!(!follower.follow(&other, Some(hint.to_string().into())).await.1);

@@ -1,4 +1,4 @@
-//! The token that each request to the Engine API carries: a JWT, signed with a shared secret (HS256).
+//! Engine API authentication: each request carries a JWT signed with a shared secret (HS256).
 
 use std::fmt;
 
@@ -10,10 +10,11 @@ use baton_messages::types::Hash;
 /// The block size of SHA-256, in bytes.
 const BLOCK: usize = 64;
 
-/// Seconds for which a token is valid. Clients look at the time of issue too, and allow a minute.
+/// Lifetime of a token, in seconds. Execution clients also require the issue time to be within a minute of
+/// their own clock.
 const VALID: u64 = 3_600;
 
-/// The secret that node and client share.
+/// The JWT secret shared by the node and the execution client.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret([u8; 32]);
 
@@ -24,11 +25,11 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    /// Reads the file that clients use: 32 bytes in hex, with or without `0x`, white space around them.
+    /// Parses a JWT secret file: 32 bytes in hex, with an optional `0x` prefix and surrounding whitespace.
     ///
     /// # Errors
     ///
-    /// What the file must contain.
+    /// Returns an error that describes the expected format if `text` does not match it.
     pub fn read(text: &str) -> Result<Self, &'static str> {
         let text = text.trim();
         if text.is_empty() {
@@ -41,7 +42,7 @@ impl Secret {
         Ok(Self(bytes))
     }
 
-    /// A token for this second.
+    /// Returns a token issued at `now`, in Unix seconds.
     #[must_use]
     pub fn token(&self, now: u64) -> String {
         let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256","typ":"JWT"}"#);
@@ -52,7 +53,7 @@ impl Secret {
         format!("{signed}.{signature}")
     }
 
-    /// HMAC-SHA256 (RFC 2104); the key is shorter than a block.
+    /// Computes HMAC-SHA256 (RFC 2104). The key is shorter than a SHA-256 block, so it only needs padding.
     fn mac(&self, message: &[u8]) -> Hash {
         let pad = |byte: u8| -> Vec<u8> {
             (0..BLOCK).map(|at| byte ^ self.0.get(at).copied().unwrap_or_default()).collect()
@@ -77,7 +78,7 @@ mod tests {
         }
     }
 
-    /// Computed with Python's `hmac`.
+    /// The expected signature was computed with Python's `hmac`.
     #[test]
     fn a_token_is_signed_as_rfc_7515_has_it() {
         let secret = Secret([7; 32]);

@@ -1,5 +1,7 @@
-//! Which transactions of a block can run, from the state before it: for clients that refuse a whole block for one that
-//! cannot. Only what follows from this block's own effects stays open.
+//! Predicts from the parent state which transactions of a block are valid.
+//!
+//! This is needed for execution clients that reject a whole block if one transaction is invalid. A
+//! transaction stays undecided only if its validity depends on earlier transactions in the same block.
 
 use std::collections::HashMap;
 
@@ -12,23 +14,22 @@ use crate::chain::Chain;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Sent};
 
-/// Doubtful transactions that are tried in one block.
+/// Maximum number of doubtful transactions per block. Further ones are skipped.
 pub const MOST_DOUBTFUL: usize = 8;
 
-/// What is known of a transaction.
+/// The predicted validity of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Runs,
-    /// It depends on what transactions before it do.
+    /// Validity depends on the effects of earlier transactions in the block.
     Doubtful,
-    /// It cannot run.
+    /// The transaction is invalid.
     Fails(Refusal),
 }
 
 /// The state before a block.
 #[derive(Debug)]
 pub struct Before<'a> {
-    /// The rules.
     pub chain: &'a Chain,
     /// The parent's header.
     pub head: &'a Header,
@@ -37,16 +38,16 @@ pub struct Before<'a> {
     pub senders: &'a HashMap<Address, Sender>,
 }
 
-/// What is left of a sender's account while its transactions are judged.
+/// A sender's projected nonce and balance after its earlier transactions in the block.
 struct Left {
     nonce: u64,
     balance: U256,
-    /// Its state follows from other transactions of the block.
+    /// Whether other transactions in the block can make the projection wrong.
     is_open: bool,
 }
 
 impl Before<'_> {
-    /// A verdict for each transaction, in their order.
+    /// Returns a verdict for each transaction, in order.
     #[must_use]
     pub fn judge(&self, txs: &[Result<Sent, Refusal>]) -> Vec<Verdict> {
         let mut accounts: HashMap<Address, Left> = HashMap::new();
@@ -73,7 +74,7 @@ impl Before<'_> {
                     let reason = "too many transactions of this block depend on earlier ones in it";
                     return Verdict::Fails(Refusal::Other(reason.to_owned()));
                 }
-                // Whatever follows depends on it.
+                // The sender's later transactions depend on this one, so they are doubtful too.
                 left.is_open = true;
             }
             left.nonce = tx.nonce().saturating_add(1);
@@ -99,14 +100,16 @@ impl Before<'_> {
         }
         let nonce = tx.nonce();
         if nonce != left.nonce {
-            // An authorisation uses a nonce of the account that signs it, and so may a doubtful transaction.
+            // The nonce may still be right. An EIP-7702 authorisation increments its signer's nonce, and a
+            // doubtful transaction may not execute.
             return match (authorizes || left.is_open, nonce < left.nonce) {
                 (true, _) => Verdict::Doubtful,
                 (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: left.nonce, nonce }),
                 (false, false) => Verdict::Fails(Refusal::NonceGap { next: left.nonce, nonce }),
             };
         }
-        // The sender may receive money in this block, and transactions before this one may use less gas than they have.
+        // A lack of funds or gas is not conclusive. The sender may receive funds in this block, and earlier
+        // transactions may use less than their gas limit.
         let pays = tx::cost(tx).is_some_and(|cost| cost <= left.balance);
         if left.is_open || !pays || tx.gas_limit() > gas {
             return Verdict::Doubtful;

@@ -1,4 +1,4 @@
-//! Accounts and their storage, after any block whose state is kept.
+//! Queries for accounts, storage and proofs at any block whose state is retained.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use super::params::Params;
 use crate::state;
 use crate::tables::Account;
 
-/// Most slots of one request.
+/// Maximum number of slots per request.
 const MAX_SLOTS: usize = 1024;
 
 impl Api {
-    /// The account that a request names, after the block that it names.
+    /// Parses an address and an optional block from `params`, and returns the account at that block.
     pub(super) fn account(&self, params: &mut Params) -> Result<Account, RpcError> {
         let (address, id) = (params.next()?, params.optional()?);
         self.account_after(address, id)
@@ -55,7 +55,7 @@ impl Api {
         })
     }
 
-    /// Slots of several accounts.
+    /// Handles `eth_getStorageValues`, which reads slots of several accounts.
     pub(super) fn storage_values(
         &self,
         slots: BTreeMap<Address, Vec<B256>>,

@@ -1,4 +1,4 @@
-//! Blocks, transactions and receipts as Ethereum's JSON-RPC shows them.
+//! Looks up blocks, transactions and receipts, and converts them to their JSON-RPC types.
 
 use alloy_consensus::transaction::{Recovered, Transaction as _};
 use alloy_consensus::{Eip658Value, Receipt, ReceiptEnvelope, Sealed, TxEnvelope, TxType};
@@ -15,21 +15,22 @@ use crate::execution;
 use crate::tables::{BlockRecord, Key, ReceiptRecord};
 use crate::tx;
 
-/// A block with its transactions, where the node still has them.
+/// The executed transactions of a block, with their senders.
 pub(super) type Bodies = Vec<Recovered<TxEnvelope>>;
 
 impl Api {
-    /// The number of the last executed block.
+    /// Returns the number of the last executed block.
     pub(super) fn head(&self) -> u64 {
         *self.shared.head.borrow()
     }
 
-    /// The last block that the DA layer holds.
+    /// Returns the number of the last final block, which the DA layer holds.
     fn finalized(&self) -> Result<u64, RpcError> {
         Ok(execution::head(self.backend.as_ref())?.map_or(0, |head| head.finalized))
     }
 
-    /// What a tag stands for. Every executed block was committed by a quorum, so `safe` is `latest`.
+    /// Resolves a block tag to a number. `safe` equals `latest`, because a quorum has committed every
+    /// executed block.
     pub(super) fn number_of(&self, tag: BlockNumberOrTag) -> Result<u64, RpcError> {
         Ok(match tag {
             BlockNumberOrTag::Latest | BlockNumberOrTag::Safe | BlockNumberOrTag::Pending => self.head(),
@@ -39,13 +40,13 @@ impl Api {
         })
     }
 
-    /// The number of the block with a hash.
+    /// Looks up a block number by hash.
     pub(super) fn number_by_hash(&self, hash: &B256) -> Result<Option<u64>, RpcError> {
         let bytes = self.backend.get(Family::KvState, &Key::Number(*hash).bytes())?;
         Ok(bytes.and_then(|bytes| Some(u64::from_be_bytes(bytes.as_ref().try_into().ok()?))))
     }
 
-    /// The block that a request means; `None` when it is not known.
+    /// Looks up a block. Returns `None` if it is unknown, and an error if it was pruned.
     pub(super) fn block(&self, id: BlockId) -> Result<Option<BlockRecord>, RpcError> {
         let number = match id {
             BlockId::Number(tag) => Some(self.number_of(tag)?),
@@ -60,7 +61,8 @@ impl Api {
         }
     }
 
-    /// Refuses a request about blocks that are pruned, or were never here. The genesis always is.
+    /// Returns an error if any block in `from..=to` was pruned or skipped by a snapshot. Block 0 is always
+    /// available.
     pub(super) fn expect_kept(&self, from: u64, to: u64) -> Result<(), RpcError> {
         let first = execution::first_block(self.backend.as_ref())?;
         match from.max(1) < first && to > 0 {
@@ -69,7 +71,7 @@ impl Api {
         }
     }
 
-    /// The block whose state a request means.
+    /// Looks up a block, by default the latest, and checks that its state is still available.
     pub(super) fn block_with_state(&self, id: Option<BlockId>) -> Result<BlockRecord, RpcError> {
         let block =
             self.block(id.unwrap_or_default())?.ok_or_else(|| RpcError::server("header not found"))?;
@@ -83,7 +85,7 @@ impl Api {
         }
     }
 
-    /// The transactions of a block; `None` when the node does not keep its body.
+    /// Returns the executed transactions of a block, or `None` if the block's body is not stored.
     pub(super) fn bodies(&self, block: &BlockRecord) -> Result<Option<Bodies>, RpcError> {
         if block.included.is_empty() {
             return Ok(Some(vec![]));
@@ -96,20 +98,20 @@ impl Api {
         Ok(sent.collect())
     }
 
-    /// The receipts of a block, in order.
+    /// Returns the stored receipts of a block, in order.
     pub(super) fn records(&self, block: &BlockRecord) -> Result<Vec<ReceiptRecord>, RpcError> {
         let missing = || RpcError::server("the receipts of this block are not kept");
         execution::receipts(self.backend.as_ref(), block.header.number)?.ok_or_else(missing)
     }
 
-    /// Where a transaction is, and its block.
+    /// Returns the block that contains a transaction, and the transaction's index in it.
     pub(super) fn place(&self, hash: &B256) -> Result<Option<(BlockRecord, usize)>, RpcError> {
         let Some(place) = execution::place(self.backend.as_ref(), hash)? else { return Ok(None) };
         let block = execution::block_record(self.backend.as_ref(), place.number)?;
         Ok(block.zip(usize::try_from(place.index).ok()))
     }
 
-    /// A block as it is shown, with hashes or whole transactions.
+    /// Converts a block to its JSON-RPC type, with full transactions or only their hashes.
     pub(super) fn shown(&self, block: BlockRecord, full: bool) -> Result<Block, RpcError> {
         let transactions = match full {
             false => BlockTransactions::Hashes(block.txs.clone()),
@@ -128,7 +130,7 @@ impl Api {
         })
     }
 
-    /// A transaction, in a block or waiting for one.
+    /// Looks up an executed or pending transaction.
     pub(super) fn transaction(&self, hash: &B256) -> Result<Option<Transaction>, RpcError> {
         if let Some((block, index)) = self.place(hash)? {
             return self.transaction_at(&block, index);
@@ -137,7 +139,7 @@ impl Api {
         Ok(Some(pending((*waiting.tx).clone())))
     }
 
-    /// The transaction at an index of a block.
+    /// Returns the transaction at `index` in a block.
     pub(super) fn transaction_at(
         &self,
         block: &BlockRecord,
@@ -147,7 +149,7 @@ impl Api {
         Ok(bodies.into_iter().nth(index).map(|tx| mined(block, index, tx)))
     }
 
-    /// The receipts of a whole block.
+    /// Returns all receipts of a block.
     pub(super) fn receipts(&self, block: &BlockRecord) -> Result<Vec<TransactionReceipt>, RpcError> {
         let missing = || RpcError::server("the transactions of this block are not kept");
         let bodies = self.bodies(block)?.ok_or_else(missing)?;
@@ -164,18 +166,18 @@ impl Api {
             .collect())
     }
 
-    /// The receipt of a transaction that is in a block.
+    /// Returns the receipt of an executed transaction.
     pub(super) fn receipt(&self, hash: &B256) -> Result<Option<TransactionReceipt>, RpcError> {
         let Some((block, index)) = self.place(hash)? else { return Ok(None) };
         Ok(self.receipts(&block)?.into_iter().nth(index))
     }
 
-    /// The bytes of a transaction.
+    /// Returns the EIP-2718 encoding of an executed or pending transaction.
     pub(super) fn raw(&self, hash: &B256) -> Result<Option<Bytes>, RpcError> {
         Ok(self.transaction(hash)?.map(|tx| tx.inner.encoded_2718().into()))
     }
 
-    /// The logs of a block, with where they are from.
+    /// Returns the logs of a block, with their block and transaction metadata.
     pub(super) fn logs(&self, block: &BlockRecord) -> Result<Vec<Log>, RpcError> {
         let mut logs = Vec::new();
         for (index, record) in self.records(block)?.into_iter().enumerate() {
@@ -189,7 +191,7 @@ impl Api {
     }
 }
 
-/// A header as it is shown, without the size that a block has.
+/// Converts a header to its JSON-RPC type, leaving the block size unset.
 pub(super) fn header(block: &BlockRecord) -> Header {
     Header::from_sealed(Sealed::new_unchecked(block.header.clone(), block.hash))
 }
@@ -205,7 +207,7 @@ fn mined(block: &BlockRecord, index: usize, tx: Recovered<TxEnvelope>) -> Transa
     }
 }
 
-/// A transaction that is in no block yet.
+/// Converts a pending transaction to its JSON-RPC type.
 pub(super) fn pending(tx: Recovered<TxEnvelope>) -> Transaction {
     Transaction {
         effective_gas_price: Some(tx.max_fee_per_gas()),

@@ -1,4 +1,4 @@
-//! Running transactions that are never sent: calls and access lists.
+//! `eth_call` and `eth_createAccessList`: executing transactions without persisting their effects.
 
 use std::collections::BTreeSet;
 
@@ -24,10 +24,10 @@ use super::request::check_blob_fee;
 use crate::database::{ReadError, StateAt};
 use crate::tables::BlockRecord;
 
-/// A state on which transactions are run and forgotten.
+/// A temporary in-memory overlay on the stored state.
 pub(super) type Scratch<'a> = CacheDB<StateAt<'a>>;
 
-/// Where a call runs.
+/// The state, EVM environment and precompile overrides with which calls run.
 pub(super) struct Ground<'a> {
     pub(super) db: Scratch<'a>,
     pub(super) env: EvmEnv,
@@ -35,19 +35,19 @@ pub(super) struct Ground<'a> {
 }
 
 impl<'a> Ground<'a> {
-    /// This state, and what the EVM knows there.
+    /// Creates a sandbox without precompile overrides.
     pub(super) fn new(db: Scratch<'a>, env: EvmEnv) -> Self {
         Self { db, env, replaced: Replaced::default() }
     }
 
-    /// Runs a transaction. Its changes are returned, and not kept.
+    /// Runs a transaction and returns its state changes without committing them.
     pub(super) fn run(&mut self, tx: &TxEnv) -> Result<ResultAndState, EVMError<ReadError>> {
         let mut evm = EthEvmFactory::default().create_evm(&mut self.db, self.env.clone());
         self.replaced.apply(evm.precompiles_mut());
         evm.transact(tx.clone())
     }
 
-    /// As `run`, observed by an inspector.
+    /// Like `run`, with an inspector attached.
     pub(super) fn inspect<'b, I>(&'b mut self, tx: &TxEnv, inspector: I) -> Result<ResultAndState, RpcError>
     where
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
@@ -60,7 +60,8 @@ impl<'a> Ground<'a> {
 }
 
 impl Api {
-    /// The state after a block, and what the EVM knew there, changed as a request asks.
+    /// Creates a sandbox with the state after `block` and that block's environment, then applies the
+    /// request's overrides.
     pub(super) fn ground(
         &self,
         block: &BlockRecord,
@@ -88,7 +89,7 @@ impl Api {
         Ok(ground)
     }
 
-    /// What `eth_call` answers.
+    /// Handles `eth_call`.
     pub(super) fn call(
         &self,
         request: TransactionRequest,
@@ -106,7 +107,7 @@ impl Api {
         output(done.result)
     }
 
-    /// The accounts and slots that a transaction uses.
+    /// Handles `eth_createAccessList`: finds the accounts and slots that a transaction accesses.
     pub(super) fn access_list(
         &self,
         mut request: TransactionRequest,
@@ -122,7 +123,8 @@ impl Api {
             let tx = self.callable(&mut ground.env, request.clone())?;
             let done = ground.inspect(&tx, &mut inspector)?;
             let found = inspector.into_access_list();
-            // A list changes what gas is left, and with it perhaps what is used.
+            // An access list changes the remaining gas, which can change the execution path. Repeat until the
+            // list is stable, a list recurs, or the iteration limit is reached.
             if found == list || !seen.insert(format!("{found:?}")) || seen.len() > 16 {
                 let gas_used = U256::from(done.result.tx_gas_used());
                 let error = match done.result {
@@ -135,7 +137,7 @@ impl Api {
         }
     }
 
-    /// What a unit of gas costs in the next block.
+    /// Returns the base fee of the block after `head`.
     pub(super) fn base_fee(head: &Header) -> u64 {
         crate::Chain::next_base_fee(head)
     }

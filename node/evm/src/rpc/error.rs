@@ -1,4 +1,4 @@
-//! What a request is answered when it fails, with the codes and words of geth: tools match on them.
+//! JSON-RPC errors. They use geth's codes and messages, because tools match on them.
 
 use alloy_primitives::hex;
 use alloy_sol_types::{Panic, Revert, SolError};
@@ -10,62 +10,61 @@ use serde_json::Value;
 use crate::database::ReadError;
 use crate::tx::Refusal;
 
-/// An error of JSON-RPC.
+/// A JSON-RPC error object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct RpcError {
-    /// What kind it is.
     pub code: i64,
-    /// What it says.
     pub message: String,
-    /// More about it, such as what a contract returned.
+    /// Additional data, such as the output of a reverted call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Value>,
 }
 
 impl RpcError {
-    /// The code of `unavailable`.
+    /// The error code used by `unavailable`.
     pub(crate) const UNAVAILABLE: i64 = -32002;
 
-    /// An error of this code.
+    /// Creates an error without data.
     pub fn new(code: i64, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), data: None }
     }
 
-    /// Most errors: the request was understood and cannot be answered as asked.
+    /// Creates the generic error for a well-formed request that cannot be served.
     pub fn server(message: impl Into<String>) -> Self {
         Self::new(-32000, message)
     }
 
-    /// This node cannot carry out the request at the moment; another one may (EIP-1474).
+    /// Creates the error for a request that this node cannot serve right now, although another node might
+    /// (EIP-1474).
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self::new(Self::UNAVAILABLE, message)
     }
 
-    /// The parameters are not what the method takes.
+    /// Creates the error for invalid parameters.
     pub fn params(message: impl Into<String>) -> Self {
         Self::new(-32602, message)
     }
 
-    /// The request asks for more than one request gets.
+    /// Creates the error for a request that exceeds a limit.
     pub fn limit(message: impl Into<String>) -> Self {
         Self::new(-32005, message)
     }
 
-    /// The request is about blocks that this node does not keep, with the code that EIP-4444 has for that.
+    /// Creates the error for pruned history (EIP-4444). `first` is the oldest available block.
     #[must_use]
     pub fn pruned(first: u64) -> Self {
         Self::new(4444, format!("pruned history unavailable: this node keeps blocks from {first} on"))
     }
 
-    /// There is no such method.
+    /// Creates the error for an unknown method.
     #[must_use]
     pub fn no_method(name: &str) -> Self {
         let shown: String = name.chars().take(100).collect();
         Self::new(-32601, format!("the method {shown} does not exist/is not available"))
     }
 
-    /// A contract reverted, and returned this.
+    /// Creates the error for a call that reverted with `output`.
     #[must_use]
     pub fn reverted(output: &[u8]) -> Self {
         let message = match reason(output) {
@@ -76,7 +75,7 @@ impl RpcError {
     }
 }
 
-/// Why a contract reverted, if it said so as compilers do.
+/// Decodes the revert reason, if `output` is a Solidity `Error(string)` or `Panic(uint256)`.
 fn reason(output: &[u8]) -> Option<String> {
     if let Ok(revert) = Revert::abi_decode(output) {
         return Some(revert.reason);

@@ -1,4 +1,4 @@
-//! `eth_estimateGas`: the least gas with which a transaction succeeds, or a little more.
+//! `eth_estimateGas`: binary search for the lowest gas limit at which a transaction succeeds.
 
 use alloy_eips::BlockId;
 use alloy_evm::call::{CallError, caller_gas_allowance};
@@ -15,17 +15,17 @@ use super::error::RpcError;
 use super::reasons::{output, refused};
 use super::request::check_blob_fee;
 
-/// The least gas of any transaction.
+/// Minimum gas of any transaction.
 const LEAST_GAS: u64 = 21_000;
 
-/// What a call with value leaves to the one that is called.
+/// Gas stipend that the callee receives in a call with value.
 const STIPEND: u64 = 2_300;
 
-/// An estimate may be above the least gas by this part of it.
+/// Maximum relative amount by which an estimate may exceed the true minimum.
 const ESTIMATE_ERROR: f64 = 0.015;
 
 impl Api {
-    /// What `eth_estimateGas` answers.
+    /// Handles `eth_estimateGas`.
     pub(super) fn estimate_gas(
         &self,
         request: TransactionRequest,
@@ -43,7 +43,8 @@ impl Api {
     }
 }
 
-/// Runs a transaction with so much gas; `None`: it is too little to begin with.
+/// Runs a transaction with the given gas limit. Returns `None` if the limit is below the intrinsic or floor
+/// gas.
 fn attempt(ground: &mut Ground<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
     match ground.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
         Ok(done) => Ok(Some(done.result)),
@@ -62,7 +63,7 @@ fn succeeds(result: Option<&ExecutionResult>) -> bool {
     result.is_some_and(ExecutionResult::is_success)
 }
 
-/// Whether a transaction moves money and runs no code.
+/// Returns whether a transaction is a plain transfer that runs no code.
 fn is_transfer(ground: &Ground<'_>, tx: &TxEnv) -> Result<bool, RpcError> {
     let TxKind::Call(to) = tx.kind else { return Ok(false) };
     let account = ground.db.basic_ref(to)?;
@@ -78,7 +79,7 @@ fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcEr
         })?;
         high = high.min(allowance);
     }
-    // Its gas is known after one run. Why it fails is found out below.
+    // A plain transfer needs only one run. If that run fails, the general path below reports the reason.
     if is_transfer(ground, tx)?
         && let Ok(Some(result)) = attempt(ground, tx, LEAST_GAS)
         && result.is_success()
@@ -101,7 +102,7 @@ fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcEr
         }
     }
     while low + 1 < high && (high - low) as f64 / high as f64 >= ESTIMATE_ERROR {
-        // Most transactions need little more than they use.
+        // Bias the search towards `low`, because most transactions need little more gas than they use.
         let middle = (low + (high - low) / 2).min(low.saturating_mul(2));
         match succeeds(attempt(ground, tx, middle)?.as_ref()) {
             true => high = middle,

@@ -1,4 +1,4 @@
-//! What others paid, and what to pay.
+//! Fee history and the suggested priority fee.
 
 use alloy_consensus::transaction::Transaction;
 use alloy_eips::BlockNumberOrTag;
@@ -9,17 +9,17 @@ use super::error::RpcError;
 use crate::execution;
 use crate::tables::BlockRecord;
 
-/// The tip that is proposed. Transactions are taken in the order in which they arrive, so it buys nothing.
+/// Suggested priority fee, in wei. Transactions are ordered by arrival, so a higher fee gains nothing.
 pub(super) const TIP: u64 = 1_000_000;
 
-/// Most blocks of one request.
+/// Maximum number of blocks per request.
 const MAX_BLOCKS: u64 = 1024;
 
-/// Most percentiles of one request.
+/// Maximum number of percentiles per request.
 const MAX_PERCENTILES: usize = 100;
 
 impl Api {
-    /// The fees of the last blocks.
+    /// Handles `eth_feeHistory`.
     pub(super) fn fee_history(
         &self,
         count: u64,
@@ -66,7 +66,7 @@ impl Api {
         Ok(history)
     }
 
-    /// The tips at these parts of a block's gas, from the lowest tip up.
+    /// Returns a block's priority fees at the given percentiles, weighted by gas used.
     fn rewards(&self, block: &BlockRecord, percentiles: &[f64]) -> Result<Vec<u128>, RpcError> {
         let bodies = self.bodies(block)?.unwrap_or_default();
         if bodies.is_empty() {

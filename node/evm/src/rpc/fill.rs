@@ -1,4 +1,4 @@
-//! `eth_fillTransaction`: the fields that a transaction still needs before it is signed.
+//! `eth_fillTransaction`: completes a transaction so that it can be signed.
 
 use alloy_primitives::U256;
 use alloy_rpc_types_eth::TransactionRequest;
@@ -12,7 +12,8 @@ use crate::tables::Account;
 use crate::tx::Refusal;
 
 impl Api {
-    /// A transaction with fees, nonce, gas and chain id, and its bytes for a signer.
+    /// Fills in missing fees, nonce, gas and chain id, and returns the transaction with its unsigned
+    /// encoding.
     pub(super) fn fill(&self, mut request: TransactionRequest) -> Result<Value, RpcError> {
         let refuse = |reason: &str| Err(RpcError::server(reason));
         if request.blob_versioned_hashes.is_some() || request.sidecar.is_some() {
@@ -61,7 +62,10 @@ impl Api {
         Ok(json!({ "raw": filled.raw, "tx": tx }))
     }
 
-    /// What a unit of gas may cost: twice the last base fee, so that the transaction stays valid while that rises.
+    /// Validates the fee fields and fills in missing ones.
+    ///
+    /// The default maximum fee is the priority fee plus twice the latest base fee, so the transaction stays
+    /// valid if the base fee rises.
     fn fill_fees(&self, request: &mut TransactionRequest) -> Result<(), RpcError> {
         let refuse = |reason: &str| Err(RpcError::server(reason));
         let (most, tip) = (request.max_fee_per_gas, request.max_priority_fee_per_gas);

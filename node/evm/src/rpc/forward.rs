@@ -1,4 +1,4 @@
-//! Forwarding to members, from a node that follows the chain and has no queue for transactions.
+//! Forwards requests to cluster members from a full node, which has no transaction queue.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -9,38 +9,39 @@ use tokio::sync::Semaphore;
 
 use super::error::RpcError;
 
-/// Most requests under way to members at a time.
+/// Maximum number of forwarded requests in flight.
 const UNDER_WAY: usize = 256;
 
-/// Why a request to a member has no answer.
+/// Reason why a request to a member got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoAnswer {
     /// The request did not reach the member.
     #[error("not reached: {0}")]
     NotSent(String),
-    /// The request was sent: the member may have carried it out.
+    /// The request was sent, so the member may have processed it.
     #[error("no answer: {0}")]
     Lost(String),
 }
 
-/// The body of an answer, once it is there.
+/// A future that resolves to the response body.
 pub type Posted<'a> = Pin<Box<dyn Future<Output = Result<Vec<u8>, NoAnswer>> + Send + 'a>>;
 
-/// The JSON-RPC of one member.
+/// A client for one member's JSON-RPC endpoint.
 pub trait Member: Send + Sync {
-    /// Its address for log lines, without credentials.
+    /// Returns the member's address for logging, without credentials.
     fn name(&self) -> &str;
 
-    /// Sends a request and returns the body of the answer.
+    /// Sends a request and returns the response body.
     fn post(&self, request: Vec<u8>) -> Posted<'_>;
 }
 
-/// The members that requests are forwarded to.
+/// Forwards requests to a list of members, with failover.
 pub struct Forward {
     members: Vec<Box<dyn Member>>,
-    /// The member that answered last is tried first: one that is away costs a time-out once, not at each request.
+    /// Index of the member that responded last. It is tried first, so an unreachable member causes only one
+    /// timeout.
     preferred: AtomicUsize,
-    /// No member answers, and the log has a line about it.
+    /// Whether no member is responding and the warning has been logged.
     away: AtomicBool,
     places: Semaphore,
 }
@@ -52,11 +53,12 @@ impl std::fmt::Debug for Forward {
     }
 }
 
-/// What a member answered.
+/// A member's response.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) result: Result<Value, RpcError>,
-    /// Another member may have carried out the same request before.
+    /// Whether an earlier attempt lost its response, so another member may already have processed the
+    /// request.
     pub(super) repeated: bool,
 }
 
@@ -68,12 +70,12 @@ struct Reply {
     error: Option<RpcError>,
 }
 
-/// A result may be null; without one the field is absent.
+/// Distinguishes a `null` result from a missing `result` field.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
 
-/// A result or an error; anything else is no JSON-RPC.
+/// Parses a response body. A body with neither a result nor an error counts as a lost response.
 fn read(body: &[u8]) -> Result<Result<Value, RpcError>, NoAnswer> {
     match serde_json::from_slice(body) {
         Ok(Reply { error: Some(error), .. }) => Ok(Err(error)),
@@ -85,25 +87,27 @@ fn read(body: &[u8]) -> Result<Result<Value, RpcError>, NoAnswer> {
 }
 
 impl Forward {
-    /// Forwards to these members. Without any, every request is refused.
+    /// Creates a forwarder. With no members, it rejects every request.
     #[must_use]
     pub fn new(members: Vec<Box<dyn Member>>) -> Self {
         let (preferred, away) = (AtomicUsize::new(0), AtomicBool::new(false));
         Self { members, preferred, away, places: Semaphore::new(UNDER_WAY) }
     }
 
-    /// Whether no member is configured.
+    /// Returns whether no member is configured.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    /// Sends a request to one member after the other until one answers. A member that takes no requests at the moment is
-    /// passed over; its other errors are the answer.
+    /// Sends a request to each member in turn until one responds.
+    ///
+    /// A member that reports itself unavailable is skipped. Any other JSON-RPC error counts as its response.
     ///
     /// # Errors
     ///
-    /// No member is configured, none answers, or too many requests are under way.
+    /// Returns an error if no member is configured, no member is available, or too many requests are in
+    /// flight.
     pub(super) async fn ask(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
         if self.is_empty() {
             return Err(RpcError::server(
@@ -153,7 +157,7 @@ mod tests {
 
     use super::*;
 
-    /// A member that answers what it is given, and counts requests.
+    /// A member that returns a scripted response and counts requests.
     struct Fake(Arc<Mutex<Script>>);
 
     struct Script {

@@ -1,4 +1,4 @@
-//! The check of the `Host` header, against pages that reach this node under a name of their own (DNS rebinding).
+//! Checks the `Host` header to protect against DNS rebinding.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-/// Refuses requests that name this node by a host name it does not have.
+/// Middleware that rejects requests whose host name is not allowed.
 pub(super) async fn check(State(hosts): State<Arc<[String]>>, request: Request, next: Next) -> Response {
     let header = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    // HTTP/2 has no such header.
+    // HTTP/2 carries the host in the URI authority instead of a header.
     let host = header.or_else(|| request.uri().authority().map(|authority| authority.as_str()));
     match host.is_none_or(|host| allows(&hosts, host)) {
         true => next.run(request).await,
@@ -21,8 +21,7 @@ pub(super) async fn check(State(hosts): State<Arc<[String]>>, request: Request, 
     }
 }
 
-/// Whether requests may name this node so: by an address, as `localhost`, or by a configured name. The port does not
-/// matter.
+/// Returns whether `host` is an IP address, `localhost` or a configured name. The port is ignored.
 fn allows(hosts: &[String], host: &str) -> bool {
     if let Some(address) = host.strip_prefix('[') {
         return address.split(']').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());

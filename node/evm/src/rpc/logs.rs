@@ -1,4 +1,4 @@
-//! Searching logs, and filters that are asked again and again.
+//! Log queries, and filters that clients poll for changes.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -16,27 +16,28 @@ use super::error::RpcError;
 use crate::execution;
 use crate::tx::Sent;
 
-/// A filter that nobody asks for so long is forgotten, as geth does it.
+/// Time after which a filter that is not polled expires. Matches geth.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(5 * 60);
 
-/// Most filters at a time.
+/// Maximum number of installed filters.
 const MAX_FILTERS: usize = 10_000;
 
-/// A search for logs takes no longer.
+/// Time limit of a log search.
 const LONGEST: Duration = Duration::from_secs(10);
 
-/// Which logs are wanted.
+/// The criteria of a log query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wanted {
     filter: Filter,
-    /// So many topics they have at least: `null` at the end asks for one, whichever it is.
+    /// Minimum number of topics in a matching log. A trailing `null` matches any topic, but requires one to
+    /// exist.
     topics: usize,
 }
 
 impl<'de> Deserialize<'de> for Wanted {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut fields = serde_json::Map::deserialize(deserializer)?;
-        // Fields that nobody knows are passed over, as geth does it.
+        // Ignore unknown fields, as geth does.
         fields.retain(|name, _| {
             ["fromBlock", "toBlock", "blockHash", "address", "topics"].contains(&name.as_str())
         });
@@ -46,7 +47,7 @@ impl<'de> Deserialize<'de> for Wanted {
     }
 }
 
-/// The filters of this node.
+/// The installed filters, by id.
 #[derive(Debug, Default)]
 pub(super) struct Filters(Mutex<HashMap<U256, Asked>>);
 
@@ -58,16 +59,16 @@ struct Asked {
 
 #[derive(Debug)]
 enum What {
-    /// New blocks after this one.
+    /// New blocks. Holds the number of the last reported block.
     Blocks(u64),
-    /// New logs after this block.
+    /// New matching logs. Holds the number of the last searched block.
     Logs(Box<Wanted>, u64),
-    /// New pending transactions.
+    /// New pending transactions. The flag selects full transactions instead of hashes.
     Pending(broadcast::Receiver<std::sync::Arc<Sent>>, bool),
 }
 
 impl Api {
-    /// The logs that a filter matches.
+    /// Handles `eth_getLogs`.
     pub(super) fn find_logs(&self, wanted: &Wanted) -> Result<Vec<Log>, RpcError> {
         let (from, to) = match wanted.filter.block_option {
             FilterBlockOption::AtBlockHash(hash) => {
@@ -89,7 +90,7 @@ impl Api {
         self.logs_between(wanted, from, to)
     }
 
-    /// The logs of these blocks that a filter matches.
+    /// Returns the matching logs of the blocks `from..=to`.
     pub(super) fn logs_between(&self, wanted: &Wanted, from: u64, to: u64) -> Result<Vec<Log>, RpcError> {
         self.expect_kept(from, to)?;
         let (mut found, since) = (Vec::new(), Instant::now());
@@ -120,7 +121,7 @@ impl Api {
             return Err(RpcError::limit("too many filters"));
         }
         let id = loop {
-            // Nobody guesses the filter of somebody else.
+            // Ids are random, so that clients cannot guess each other's filters.
             let id = U256::from_be_slice(uuid::Uuid::new_v4().as_bytes());
             if !filters.contains_key(&id) {
                 break id;
@@ -146,9 +147,9 @@ impl Api {
         self.filters.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&id).is_some()
     }
 
-    /// What is new since the filter was asked last.
+    /// Returns the changes since the filter was last polled.
     pub(super) fn filter_changes(&self, id: U256) -> Result<FilterChanges, RpcError> {
-        // The search takes its time: others use their filters meanwhile.
+        // Release the lock before the search, which can be slow and would block all other filters.
         let (filter, from) = {
             let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
             let asked = filters.get_mut(&id).ok_or_else(|| RpcError::server("filter not found"))?;
@@ -174,7 +175,7 @@ impl Api {
         }
     }
 
-    /// Everything that a filter of logs matches.
+    /// Returns all logs that match an installed log filter.
     pub(super) fn filter_logs(&self, id: U256) -> Result<Vec<Log>, RpcError> {
         let filter = {
             let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -195,7 +196,7 @@ fn new_pending(feed: &mut broadcast::Receiver<std::sync::Arc<Sent>>, full: bool)
     loop {
         match feed.try_recv() {
             Ok(tx) => new.push(tx),
-            // Who asks too rarely misses some.
+            // A client that polls too rarely misses some transactions.
             Err(broadcast::error::TryRecvError::Lagged(_)) => {}
             Err(broadcast::error::TryRecvError::Empty | broadcast::error::TryRecvError::Closed) => break,
         }

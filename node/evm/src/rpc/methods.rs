@@ -1,4 +1,4 @@
-//! Which method reads what.
+//! Dispatches the read-only JSON-RPC methods by name.
 
 use alloy_eips::{BlockId, BlockNumberOrTag};
 use alloy_primitives::{Address, B256, Bytes, U64, U256, keccak256};
@@ -14,7 +14,7 @@ use super::{Api, blocks, fees, shown};
 use crate::state;
 
 impl Api {
-    /// Answers what this node knows by itself.
+    /// Handles a method that needs only this node's local data.
     pub(super) fn read(&self, method: &str, mut params: Params) -> Result<Value, RpcError> {
         let p = &mut params;
         let chain = &self.shared.chain;
@@ -162,7 +162,7 @@ impl Api {
     }
 }
 
-/// A number that libraries send as JSON's or as Ethereum's.
+/// An integer parameter, given either as a JSON number or as a hex quantity.
 pub(super) struct Number(pub(super) u64);
 
 impl<'de> serde::Deserialize<'de> for Number {
@@ -171,7 +171,7 @@ impl<'de> serde::Deserialize<'de> for Number {
     }
 }
 
-/// The block that a method of two names is asked for.
+/// Parses the block parameter: a hash if the method name contains `Hash`, otherwise a number or tag.
 fn id(method: &str, params: &mut Params) -> Result<BlockId, RpcError> {
     match method.contains("Hash") {
         true => Ok(BlockId::from(params.next::<B256>()?)),

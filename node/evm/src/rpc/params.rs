@@ -1,11 +1,11 @@
-//! The parameters of a request, one after the other.
+//! Parses the positional parameters of a JSON-RPC request.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::error::RpcError;
 
-/// What a request came with.
+/// A cursor over a request's parameters.
 #[derive(Debug)]
 pub struct Params {
     left: std::vec::IntoIter<Value>,
@@ -13,11 +13,11 @@ pub struct Params {
 }
 
 impl Params {
-    /// The parameters of a request; none at all are an empty list.
+    /// Creates a cursor. `null` counts as an empty list.
     ///
     /// # Errors
     ///
-    /// Anything but a list.
+    /// Returns an error if `params` is neither an array nor `null`.
     pub fn new(params: Value) -> Result<Self, RpcError> {
         match params {
             Value::Null => Ok(Self { left: vec![].into_iter(), taken: 0 }),
@@ -26,22 +26,22 @@ impl Params {
         }
     }
 
-    /// The next one, which must be there.
+    /// Parses the next parameter, which is required.
     ///
     /// # Errors
     ///
-    /// It is missing, or of another kind.
+    /// Returns an error if the parameter is missing or has the wrong type.
     pub fn next<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
         let index = self.taken;
         self.optional()?
             .ok_or_else(|| RpcError::params(format!("missing value for required argument {index}")))
     }
 
-    /// The next one, which may be left out.
+    /// Parses the next parameter, which may be missing or `null`.
     ///
     /// # Errors
     ///
-    /// It is of another kind.
+    /// Returns an error if the parameter has the wrong type.
     pub fn optional<T: DeserializeOwned>(&mut self) -> Result<Option<T>, RpcError> {
         let index = self.taken;
         self.taken += 1;
@@ -53,11 +53,11 @@ impl Params {
         }
     }
 
-    /// There are no more.
+    /// Checks that all parameters have been consumed.
     ///
     /// # Errors
     ///
-    /// There are.
+    /// Returns an error if any parameter is left.
     pub fn end(&self) -> Result<(), RpcError> {
         match self.left.len() {
             0 => Ok(()),
@@ -65,11 +65,11 @@ impl Params {
         }
     }
 
-    /// The only one.
+    /// Parses the parameter of a method that takes exactly one.
     ///
     /// # Errors
     ///
-    /// It is missing or of another kind, or there are more.
+    /// Returns an error if the parameter is missing, has the wrong type, or is followed by more.
     pub fn only<T: DeserializeOwned>(mut self) -> Result<T, RpcError> {
         let param = self.next()?;
         self.end()?;

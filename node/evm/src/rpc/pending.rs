@@ -1,4 +1,4 @@
-//! Keeps what is shown as pending in step with the durable queue.
+//! Keeps the in-memory pool consistent with the sequencer's durable queue.
 
 use std::time::Duration;
 
@@ -12,23 +12,25 @@ use crate::pool::Waiting;
 use crate::state;
 use crate::tables::Account;
 
-/// How often the queue is asked.
+/// Interval between comparisons of the pool with the queue.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// Seconds until a transaction is in the queue for certain, if it was taken.
+/// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
+/// are not checked.
 const SETTLES: u64 = 5;
 
-/// Seconds after which a transaction is forgotten where there is no queue to ask.
+/// Lifetime of a pending transaction on a node without a queue, in seconds.
 const LONGEST: u64 = 3 * 60 * 60;
 
-/// So many are asked for at a time.
+/// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
 
-/// Shows what waited before this start, then forgets what the queue no longer has: a leader may have refused it. Ends
-/// with the node.
+/// Loads the transactions queued before the restart into the pool, then runs until the node stops.
+///
+/// Periodically removes transactions that have left the queue, for example because the leader rejected them.
 pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>) {
     let noting = api.clone();
-    // What cannot be read is shown once a block shows it.
+    // Ignore read errors: the affected transactions become visible once they are in a block.
     let _ = api.blocking(move || Ok(note(&noting, &queued)?)).await;
     loop {
         tokio::time::sleep(EVERY).await;
@@ -50,7 +52,7 @@ fn forget(api: &Api, ids: impl IntoIterator<Item = Hash>) {
     known.for_each(|waiting| pool.forget(waiting.tx.tx_hash()));
 }
 
-/// The time of the last block.
+/// Returns the timestamp of the latest block.
 pub(super) fn time(api: &Api) -> u64 {
     api.shared.newest().map_or(0, |newest| newest.timestamp)
 }

@@ -1,4 +1,4 @@
-//! Precompiles that a request replaces with code of its own, or moves.
+//! State overrides that replace or move precompiles.
 
 use alloy_evm::precompiles::PrecompilesMap;
 use alloy_primitives::Address;
@@ -8,16 +8,16 @@ use revm::primitives::hardfork::SpecId;
 
 use super::error::RpcError;
 
-/// Where precompiles are gone, and where each moved.
+/// The addresses of overridden precompiles, each with the address it is moved to, if any.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replaced(Vec<(Address, Option<Address>)>);
 
 impl Replaced {
-    /// What overrides of accounts do to the precompiles at their addresses.
+    /// Extracts the precompile changes from a request's state overrides.
     ///
     /// # Errors
     ///
-    /// Overrides that contradict themselves or each other.
+    /// Returns an error if the overrides conflict, or move an account that is not a precompile.
     pub(super) fn by(state: &StateOverride, spec: SpecId) -> Result<Self, RpcError> {
         let known = Precompiles::new(PrecompileSpecId::from_spec_id(spec));
         let mut replaced = Vec::new();
@@ -42,7 +42,7 @@ impl Replaced {
         Ok(Self(replaced))
     }
 
-    /// Changes the precompiles of an EVM.
+    /// Applies the changes to an EVM's precompiles.
     pub(super) fn apply(&self, precompiles: &mut PrecompilesMap) {
         for (address, to) in &self.0 {
             let mut moved = None;

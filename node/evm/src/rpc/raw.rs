@@ -1,4 +1,4 @@
-//! Blocks and receipts as Ethereum encodes them: `debug_getRaw…`.
+//! The `debug_getRaw*` methods, which return RLP-encoded headers, blocks and receipts.
 
 use alloy_consensus::{Block, BlockBody, Receipt, TxReceipt};
 use alloy_eips::BlockId;
@@ -18,13 +18,13 @@ impl Api {
         }
     }
 
-    /// The header; empty when there is no block of this number.
+    /// Returns the encoded header, or empty bytes for an unknown block number.
     pub(super) fn raw_header(&self, id: BlockId) -> Result<Bytes, RpcError> {
         let block = self.known(id)?;
         Ok(block.map(|block| alloy_rlp::encode(&block.header).into()).unwrap_or_default())
     }
 
-    /// The whole block; empty when there is none of this number.
+    /// Returns the encoded block, or empty bytes for an unknown block number.
     pub(super) fn raw_block(&self, id: BlockId) -> Result<Bytes, RpcError> {
         let Some(block) = self.known(id)? else { return Ok(Bytes::new()) };
         let missing = || RpcError::server("the transactions of this block are not kept");
@@ -34,14 +34,15 @@ impl Api {
         Ok(alloy_rlp::encode(Block { header: block.header, body }).into())
     }
 
-    /// The receipts. Without a block there are none, as geth has it: `None` for a number, no receipts for a hash.
+    /// Returns the encoded receipts. Like geth, returns `None` for an unknown block number and an empty list
+    /// for an unknown hash.
     pub(super) fn raw_receipts(&self, id: BlockId) -> Result<Option<Vec<Bytes>>, RpcError> {
         let Some(block) = self.block(id)? else { return Ok(id.is_hash().then(Vec::new)) };
         Ok(Some(self.records(&block)?.into_iter().map(encoded).collect()))
     }
 }
 
-/// A receipt as it is in the tree of receipts: its type, unless it is the first one, and its fields.
+/// Encodes a receipt as in the receipt trie (EIP-2718). Legacy receipts have no type byte.
 fn encoded(record: ReceiptRecord) -> Bytes {
     let receipt = Receipt {
         status: record.success.into(),

@@ -1,4 +1,4 @@
-//! Why the EVM did not run a call or ended it early, in geth's words: tools match on them.
+//! Converts EVM errors and halt reasons into geth's messages, which tools match on.
 
 use alloy_evm::EvmEnv;
 use alloy_primitives::Bytes;
@@ -7,7 +7,7 @@ use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransa
 
 use super::error::RpcError;
 
-/// What a call returned, or why it failed.
+/// Returns the output of a successful call, or the error for a revert or halt.
 pub(super) fn output(result: ExecutionResult) -> Result<Bytes, RpcError> {
     match result {
         ExecutionResult::Success { output, .. } => Ok(output.into_data()),
@@ -16,7 +16,7 @@ pub(super) fn output(result: ExecutionResult) -> Result<Bytes, RpcError> {
     }
 }
 
-/// Why the EVM halted.
+/// Returns geth's message for a halt reason.
 pub(super) fn halted(reason: &HaltReason) -> String {
     match reason {
         HaltReason::OutOfGas(OutOfGasError::InvalidOperand) => "gas uint64 overflow",
@@ -44,7 +44,7 @@ pub(super) fn halted(reason: &HaltReason) -> String {
     .to_owned()
 }
 
-/// Why a transaction did not run at all.
+/// Returns geth's error for a transaction that could not be executed.
 pub(super) fn refused<E: Into<RpcError>>(error: EVMError<E>, tx: &TxEnv, env: &EvmEnv) -> RpcError {
     let error = match error {
         EVMError::Database(error) => return error.into(),
@@ -113,7 +113,7 @@ pub(super) fn refused<E: Into<RpcError>>(error: EVMError<E>, tx: &TxEnv, env: &E
     })
 }
 
-/// The code that `eth_simulateV1` has for a call that did not run.
+/// Returns the `eth_simulateV1` error code for a call that could not be executed.
 pub(super) fn code<E>(error: &EVMError<E>) -> i64 {
     let EVMError::Transaction(error) = error else { return -32603 };
     match error {

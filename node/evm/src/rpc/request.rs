@@ -1,4 +1,4 @@
-//! A call as a request describes it, turned into what the EVM runs. Defaults and refusals are geth's, in its order.
+//! Converts a call request into an EVM transaction. Defaults, errors and the order of checks match geth.
 
 use alloy_evm::EvmEnv;
 use alloy_primitives::TxKind;
@@ -9,11 +9,12 @@ use revm::context_interface::either::Either;
 use super::Api;
 use super::error::RpcError;
 
-/// The type of transactions with blobs.
+/// The EIP-2718 type of blob transactions.
 pub(super) const BLOBS: u8 = 3;
 
 impl Api {
-    /// Turns a request into what the EVM runs, and lifts the rules that hold for signed transactions only.
+    /// Converts a request into an EVM transaction, and disables the checks in `env` that apply only to signed
+    /// transactions.
     pub(super) fn callable(
         &self,
         env: &mut EvmEnv,
@@ -40,12 +41,12 @@ impl Api {
     }
 }
 
-/// Whether a call pays nothing for gas: the base fee does not count for it then.
+/// Returns whether a call has a zero gas price. Such calls are exempt from the base fee.
 pub(super) fn is_free(tx: &TxEnv) -> bool {
     tx.gas_price == 0 && tx.gas_priority_fee.unwrap_or_default() == 0
 }
 
-/// Refuses a fee for blobs without blobs. `eth_simulateV1` and the tracers take it.
+/// Rejects a request that sets a blob fee but has no blobs. `eth_simulateV1` and the tracers skip this check.
 pub(super) fn check_blob_fee(request: &TransactionRequest) -> Result<(), RpcError> {
     let no_blobs = request.blob_versioned_hashes.as_ref().is_none_or(Vec::is_empty);
     match request.max_fee_per_blob_gas.is_some() && no_blobs {
@@ -54,7 +55,8 @@ pub(super) fn check_blob_fee(request: &TransactionRequest) -> Result<(), RpcErro
     }
 }
 
-/// A request with its defaults: no fee, no value, nonce 0. `gas` must be set.
+/// Converts a request into an EVM transaction. Fees, value and nonce default to zero. The caller must set
+/// `gas`.
 pub(super) fn runnable(request: TransactionRequest, chain_id: u64) -> Result<TxEnv, RpcError> {
     let TransactionRequest {
         from,
@@ -88,7 +90,7 @@ pub(super) fn runnable(request: TransactionRequest, chain_id: u64) -> Result<TxE
             "chainId does not match node's (have={have}, want={chain_id})"
         )));
     }
-    // Which fields are set decides about the type.
+    // The fields that are set determine the transaction type.
     let tx_type = match (&authorization_list, &blob_versioned_hashes, gas_price, &access_list) {
         (Some(_), ..) => 4,
         (None, Some(_), ..) => BLOBS,

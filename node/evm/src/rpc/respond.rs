@@ -1,4 +1,4 @@
-//! JSON-RPC as text: requests and batches in, answers out.
+//! Parses JSON-RPC requests and batches, and serialises their responses.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,20 +13,20 @@ use super::params::Params;
 use super::socket::Subscriptions;
 use super::{Api, Needs, shown};
 
-/// How long the requests of a batch keep their turn: then those of others go first.
+/// Time after which a batch releases its blocking thread, so that other requests can run.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Transactions of a batch that go to the queue at once.
+/// Maximum number of transactions from a batch that are submitted to the queue together.
 const SENT_TOGETHER: usize = 100;
 
-/// What is there, also if it is null.
+/// Deserialises any present field as `Some`, even if its value is `null`.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(deserializer).map(Some)
 }
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Request {
-    /// None: no answer is expected.
+    /// `None` for a notification, which gets no response.
     #[serde(default, deserialize_with = "present")]
     pub(super) id: Option<Box<RawValue>>,
     #[serde(default)]
@@ -36,18 +36,20 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Reads a JSON object; `None` when it is no request.
+    /// Parses a request. Returns `None` if `text` is not a valid request object.
     pub(super) fn read(text: &str) -> Option<Self> {
-        // A list of values would do for the fields, too.
+        // serde would also accept an array of the field values, so require an object.
         serde_json::from_str(text).ok().filter(|_| text.starts_with('{'))
     }
 }
 
-/// An element of a batch; `None` when it is no request.
+/// An element of a batch, or `None` if the element is not a valid request.
 type Element = Option<Request>;
 
 impl Api {
-    /// The answer to a request or a batch; `None` when none is expected. Only a web socket has subscriptions.
+    /// Handles a request or batch. Returns `None` if no response is expected.
+    ///
+    /// `subscriptions` is set only for WebSocket connections.
     pub(super) async fn respond(
         &self,
         body: &[u8],
@@ -76,7 +78,7 @@ impl Api {
         self.respond_to_batch(elements.collect(), subscriptions).await
     }
 
-    /// The answer to one request.
+    /// Handles a single request.
     pub(super) async fn respond_to(
         &self,
         request: Request,
@@ -92,7 +94,9 @@ impl Api {
         answer(request.id.as_deref(), result)
     }
 
-    /// Answers in order. Requests that only read share a turn, and transactions one write to disk.
+    /// Handles the requests of a batch in order.
+    ///
+    /// Consecutive reads share a blocking thread, and consecutive transactions share a disk write.
     async fn respond_to_batch(
         &self,
         mut left: VecDeque<Element>,
@@ -146,7 +150,7 @@ impl Api {
         !method.ends_with("subscribe") && self.needs(method, params) != Needs::Others
     }
 
-    /// Answers requests until the turn is over.
+    /// Handles read requests until none is left or `TIME_SLICE` has elapsed.
     fn read_some(&self, left: &mut VecDeque<Element>, answers: &mut Answers) {
         let since = Instant::now();
         while let Some(element) = left.pop_front() {
@@ -174,7 +178,7 @@ fn sends(element: &Element) -> bool {
     element.as_ref().is_some_and(|request| request.method.as_deref() == Some("eth_sendRawTransaction"))
 }
 
-/// The answers to a batch, as text.
+/// The serialised response to a batch, built incrementally.
 struct Answers {
     bytes: Vec<u8>,
     most: usize,
@@ -193,14 +197,14 @@ impl Answers {
         self.bytes.extend(answer);
     }
 
-    /// The whole answer; `None` when no request expects one.
+    /// Returns the complete response, or `None` if no request expects one.
     fn end(mut self) -> Option<Vec<u8>> {
         self.bytes.push(b']');
         (self.bytes.len() > 2).then_some(self.bytes)
     }
 }
 
-/// An answer as text; `None` when none is expected.
+/// Serialises a response. Returns `None` if the request has no id.
 fn answer(id: Option<&RawValue>, result: Result<Value, RpcError>) -> Option<Vec<u8>> {
     let id = id?;
     Some(match result {

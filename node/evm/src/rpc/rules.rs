@@ -1,4 +1,4 @@
-//! `eth_config`: the forks of the chain and what each has (EIP-7910).
+//! `eth_config`: reports the chain's forks and their parameters (EIP-7910).
 
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251};
 use alloy_hardforks::EthereumHardforks;
@@ -10,7 +10,7 @@ use super::error::RpcError;
 use crate::Chain;
 use crate::execution;
 
-/// Precompiles by address, as EIPs name them: those of Cancun, of Prague, and of Osaka.
+/// EIP-7910 names of the precompiles in address order, grouped into Cancun, Prague and Osaka.
 const CANCUN: [&str; 10] = [
     "ECREC",
     "SHA256",
@@ -35,7 +35,7 @@ const PRAGUE: [&str; 7] = [
 const OSAKA: (&str, u64) = ("P256VERIFY", 0x100);
 
 impl Api {
-    /// The fork that the chain is in, the next one and the last one that are scheduled.
+    /// Returns the configuration of the current, next and last scheduled fork.
     pub(super) fn fork_config(&self) -> Result<Value, RpcError> {
         let missing = || RpcError::server("unable to load genesis");
         let genesis = execution::block_record(self.backend.as_ref(), 0)?.ok_or_else(missing)?;
@@ -92,7 +92,7 @@ fn system_contracts(chain: &Chain, time: u64) -> Value {
     })
 }
 
-/// A checksum of the genesis and of the forks after it up to a time (EIP-6122).
+/// Returns the EIP-6122 fork hash: a checksum of the genesis hash and the later fork times up to `time`.
 fn fork_id(chain: &Chain, genesis: B256, time: u64) -> Bytes {
     let mut sum = crc32(u32::MAX, genesis.as_slice());
     let first = chain.genesis().timestamp;
@@ -102,7 +102,7 @@ fn fork_id(chain: &Chain, genesis: B256, time: u64) -> Bytes {
     Bytes::copy_from_slice(&(!sum).to_be_bytes())
 }
 
-/// Adds bytes to a CRC-32, before its last inversion.
+/// Updates a running CRC-32 with `bytes`. The caller applies the final inversion.
 fn crc32(sum: u32, bytes: &[u8]) -> u32 {
     bytes.iter().fold(sum, |sum, byte| {
         let sum = sum ^ u32::from(*byte);

@@ -1,4 +1,4 @@
-//! JSON-RPC over HTTP and web sockets: routes, origins, host names and the limits of connections.
+//! The HTTP and WebSocket server for JSON-RPC: routes, CORS, host checks and connection limits.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use axum::routing::get;
 use super::{Api, Submission, hosts, socket};
 use crate::rpc::forward::Forward;
 
-/// Marks requests that a node forwarded to a member.
+/// HTTP header that marks a request as forwarded by a full node.
 pub const FORWARDED: &str = "baton-forwarded";
 
 impl Api {
-    /// The server's routes.
+    /// Returns the server's router.
     pub fn router(self) -> Router {
         let limit = self.config.request_bytes;
         let names: Arc<[String]> = self.config.hosts.clone().into();
@@ -31,7 +31,7 @@ impl Api {
             .with_state(self)
     }
 
-    /// Whether pages of an origin may send requests, and what to tell their browser.
+    /// Returns the `Access-Control-Allow-Origin` value if the request has an allowed origin.
     fn allowed(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let origin = headers.get(header::ORIGIN)?;
         let allows = |allowed: &String| allowed == "*" || allowed.as_bytes() == origin.as_bytes();
@@ -43,7 +43,8 @@ impl Api {
         })
     }
 
-    /// Does not forward what was forwarded: two full nodes that name each other would never end.
+    /// Disables forwarding for a request that was already forwarded. Otherwise two full nodes that point at
+    /// each other would loop forever.
     fn for_request(self, headers: &HeaderMap) -> Self {
         match &*self.submission {
             Submission::Forward(_) if headers.contains_key(FORWARDED) => {
@@ -75,7 +76,7 @@ async fn preflight(State(api): State<Api>, headers: HeaderMap) -> Response {
 }
 
 async fn post(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Response {
-    // A page of another origin cannot send this type without asking first.
+    // Requiring JSON forces browsers to send a CORS preflight before a cross-origin request.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
         kind.to_str().is_ok_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json"))
     });
@@ -96,7 +97,7 @@ async fn upgrade(
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     match socket {
-        // Browsers send the origin and leave it to the server to refuse.
+        // Browsers do not apply CORS to WebSocket connections, so the server must check the origin.
         Ok(_) if headers.contains_key(header::ORIGIN) && api.allowed(&headers).is_none() => {
             (StatusCode::FORBIDDEN, "origin not allowed").into_response()
         }

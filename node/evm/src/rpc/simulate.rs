@@ -1,4 +1,4 @@
-//! `eth_simulateV1`: blocks of calls on top of a block, none of them kept.
+//! `eth_simulateV1`: executes blocks of calls on top of an existing block, without persisting them.
 
 mod block;
 mod logs;
@@ -21,11 +21,11 @@ use super::unsigned::without_signature;
 use crate::Chain;
 use crate::database::StateAt;
 
-/// What is simulated. A block override that does not exist is refused, so that a misspelt one does not go unnoticed.
+/// A simulation request. Deserialisation rejects unknown block overrides, so that typos are reported.
 #[derive(Debug)]
 pub(super) struct Request(SimulatePayload);
 
-/// The names that block overrides have in geth and in other clients.
+/// Field names of block overrides, including the aliases used by geth and other clients.
 const OVERRIDES: [&str; 17] = [
     "baseFee",
     "baseFeePerGas",
@@ -60,23 +60,23 @@ impl<'de> Deserialize<'de> for Request {
     }
 }
 
-/// A simulation under way.
+/// State of a running simulation.
 struct Simulation<'a> {
     chain: &'a Chain,
     state: State<StateAt<'a>>,
     roots: Roots<'a>,
     parent: Header,
     parent_hash: B256,
-    /// Gas that is left for all calls together.
+    /// Remaining gas budget of the whole simulation.
     gas: u64,
-    /// Rules of signed transactions hold, but for the signature.
+    /// Whether calls are validated like real transactions, except for the signature.
     validates: bool,
     transfers: bool,
     whole: bool,
 }
 
 impl Api {
-    /// Runs the blocks of a request, one on top of the other.
+    /// Handles `eth_simulateV1`, running each block on top of the previous one.
     pub(super) fn simulate(&self, request: Request, id: Option<BlockId>) -> Result<Vec<Value>, RpcError> {
         let Request(request) = request;
         let (backend, base) = (self.backend.as_ref(), self.block_with_state(id)?);

@@ -1,4 +1,4 @@
-//! `debug_storageRangeAt`: the storage of an account before a transaction of a block, in the order of its tree.
+//! `debug_storageRangeAt`: lists an account's storage before a given transaction, ordered by slot hash.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -18,14 +18,15 @@ use crate::proof::{Trees, set_slot, settled, slot_key};
 use crate::state::StoredNodes;
 use crate::tables::{Key, damaged};
 
-/// Most slots of an answer; `nextKey` leads on.
+/// Maximum number of slots in a response. Clients continue from `nextKey`.
 const MOST: u64 = 10_000;
 
-/// The tree has hashes of slots. So many slots of the account are hashed to find which they are; others have no `key`.
+/// Maximum number of an account's slots that are hashed to map trie keys back to slots. Any other slot is
+/// returned with a null `key`.
 const HASHED: usize = 50_000;
 
 impl Api {
-    /// Slots whose hashes are not below `start`.
+    /// Returns up to `most` slots whose hashes are at least `start`.
     pub(super) fn storage_range(
         &self,
         id: BlockId,
@@ -86,7 +87,7 @@ impl Api {
         Ok(json!({ "storage": storage, "nextKey": next }))
     }
 
-    /// Slots of an account by their hashes.
+    /// Maps slot hashes to slots, for the account's stored slots and those in `more`.
     fn hashed_slots<'a>(
         &self,
         address: Address,

@@ -1,4 +1,4 @@
-//! Web sockets: requests in order, and notifications of subscriptions between them.
+//! Serves a WebSocket connection: responses to requests, interleaved with subscription notifications.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,20 +18,20 @@ use super::{Api, blocks, shown};
 use crate::execution;
 use crate::tx::Sent;
 
-/// Most subscriptions of one connection.
+/// Maximum number of subscriptions per connection.
 const MAX_SUBSCRIPTIONS: usize = 100;
 
-/// Notifications that a slow reader may be behind before the connection ends.
+/// Maximum number of undelivered notifications. The connection is closed if a client lags further.
 const BEHIND: usize = 1_000;
 
-/// Most requests of one connection that wait for the receipt of their transaction while others are answered.
+/// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
 const MAX_WAITING: usize = 100;
 
 /// The subscriptions of one connection.
 pub(super) struct Subscriptions {
     tasks: HashMap<String, AbortHandle>,
     notifications: mpsc::Sender<Vec<u8>>,
-    /// A notification could not be delivered.
+    /// Signalled when a notification cannot be delivered.
     broken: Arc<Notify>,
 }
 
@@ -41,7 +41,7 @@ impl Drop for Subscriptions {
     }
 }
 
-/// Serves one connection until it ends.
+/// Serves one connection until it closes.
 pub(super) async fn serve(api: Api, mut socket: WebSocket) {
     let (sender, mut notifications) = mpsc::channel::<Vec<u8>>(BEHIND);
     let broken = Arc::new(Notify::new());
@@ -78,19 +78,20 @@ pub(super) async fn serve(api: Api, mut socket: WebSocket) {
     }
 }
 
-/// A request whose answer may take a minute: those after it do not wait that long.
+/// Returns the request if it is `eth_sendRawTransactionSync`, which can take a minute and should not block
+/// later requests.
 fn waits_for_a_block(body: &[u8]) -> Option<Request> {
     let request = Request::read(std::str::from_utf8(body).ok()?.trim_start())?;
     (request.method.as_deref() == Some("eth_sendRawTransactionSync")).then_some(request)
 }
 
 impl Subscriptions {
-    /// None yet. `broken` is notified when a notification cannot be delivered.
+    /// Creates an empty set. `broken` is signalled when a notification cannot be delivered.
     pub(super) fn new(notifications: mpsc::Sender<Vec<u8>>, broken: Arc<Notify>) -> Self {
         Self { tasks: HashMap::new(), notifications, broken }
     }
 
-    /// Begins a subscription and returns its id.
+    /// Starts a subscription and returns its id.
     pub(super) fn begin(&mut self, api: &Api, params: Value) -> Result<Value, RpcError> {
         self.tasks.retain(|_, task| !task.is_finished());
         if self.tasks.len() >= MAX_SUBSCRIPTIONS {
@@ -100,7 +101,7 @@ impl Subscriptions {
         let kind: String = params.next()?;
         let id = hex::encode_prefixed(B128::from(*uuid::Uuid::new_v4().as_bytes()));
         let (notifications, broken) = (self.notifications.clone(), Arc::clone(&self.broken));
-        // From here on nothing is missed, whenever the task begins.
+        // Subscribe before spawning the task, so that no event is missed if the task starts late.
         let (mut heads, pool) = (api.shared.head.subscribe(), api.shared.pool.subscribe());
         let seen = *heads.borrow_and_update();
         let feed = Feed { api: api.clone(), id: id.clone(), notifications, broken };
@@ -111,7 +112,7 @@ impl Subscriptions {
                 tokio::spawn(feed.blocks(heads, seen, Some(wanted.into())))
             }
             "newPendingTransactions" => tokio::spawn(feed.pending(pool, params.optional()?.unwrap_or(false))),
-            // This node executes what is committed and never synchronises state: there is nothing to report.
+            // The node never reports itself as syncing, so this subscription has no events.
             "syncing" => tokio::spawn(std::future::pending()),
             other => {
                 let shown: String = other.chars().take(100).collect();
@@ -123,7 +124,7 @@ impl Subscriptions {
         Ok(id.into())
     }
 
-    /// Ends a subscription.
+    /// Cancels a subscription.
     pub(super) fn end(&mut self, params: Value) -> Result<Value, RpcError> {
         let id: String = Params::new(params)?.next()?;
         let task = self.tasks.remove(&id).ok_or_else(|| RpcError::server("subscription not found"))?;
@@ -132,7 +133,7 @@ impl Subscriptions {
     }
 }
 
-/// Where the notifications of one subscription go.
+/// The sender of one subscription's notifications.
 struct Feed {
     api: Api,
     id: String,
@@ -141,7 +142,8 @@ struct Feed {
 }
 
 impl Feed {
-    /// Queues a notification. `false`: the client reads too slowly, and the connection ends, so that the client notices.
+    /// Queues a notification. If the client reads too slowly, returns `false` and closes the connection, so
+    /// that the client notices the gap.
     fn send(&self, result: &Value) -> bool {
         let params = json!({ "subscription": self.id, "result": result });
         let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
@@ -152,11 +154,12 @@ impl Feed {
         is_queued
     }
 
-    /// Each block after `seen`, or its logs that match.
+    /// Sends the header of each block after `seen`. With a filter, sends the block's matching logs instead.
     async fn blocks(self, mut heads: watch::Receiver<u64>, mut seen: u64, filter: Option<Arc<Wanted>>) {
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
-            // After a rollback the blocks come anew; those that a snapshot skips never do.
+            // After a rollback, report the re-executed blocks again. Skip blocks that a snapshot import left
+            // out.
             let Ok(first) = execution::first_block(self.api.backend.as_ref()) else { return };
             seen = seen.min(head).max(first.saturating_sub(1));
             while seen < head {
@@ -175,14 +178,14 @@ impl Feed {
                 match found.await {
                     Ok(found) if found.iter().all(|result| self.send(result)) => seen += 1,
                     Ok(_) => return,
-                    // A gap would go unnoticed.
+                    // Close the connection, because the client could not otherwise detect the gap.
                     Err(_) => return self.broken.notify_one(),
                 }
             }
         }
     }
 
-    /// Each transaction that begins to wait, by hash or whole.
+    /// Sends each new pending transaction, in full or as a hash.
     async fn pending(self, mut feed: broadcast::Receiver<Arc<Sent>>, full: bool) {
         loop {
             let tx = match feed.recv().await {

@@ -1,4 +1,4 @@
-//! Taking signed transactions: into the queue of a member, or on to members.
+//! Submits signed transactions to this member's queue, or forwards them to a member from a full node.
 
 use std::time::Duration;
 
@@ -19,18 +19,20 @@ use crate::state;
 use crate::tables::Account;
 use crate::tx::{Refusal, Sent};
 
-/// How long `eth_sendRawTransactionSync` waits when the request does not say, and at the most.
+/// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const WAIT: Duration = Duration::from_secs(20);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 impl Api {
-    /// Takes a signed transaction. It is on a member's disk when this returns, and that member forwards it to each new
-    /// leader until it is in a block.
+    /// Submits a signed transaction.
+    ///
+    /// On success, the transaction is durable on a member. That member forwards it to each new leader until
+    /// it is in a block.
     pub(super) async fn send(&self, raw: Bytes) -> Result<B256, RpcError> {
         self.send_all(vec![raw]).await.pop().expect("one answer for each")
     }
 
-    /// As `send`, of several in their order: they share one write to disk.
+    /// Submits several transactions in order. On a member, they share one disk write.
     pub(super) async fn send_all(&self, raw: Vec<Bytes>) -> Vec<Result<B256, RpcError>> {
         match &*self.submission {
             super::Submission::Queue(queue) => {
@@ -46,7 +48,7 @@ impl Api {
         }
     }
 
-    /// Checks transactions as geth's pool does, and puts them into this member's queue.
+    /// Validates transactions by the rules of geth's pool, and adds the valid ones to this member's queue.
     async fn enqueue(&self, queue: &Recipient<PostTxs>, raw: Vec<Tx>) -> Vec<Result<B256, RpcError>> {
         let (this, count) = (self.clone(), raw.len());
         let admitted = self.blocking(move || {
@@ -74,19 +76,21 @@ impl Api {
         admitted.into_iter().map(answer).collect()
     }
 
-    /// Sends a transaction on to a member, which judges it. Its refusals are passed on unchanged.
+    /// Forwards a transaction to a member for validation and queuing. The member's errors are returned
+    /// unchanged.
     async fn forward(&self, members: &Forward, raw: Bytes) -> Result<B256, RpcError> {
         let (this, tx) = (self.clone(), Tx(raw.0.clone()));
         let id = tx.hash();
-        // What no member can decode is refused here.
+        // Reject locally if the transaction is oversized, malformed or badly signed.
         let sent = self.blocking(move || Ok(admission::signed(&this.shared, &tx)?)).await?;
         let hash = *sent.tx_hash();
         let answer = members.ask("eth_sendRawTransaction", json!([raw])).await?;
         match answer.result {
             Ok(_) => {}
-            // The member whose answer was lost had taken it.
+            // An earlier attempt succeeded, but its response was lost.
             Err(error) if answer.repeated && error.message == Refusal::Known.to_string() => {}
-            // Or it is in a block by now, and its nonce is used.
+            // The earlier attempt may already be in a block, in which case the retry failed on the used
+            // nonce.
             Err(error) if answer.repeated => {
                 let found = members.ask("eth_getTransactionByHash", json!([hash])).await;
                 if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
@@ -96,16 +100,17 @@ impl Api {
             Err(error) => return Err(error),
         }
         let this = self.clone();
-        // It is taken, whether or not this node can show it.
+        // The member has accepted the transaction, so ignore a failure to add it to the local pool.
         let _ = self.blocking(move || this.show_pending(sent, id)).await;
         Ok(hash)
     }
 
-    /// Shows a transaction that a member has taken as pending on this node too.
+    /// Adds a transaction that a member has accepted to the local pool, so that queries show it as pending.
     fn show_pending(&self, sent: Sent, id: Hash) -> Result<(), RpcError> {
         let (sender, nonce, hash) = (sent.signer(), sent.nonce(), *sent.tx_hash());
         self.shared.pool.note(Waiting { tx: sent.into(), id, since: pending::time(self) });
-        // The engine forgets what it executes from now on: look at what it has executed already.
+        // The engine removes the transaction from the pool if it executes it later. Check whether it has
+        // already done so.
         let account = state::account(self.backend.as_ref(), sender)?.unwrap_or(Account::EMPTY);
         if nonce < account.nonce {
             self.shared.pool.forget(&hash);
@@ -113,7 +118,10 @@ impl Api {
         Ok(())
     }
 
-    /// As `send`, and waits until this node has executed the transaction's block: a quorum holds it then (EIP-7966).
+    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
+    ///
+    /// The receipt exists once this node has executed the block, which implies that a quorum has stored the
+    /// block.
     pub(super) async fn send_and_wait(
         &self,
         raw: Bytes,
@@ -143,11 +151,11 @@ impl Api {
     }
 }
 
-/// Puts transactions into a queue; the answer to each.
+/// Adds transactions to the sequencer's queue, and returns one result per transaction.
 async fn post(queue: &Recipient<PostTxs>, txs: Vec<Tx>) -> Vec<Result<(), RpcError>> {
     let refused = match queue.send(PostTxs { txs: txs.clone(), since: None }).await {
         Ok(Ok(posted)) => return posted.receipts.into_iter().map(taken).collect(),
-        // One that is refused keeps the others out: each gets its own answer.
+        // The queue rejects a batch as a whole, so retry each transaction separately.
         Ok(Err(_)) if txs.len() > 1 => {
             let mut answers = Vec::with_capacity(txs.len());
             for tx in txs {
@@ -169,7 +177,7 @@ async fn post(queue: &Recipient<PostTxs>, txs: Vec<Tx>) -> Vec<Result<(), RpcErr
 fn taken(receipt: Receipt) -> Result<(), RpcError> {
     match receipt {
         Receipt::Queued(_) => Ok(()),
-        // It is in a block, and the engine is about to run it or has skipped it.
+        // The transaction is already in a block. The engine has either skipped it or not executed it yet.
         Receipt::InChain(..) => Err(Refusal::Known.into()),
         Receipt::Dropped(_, reason) => Err(RpcError::server(reason)),
     }

@@ -1,4 +1,4 @@
-//! The JSON-RPC over a chain in memory: beside answers of geth, in batches, and on a full node that forwards.
+//! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
 use std::sync::{Arc, Mutex};
 
@@ -23,10 +23,10 @@ use crate::dev::Key;
 use crate::dev::blocks::{Blocks, CHAIN_ID, funds};
 use crate::{Chain, Evm, Shared, genesis};
 
-/// Blocks of the chain: the tenth and the twentieth have sixty transactions.
+/// Length of the test chain. Blocks 10 and 20 have 60 transactions each.
 const BLOCKS: u64 = 20;
 
-/// The time of a block.
+/// Returns the timestamp of the block at `height`.
 fn time(height: u64) -> Timestamp {
     Timestamp((1_700_000_000 + height) * 1_000_000_000)
 }
@@ -40,7 +40,8 @@ struct Node {
 }
 
 impl Node {
-    /// A node that has executed this many blocks of the chain that geth has built too.
+    /// Creates a node that has executed the first `blocks` blocks of the chain used for the comparison with
+    /// geth.
     fn at(blocks: u64) -> Self {
         let mut options = options("geth");
         options.genesis.start_time = time(1);
@@ -89,7 +90,7 @@ impl Node {
         Api::new(Config::default(), self.shared.clone(), backend, reader, submission)
     }
 
-    /// Its JSON-RPC, where no transactions are sent.
+    /// Returns a read-only API, which rejects transactions.
     fn reads(&self) -> Api {
         self.api(Submission::Forward(Forward::new(vec![])))
     }
@@ -99,7 +100,7 @@ fn parsed(answer: Option<Vec<u8>>) -> Value {
     serde_json::from_slice(&answer.expect("an answer is expected")).unwrap()
 }
 
-/// `the_evm_makes_the_blocks_that_geth_makes` asks a running geth, and has written these answers.
+/// The expected responses were recorded from a running geth by `the_evm_makes_the_blocks_that_geth_makes`.
 #[tokio::test]
 async fn answers_are_those_of_geth() {
     let api = Node::at(BLOCKS).reads();
@@ -181,10 +182,10 @@ async fn subscriptions_begin_and_end_within_a_batch() {
     assert_eq!(refused[0]["error"]["message"], "notifications not supported");
 }
 
-/// A queue with room for so many more transactions.
+/// A fake queue that accepts `room` more transactions.
 struct Queue {
     room: usize,
-    /// How many came at a time.
+    /// Number of transactions in each received `PostTxs`.
     posts: Arc<Mutex<Vec<usize>>>,
 }
 
@@ -253,7 +254,7 @@ async fn batched_transactions_share_one_write_but_fail_separately() {
     assert_eq!(posts, [2, 1, 1]);
 }
 
-/// A member in this process.
+/// A member that runs in this process.
 struct Near(Api);
 
 impl Member for Near {
@@ -292,7 +293,7 @@ async fn a_full_node_uses_a_member_for_submission_and_pending_nonces() {
 
 #[actix::test]
 async fn a_resubmission_after_a_lost_reply_counts_as_accepted() {
-    /// Carries requests out, and loses the answer.
+    /// A member that processes requests but loses the responses.
     struct Lossy(Api);
 
     impl Member for Lossy {

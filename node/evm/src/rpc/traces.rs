@@ -1,4 +1,4 @@
-//! Running what was run before, to see how: `debug_trace…`.
+//! The `debug_trace*` methods, which re-execute transactions with a tracer.
 
 use alloy_eips::BlockId;
 use alloy_evm::block::SystemCaller;
@@ -22,7 +22,7 @@ use crate::database::StateAt;
 use crate::tables::BlockRecord;
 
 impl Api {
-    /// The state in which a block's first transaction ran.
+    /// Returns a sandbox with the state just before the block's first transaction.
     pub(super) fn before(&self, block: &BlockRecord) -> Result<Ground<'_>, RpcError> {
         let parent = block.header.number.checked_sub(1);
         let parent = parent.ok_or_else(|| RpcError::server("genesis is not traceable"))?;
@@ -39,7 +39,7 @@ impl Api {
         Ok(Ground::new(db, env))
     }
 
-    /// Runs a transaction and says how it went; its changes stay.
+    /// Traces a transaction and commits its changes to the sandbox.
     fn trace(
         ground: &mut Ground<'_>,
         tx: TxEnv,
@@ -59,7 +59,7 @@ impl Api {
         Ok(trace)
     }
 
-    /// How the transactions of a block went, up to an index.
+    /// Traces all transactions of a block, or just the one at index `only`.
     fn trace_up_to(
         &self,
         block: &BlockRecord,
@@ -91,7 +91,7 @@ impl Api {
         Ok(traces)
     }
 
-    /// How a transaction went.
+    /// Handles `debug_traceTransaction`.
     pub(super) fn trace_transaction(
         &self,
         hash: &B256,
@@ -105,7 +105,7 @@ impl Api {
         }
     }
 
-    /// How all transactions of a block went.
+    /// Handles `debug_traceBlockByNumber` and `debug_traceBlockByHash`.
     pub(super) fn trace_block(
         &self,
         id: BlockId,
@@ -115,7 +115,7 @@ impl Api {
         self.trace_up_to(&block, None, options)
     }
 
-    /// How a call would go.
+    /// Handles `debug_traceCall`.
     pub(super) fn trace_call(
         &self,
         request: TransactionRequest,
@@ -130,15 +130,16 @@ impl Api {
     }
 }
 
-/// Runs a transaction of a block; its changes stay.
+/// Re-executes a transaction without tracing, and commits its changes to the sandbox.
 pub(super) fn run_again(ground: &mut Ground<'_>, tx: &TxEnv) -> Result<(), RpcError> {
     let done = ground.run(tx).map_err(|error| refused(error, tx, &ground.env))?;
     ground.db.commit(done.state);
     Ok(())
 }
 
-/// Adds the hash of each account's code, with which clients keep code: before the transaction, and after it where it is
-/// another one.
+/// Adds code hashes to a prestate trace, because clients cache code by hash.
+///
+/// The post state gets a code hash only if the transaction changed the code.
 fn add_code_hashes(
     frame: &mut PreStateFrame,
     ground: &Ground<'_>,
@@ -151,7 +152,7 @@ fn add_code_hashes(
     let (pre, post) = match frame {
         PreStateFrame::Default(accounts) => (&mut accounts.0, None),
         PreStateFrame::Diff(diff) => {
-            // Accounts that did not exist before are left out, as geth has it.
+            // Like geth, omit accounts that did not exist before the transaction.
             for address in diff.pre.keys().copied().collect::<Vec<_>>() {
                 if ground.db.basic_ref(address)?.is_none_or(|account| account.is_empty()) {
                     diff.pre.remove(&address);

@@ -1,4 +1,4 @@
-//! `txpool_…`: the transactions that wait at this node.
+//! The `txpool_*` methods, which list this node's pending transactions.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ use crate::tables::Account;
 type Pooled = BTreeMap<Address, Map<String, Value>>;
 
 impl Api {
-    /// What waits: first what can run next, then what waits for an earlier nonce.
+    /// Splits the pool into executable transactions and those behind a nonce gap. geth calls these `pending`
+    /// and `queued`.
     fn pooled(&self) -> Result<(Pooled, Pooled), RpcError> {
         let (mut pending, mut queued) = (Pooled::new(), Pooled::new());
         for (sender, waiting) in self.shared.pool.all() {
@@ -42,7 +43,7 @@ impl Api {
         Ok(json!({ "pending": pending, "queued": queued }))
     }
 
-    /// As `pool_content`, with a line for each transaction.
+    /// Handles `txpool_inspect`, which returns a one-line summary per transaction.
     pub(super) fn pool_summary(&self) -> Result<Value, RpcError> {
         let (pending, queued) = self.pooled()?;
         let brief = |pool: Pooled| -> Map<String, Value> {
@@ -54,7 +55,7 @@ impl Api {
         Ok(json!({ "pending": brief(pending), "queued": brief(queued) }))
     }
 
-    /// As `pool_content`, of one sender.
+    /// Handles `txpool_contentFrom`, which returns the transactions of one sender.
     pub(super) fn pool_of(&self, sender: Address) -> Result<Value, RpcError> {
         let (mut pending, mut queued) = self.pooled()?;
         let own = |pool: &mut Pooled| pool.remove(&sender).unwrap_or_default();
@@ -62,7 +63,7 @@ impl Api {
     }
 }
 
-/// A transaction in a line: its target, its value, and what it may cost.
+/// Formats a transaction's recipient, value, gas limit and gas price on one line.
 fn summary(tx: &Value) -> String {
     let number =
         |field: &str| tx[field].as_str().and_then(|text| text.parse::<U256>().ok()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Transactions that are not signed, as geth encodes them: with zeros where the signature would be.
+//! Encodes unsigned transactions as geth does, with zeros in place of the signature.
 
 use alloy_consensus::transaction::RlpEcdsaEncodableTx;
 use alloy_consensus::{
@@ -9,17 +9,18 @@ use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Bytes, Signature, TxKind, U256, keccak256};
 use alloy_rpc_types_eth::TransactionRequest;
 
-/// The signature of nobody.
+/// The all-zero placeholder signature.
 const NONE: Signature = Signature::new(U256::ZERO, U256::ZERO, false);
 
-/// A transaction and its bytes.
+/// An unsigned transaction and its encoding.
 #[derive(Clone, Debug)]
 pub(super) struct Unsigned {
     pub(super) tx: TxEnvelope,
     pub(super) raw: Bytes,
 }
 
-/// The transaction that a request describes. Which fields are set decides about its type; missing numbers are zero.
+/// Builds an unsigned transaction from a request. The fields that are set determine its type, and missing
+/// numbers default to zero.
 pub(super) fn unsigned(request: TransactionRequest, chain_id: u64) -> Unsigned {
     let TransactionRequest {
         to,
@@ -92,7 +93,8 @@ pub(super) fn unsigned(request: TransactionRequest, chain_id: u64) -> Unsigned {
     Unsigned { tx, raw }
 }
 
-/// A signature of such a transaction says 27 or more in `v`, and none says zero.
+/// Encodes an unsigned legacy transaction by hand. The library would encode `v` as 27 or more, but geth uses
+/// zero.
 fn legacy(tx: TxLegacy) -> Unsigned {
     let mut fields = Vec::new();
     tx.rlp_encode_fields(&mut fields);
@@ -104,7 +106,7 @@ fn legacy(tx: TxLegacy) -> Unsigned {
     Unsigned { tx, raw: raw.into() }
 }
 
-/// Corrects how a transaction without a signature is shown.
+/// Sets `v` to zero in the JSON of an unsigned legacy transaction, as geth does.
 pub(super) fn without_signature(shown: &mut serde_json::Value) {
     if shown["type"] == "0x0" {
         shown["v"] = "0x0".into();

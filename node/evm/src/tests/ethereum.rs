@@ -1,8 +1,9 @@
-//! Ethereum's public execution tests, as ethereum/execution-spec-tests releases them, for the forks that this engine
-//! offers. `scripts/ethereum-tests.sh` fetches and runs them.
+//! Runs Ethereum's public execution tests for the forks that this engine supports.
 //!
-//! A test's transactions take the way of every other one: they are decoded, their senders recovered, `Builder::block`
-//! runs them and writes state, trees and receipts. Afterwards the blocks are taken back.
+//! `scripts/ethereum-tests.sh` downloads a release of ethereum/execution-spec-tests and runs this module.
+//!
+//! Test transactions take the production path: decoding, sender recovery, then `Builder::block`, which
+//! executes them and writes state, tries and receipts. Each test ends by reverting its blocks.
 
 mod blocks;
 mod own;
@@ -14,25 +15,25 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-/// How a test ended.
+/// The outcome of a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Outcome {
     Passed,
-    /// What differs.
+    /// Holds a description of the mismatch.
     Failed(String),
-    /// What the engine does not offer.
+    /// Holds the unsupported feature that the test needs.
     Skipped(&'static str),
 }
 
-/// Takes the fork, the name and the outcome of each test.
+/// A callback that receives the fork, name and outcome of each test.
 type Report<'a> = dyn FnMut(&str, &str, Outcome) + 'a;
 
-/// Runs the tests in the text of a file.
+/// A function that runs all tests in the text of one fixture file.
 type Run = fn(&str, &mut Report<'_>);
 
-/// One kind of tests.
+/// A category of tests, with its runner.
 struct Kind {
-    /// The folder of a release.
+    /// The category's directory in a release.
     folder: &'static str,
     run: Run,
 }
@@ -40,7 +41,7 @@ struct Kind {
 const KINDS: [Kind; 2] =
     [Kind { folder: "state_tests", run: states::run }, Kind { folder: "blockchain_tests", run: blocks::run }];
 
-/// Runs one test; a panic is a failure of that test alone.
+/// Runs one test. A panic fails only that test.
 fn outcome(test: impl FnOnce() -> Result<Outcome, String>) -> Outcome {
     match catch_unwind(AssertUnwindSafe(test)) {
         Ok(Ok(outcome)) => outcome,
@@ -51,7 +52,7 @@ fn outcome(test: impl FnOnce() -> Result<Outcome, String>) -> Outcome {
 
 #[derive(Default)]
 struct Tally {
-    /// Passed, failed and skipped, by folder and fork.
+    /// Numbers of passed, failed and skipped tests, by folder and fork.
     counts: BTreeMap<(&'static str, String), [usize; 3]>,
     failures: Vec<String>,
     skipped: BTreeMap<&'static str, usize>,

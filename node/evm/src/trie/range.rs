@@ -1,4 +1,4 @@
-//! Reading a tree in the order of its keys.
+//! Range queries over a trie, in key order.
 
 use alloy_primitives::B256;
 use alloy_trie::Nibbles;
@@ -7,12 +7,11 @@ use baton_storage::StoreError;
 use super::{Link, Node, Nodes, Trie, below};
 
 impl Trie {
-    /// The keys from `start` on, with their values, in order and at most so many. What was changed must have been
-    /// committed.
+    /// Returns up to `most` entries in key order, beginning at `start`. All changes must have been committed.
     ///
     /// # Errors
     ///
-    /// `StoreError` when a node cannot be read or is damaged.
+    /// Returns an error if a node cannot be read or is corrupt.
     pub fn range(
         &mut self,
         nodes: &dyn Nodes,
@@ -34,7 +33,7 @@ struct Range<'a> {
 
 impl Range<'_> {
     fn read(&mut self, link: &mut Link, path: &Nibbles) -> Result<(), StoreError> {
-        // Below such a path every key is before the first that is wanted.
+        // Skip a subtree whose keys are all less than `start`.
         let is_before = *path < self.start.slice(..path.len());
         if is_before || self.found.len() >= self.most {
             return Ok(());

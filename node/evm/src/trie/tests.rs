@@ -1,3 +1,5 @@
+//! Tests the trie's roots, proofs, stored nodes and memory use.
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -7,7 +9,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Nodes in memory.
+/// An in-memory node store.
 #[derive(Debug, Default)]
 struct Disk(RefCell<BTreeMap<Nibbles, Bytes>>);
 
@@ -25,7 +27,7 @@ impl Disk {
     }
 }
 
-/// The root as a library computes it from all entries.
+/// Computes the expected root from scratch with `alloy-trie`.
 fn root_of(entries: &BTreeMap<B256, Vec<u8>>) -> B256 {
     let mut builder = HashBuilder::default();
     for (key, value) in entries {
@@ -34,7 +36,8 @@ fn root_of(entries: &BTreeMap<B256, Vec<u8>>) -> B256 {
     builder.root()
 }
 
-/// Few different keys that share long beginnings, so that every kind of node comes and goes.
+/// Maps `choice` to a small set of keys with long common prefixes, so that every kind of node is created and
+/// removed.
 fn key(choice: u16) -> B256 {
     let mut key = B256::ZERO;
     key[0] = (choice & 0x13) as u8;
@@ -87,7 +90,7 @@ proptest! {
                 prop_assert!(verify_proof(root, Nibbles::unpack(key), value, &proof).is_ok());
             }
         }
-        // Nothing is left over: the same entries written at once need the same nodes.
+        // No stale nodes remain: a trie built from the final entries stores exactly the same nodes.
         let (mut anew, all) = (Trie::new(EMPTY_ROOT_HASH), Disk::default());
         for (key, value) in &entries {
             anew.set(&all, *key, value.clone()).unwrap();

@@ -1,4 +1,4 @@
-//! Running one simulated block.
+//! Executes one simulated block.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -38,13 +38,13 @@ use crate::rpc::reasons::{code, halted, refused};
 use crate::rpc::request::{BLOBS, is_free, runnable};
 use crate::rpc::unsigned::{Unsigned, unsigned};
 
-/// A call that ran.
+/// An executed call and its result.
 struct Done {
     tx: Unsigned,
     sender: Address,
     result: ExecutionResult,
     logs: Vec<Event>,
-    /// The request asked for more gas than was left for all calls.
+    /// Whether the call's gas limit was lowered to the simulation's remaining budget.
     capped: bool,
 }
 
@@ -104,7 +104,7 @@ impl Simulation<'_> {
                 let reason = refused(error, &tx, &env).message;
                 RpcError::new(code, format!("err: {reason} (supplied gas {})", tx.gas_limit))
             };
-            // The EVM looks at fees first, geth at the nonce.
+            // Check the nonce here, because geth checks it first and `revm` checks fees first.
             if self.validates && nonce != next {
                 let (tx, state) = (nonce, next);
                 return Err(refuse(EVMError::Transaction(match nonce < next {
@@ -134,7 +134,8 @@ impl Simulation<'_> {
         Ok(shown(header, hash, withdrawals, done, self.whole))
     }
 
-    /// What the EVM knows in a block. Without validation the base fee is zero, so that calls need not pay it.
+    /// Returns the EVM environment of a block. Without validation, the base fee defaults to zero so that
+    /// calls need not pay it.
     fn env(&self, planned: &Planned) -> EvmEnv {
         let (chain, parent, overrides) = (self.chain, &self.parent, &planned.overrides);
         let attributes = NextEvmEnvAttributes {
@@ -205,7 +206,8 @@ impl Simulation<'_> {
     }
 }
 
-/// What the EVM runs for a call. Where rules do not hold, one that names no fee for its blobs pays what they cost.
+/// Converts a call into an EVM transaction. Without validation, a missing blob fee defaults to the block's
+/// blob gas price.
 fn transaction(
     call: TransactionRequest,
     chain_id: u64,
@@ -220,10 +222,10 @@ fn transaction(
     Ok(tx)
 }
 
-/// Bytes of a block as Ethereum encodes it.
+/// Returns the RLP size of a block, in bytes.
 fn size(header: &Header, withdrawals: &Withdrawals, done: &[Done]) -> usize {
     let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);
-    // Typed transactions are strings in a block.
+    // In a block body, a typed transaction is wrapped in an RLP string.
     let of_tx = |call: &Done| match call.tx.raw.first() {
         Some(first) if *first >= alloy_rlp::EMPTY_LIST_CODE => call.tx.raw.len(),
         _ => list(call.tx.raw.len()),

@@ -1,4 +1,4 @@
-//! The logs of a simulated call, with its transfers of ether among them where the request asks for them.
+//! Collects the logs of a simulated call, and optionally adds a log for each ether transfer.
 
 use alloy_primitives::{Address, B256, Log, LogData, U256};
 use revm::Inspector;
@@ -7,7 +7,7 @@ use revm::context::JournalTr;
 use revm::interpreter::{CallInputs, CallOutcome, CallScheme, CreateInputs, CreateOutcome};
 use revm_inspectors::transfer::{TRANSFER_EVENT_TOPIC, TRANSFER_LOG_EMITTER};
 
-/// Collects logs frame by frame: those of a frame that fails are gone.
+/// An inspector that collects logs per call frame and discards those of failed frames.
 #[derive(Debug, Default)]
 pub(super) struct Logs {
     transfers: bool,
@@ -20,7 +20,7 @@ impl Logs {
         Self { transfers, ..Self::default() }
     }
 
-    /// The logs of the last call.
+    /// Takes the logs of the last call.
     pub(super) fn take(&mut self) -> Vec<Log> {
         self.frames.clear();
         std::mem::take(&mut self.ended)
@@ -53,7 +53,7 @@ impl<CTX: ContextTr> Inspector<CTX> for Logs {
 
     fn call(&mut self, _: &mut CTX, inputs: &mut CallInputs) -> Option<CallOutcome> {
         self.frames.push(vec![]);
-        // A call of foreign code moves money from an account to itself.
+        // Skip `CALLCODE`, which transfers value from an account to itself.
         if let Some(value) = inputs.transfer_value().filter(|_| inputs.scheme != CallScheme::CallCode) {
             self.transfer(inputs.transfer_from(), inputs.transfer_to(), value);
         }
@@ -66,7 +66,7 @@ impl<CTX: ContextTr> Inspector<CTX> for Logs {
 
     fn create(&mut self, context: &mut CTX, inputs: &mut CreateInputs) -> Option<CreateOutcome> {
         self.frames.push(vec![]);
-        // A state that cannot be read fails the call itself.
+        // A read error can be ignored here, because it also fails the call.
         if let Ok(caller) = context.journal_mut().load_account(inputs.caller()) {
             let address = inputs.created_address(caller.data.info.nonce);
             self.transfer(inputs.caller(), address, inputs.value());

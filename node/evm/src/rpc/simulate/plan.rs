@@ -1,4 +1,4 @@
-//! Which blocks a simulation has: those of the request, and empty ones where their numbers jump.
+//! Plans the blocks of a simulation, filling gaps in the requested block numbers with empty blocks.
 
 use alloy_consensus::Header;
 use alloy_primitives::U256;
@@ -8,16 +8,16 @@ use alloy_rpc_types_eth::{BlockOverrides, TransactionRequest};
 
 use crate::rpc::error::RpcError;
 
-/// Most blocks of a simulation, empty ones included.
+/// Maximum number of blocks per simulation, including empty ones.
 const MAX_BLOCKS: usize = 256;
 
-/// Most calls of a block.
+/// Maximum number of calls per block.
 const MAX_CALLS_OF_A_BLOCK: usize = 5_000;
 
-/// Most calls of a simulation.
+/// Maximum number of calls per simulation.
 const MAX_CALLS: usize = 10_000;
 
-/// Seconds between blocks whose times are not in the request.
+/// Default time between blocks, in seconds.
 const BETWEEN: u64 = 12;
 
 /// A block to simulate.
@@ -34,11 +34,11 @@ fn too_many(reason: impl Into<String>) -> RpcError {
     RpcError::new(-38026, reason)
 }
 
-/// Puts the blocks of a request on top of `base`.
+/// Assigns numbers and timestamps to the requested blocks, starting after `base`.
 ///
 /// # Errors
 ///
-/// There are none or too many, or their numbers or times do not rise.
+/// Returns an error if there are no blocks, a limit is exceeded, or numbers or timestamps do not increase.
 pub(super) fn plan(blocks: Vec<SimBlock>, base: &Header) -> Result<Vec<Planned>, RpcError> {
     if blocks.is_empty() {
         return Err(RpcError::params("empty input"));
@@ -114,7 +114,7 @@ mod tests {
             (vec![], -32602),
             (vec![block(Some(100), None, 0)], -38020),
             (vec![block(None, Some(1_000), 0)], -38021),
-            // The empty block before it takes twelve seconds.
+            // The empty block 101 already has timestamp 1012.
             (vec![block(Some(102), Some(1_012), 0)], -38021),
             (vec![block(Some(357), None, 0)], -38026),
             (vec![block(None, None, 0); 257], -38026),

@@ -1,4 +1,4 @@
-//! State roots of simulated blocks.
+//! Computes the state roots of simulated blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,19 +12,20 @@ use crate::state::{AccountChange, StoredNodes};
 use crate::tables::Account;
 use crate::trie::Trie;
 
-/// What a simulated block changed.
+/// The state changes of a simulated block.
 #[derive(Debug, Default)]
 pub(super) struct Change {
     pub(super) accounts: BTreeMap<Address, AccountChange>,
-    /// Accounts that begin with no storage.
+    /// Accounts whose entire storage is replaced by a state override.
     pub(super) emptied: BTreeSet<Address>,
 }
 
-/// The trees over the simulated state. They are in memory; nodes that no simulated block changed are read from disk.
+/// In-memory tries of the simulated state. Unchanged nodes are read from disk.
 pub(super) struct Roots<'a> {
     backend: &'a dyn Backend,
     base: Header,
-    /// `None` when a block was executed on disk meanwhile: then they are made anew.
+    /// `None` until first use, and after a read failed because a real block was executed. The next attempt
+    /// rebuilds the tries.
     trees: Option<State<'a>>,
     blocks: Vec<Change>,
 }
@@ -32,7 +33,7 @@ pub(super) struct Roots<'a> {
 struct State<'a> {
     trees: Trees<'a>,
     storages: BTreeMap<Address, Trie>,
-    /// So many of the simulated blocks are in the trees.
+    /// Number of simulated blocks already applied to the tries.
     blocks: usize,
 }
 
@@ -41,7 +42,8 @@ impl<'a> Roots<'a> {
         Self { backend, base, trees: None, blocks: vec![] }
     }
 
-    /// The state root after one more block; zero where the base is too old to have trees.
+    /// Applies the next block's changes and returns the state root. Returns zero if the base block is too old
+    /// for its tries to be rebuilt.
     pub(super) fn next(&mut self, change: Change) -> Result<B256, StoreError> {
         self.blocks.push(change);
         match self.trees.is_some() || has_trees(self.backend, &self.base)? {
@@ -51,7 +53,7 @@ impl<'a> Roots<'a> {
     }
 
     fn attempt(&mut self) -> Result<B256, StoreError> {
-        // After an error the trees are neither the old nor the new ones.
+        // Take the tries out, so that an error discards them instead of leaving them partly updated.
         let mut state = match self.trees.take() {
             Some(state) => state,
             None => {

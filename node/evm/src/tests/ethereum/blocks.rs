@@ -1,7 +1,7 @@
-//! Blockchain tests: whole blocks, valid ones and invalid ones.
+//! Runs Ethereum's blockchain tests, which contain both valid and invalid blocks.
 //!
-//! The engine builds blocks and takes none from others. So a valid block has to come out as it is in the test, to the
-//! hash, when its transactions are built on its parent; and an invalid one must not.
+//! The engine only builds blocks and cannot import them. The runner therefore rebuilds each block from its
+//! transactions. The result must be identical for a valid block, and must differ for an invalid one.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::rig::{Accounts, BLOBS, Built, Config, ONLY_STORAGE, Rig, chain, is_bl
 use super::{Outcome, Report, outcome};
 use crate::block::Context;
 
-/// Invalid blocks that the engine builds all the same, and why that is right.
+/// Exceptions that this engine deliberately does not raise, each with the reason for skipping its tests.
 const BUILT: [(&str, &str); 2] = [
     ("INVALID_GASLIMIT", "gas limits that differ from the parent's, which a chain of Baton does not have"),
     ("SYSTEM_CONTRACT_EMPTY", "Prague without its contracts, which is allowed, as ev-reth allows it"),
@@ -43,10 +43,10 @@ struct TestBlock {
     expect_exception: Option<String>,
 }
 
-/// A block as a test has it.
+/// A decoded fixture block.
 struct Parts {
     header: Header,
-    /// Encoded as users send them.
+    /// Transactions in their EIP-2718 encoding.
     txs: Vec<Bytes>,
     withdrawals: Vec<Withdrawal>,
 }
@@ -58,7 +58,7 @@ impl Parts {
         let (mut list, mut txs) = (alloy_rlp::Header::decode_bytes(&mut block, true)?, vec![]);
         while !list.is_empty() {
             let from = list;
-            // Old transactions are lists, typed ones are strings.
+            // Legacy transactions are RLP lists, and typed transactions are RLP strings.
             let is_list = alloy_rlp::Header::decode(&mut &*from)?.list;
             let payload = alloy_rlp::Header::decode_bytes(&mut list, is_list)?;
             let tx = if is_list { &from[..from.len() - list.len()] } else { payload };
@@ -124,7 +124,8 @@ fn run_one(test: &Test) -> Result<Outcome, String> {
     Ok(Outcome::Passed)
 }
 
-/// Builds a block of a test's transactions, on the newest one. Base fee, blob fee and roots are the engine's.
+/// Builds a fixture block's transactions on top of the latest block. The engine computes the base fee, blob
+/// fee and roots itself.
 fn build(rig: &mut Rig, parts: &Parts) -> Result<Built, String> {
     let (header, parent) = (&parts.header, rig.last());
     let attributes = NextEvmEnvAttributes {
@@ -156,8 +157,10 @@ fn take(rig: &mut Rig, parts: Parts) -> Result<(), String> {
     rig.take(built)
 }
 
-/// An invalid block is another one when the engine builds it, or cannot be built. Where a transaction is invalid, that
-/// one has to be refused.
+/// Checks that the engine does not reproduce an invalid block.
+///
+/// For a block exception, the build must fail or produce a different header. For a transaction exception, the
+/// engine must skip a transaction.
 fn refuse(rig: &mut Rig, parts: &Parts, exception: &str) -> Result<(), String> {
     let Ok(built) = build(rig, parts) else {
         return match exception.contains("BlockException") {
@@ -170,7 +173,7 @@ fn refuse(rig: &mut Rig, parts: &Parts, exception: &str) -> Result<(), String> {
     if refused || differs { Ok(()) } else { Err(format!("the engine builds a block with {exception}")) }
 }
 
-/// Names the fields that differ.
+/// Compares two headers. The error lists the fields that differ.
 fn equal(ours: &Header, theirs: &Header) -> Result<(), String> {
     if ours == theirs {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The runner itself, on tests made from blocks that geth has built: they pass, and with any value changed they fail.
+//! Tests the fixture runner itself: correct fixtures pass, and fixtures with a changed value fail.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ use crate::dev::Key;
 use crate::dev::blocks::{Blocks, CHAIN_ID, funds};
 use crate::{Chain, block, genesis};
 
-/// Blocks in the test.
+/// Number of blocks in the blockchain fixture.
 const BLOCKS: usize = 12;
 
-/// A blockchain test of blocks that geth has built.
+/// Returns a blockchain fixture whose blocks match those built by geth.
 fn blockchain_test() -> Value {
     let chain = Chain::read(&genesis::new(CHAIN_ID, &funds())).unwrap();
     let accounts = chain.genesis().alloc.clone();
@@ -49,7 +49,8 @@ fn blockchain_test() -> Value {
     })
 }
 
-/// A state test of a transfer. Its expectations are written by hand but for the root, which follows from the accounts.
+/// Returns a state fixture for one transfer. The expected accounts are spelled out, and the state root is
+/// derived from them.
 fn state_test() -> Value {
     let (from, to) = (Key::of(1), address!("0x00000000000000000000000000000000000000aa"));
     let ether = U256::from(10).pow(U256::from(18));
@@ -77,7 +78,7 @@ fn state_test() -> Value {
         "pre": pre,
         "post": { "Osaka": [{
             "hash": Rig::new(Chain::new(after).unwrap()).unwrap().last().header.state_root,
-            // Of no logs.
+            // The hash of an empty log list.
             "logs": keccak256([0xc0]),
             "txbytes": from.transfer(1, 0, to, U256::from(5), 2_000_000),
             "state": post,
@@ -132,7 +133,7 @@ fn a_public_test_fails_whatever_is_changed_in_it() {
     }
 }
 
-/// A copy with another value at a place.
+/// Returns a copy of `test` with `value` at the JSON pointer `place`.
 fn with(test: &Value, place: &str, value: Value) -> Value {
     let (mut test, (parent, name)) = (test.clone(), place.rsplit_once('/').unwrap());
     match test.pointer_mut(parent).unwrap() {

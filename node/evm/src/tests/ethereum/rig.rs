@@ -1,4 +1,4 @@
-//! A chain in memory whose blocks have the environments that tests ask for.
+//! An in-memory chain that builds blocks with the environments given by test fixtures.
 
 use std::collections::BTreeMap;
 
@@ -19,19 +19,19 @@ use crate::state::{self, State};
 use crate::tables::{Account, BlockRecord};
 use crate::tx::Senders;
 
-/// The forks that a chain of this engine can have, in their order.
+/// The forks that this engine supports, in activation order.
 const FORKS: [&str; 8] = ["Cancun", "Prague", "Osaka", "BPO1", "BPO2", "BPO3", "BPO4", "BPO5"];
 
-/// Blob transactions, which the engine refuses when it decodes them.
+/// Skip reason for tests with blob transactions, which the engine rejects during decoding.
 pub const BLOBS: &str = "blob transactions, which a chain of Baton refuses";
 
-/// Accounts that have storage and neither code nor a nonce.
+/// Skip reason for tests whose genesis has accounts with storage but neither code nor a nonce.
 pub const ONLY_STORAGE: &str = "accounts with storage alone, which a genesis may not have";
 
 /// The accounts of a state.
 pub type Accounts = BTreeMap<Address, GenesisAccount>;
 
-/// The chain of a test, but for its forks.
+/// A fixture's chain configuration, without the fork schedule.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Config {
@@ -49,8 +49,8 @@ struct Blobs {
 }
 
 impl Config {
-    /// The rules of a network such as `Prague` or `PragueToOsakaAtTime15k`; `None` when it has a fork that the engine
-    /// does not offer.
+    /// Returns the configuration for a network name such as `Prague` or `PragueToOsakaAtTime15k`. Returns
+    /// `None` if the network has an unsupported fork.
     pub fn of(&self, network: &str) -> Option<ChainConfig> {
         let (first, then) = match network.strip_suffix("AtTime15k").and_then(|forks| forks.split_once("To")) {
             Some((first, then)) => (first, Some(then)),
@@ -94,12 +94,12 @@ impl Config {
     }
 }
 
-/// Whether a transaction carries blobs.
+/// Returns whether a transaction carries blobs.
 pub fn is_blob(tx: &Bytes) -> bool {
     tx.first() == Some(&3)
 }
 
-/// The chain of a test; `None` when its accounts are refused.
+/// Creates a fixture's chain. Returns `None` if the engine rejects its genesis accounts.
 pub fn chain(genesis: Genesis) -> Result<Option<Chain>, String> {
     match Chain::new(genesis) {
         Err(GenesisError::Refused { field: "alloc", .. }) => Ok(None),
@@ -107,12 +107,12 @@ pub fn chain(genesis: Genesis) -> Result<Option<Chain>, String> {
     }
 }
 
-/// What an error says.
+/// Converts an error to its message.
 pub fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-/// A block that is built and not written.
+/// A block that has been built but not written.
 pub struct Built {
     pub ran: Ran,
     pub record: BlockRecord,
@@ -124,7 +124,7 @@ pub struct Rig {
     pub chain: Chain,
     store: Memory,
     state: State,
-    /// A block was built and not taken: the state in memory is ahead of the store.
+    /// Whether the last built block was not written, which leaves the in-memory state ahead of the store.
     ahead: bool,
     blocks: Vec<BlockRecord>,
     senders: Senders,
@@ -140,7 +140,7 @@ impl Rig {
         Ok(Self { chain, store, state, ahead: false, blocks: vec![first], senders: Senders::default() })
     }
 
-    /// The newest block.
+    /// Returns the latest block.
     pub fn last(&self) -> &BlockRecord {
         self.blocks.last().expect("there is always block 0")
     }
@@ -158,7 +158,7 @@ impl Rig {
         Ok(Built { ran, record, batch })
     }
 
-    /// Writes a block and makes it the newest.
+    /// Writes a built block and makes it the latest.
     pub fn take(&mut self, built: Built) -> Result<(), String> {
         self.store.write(built.batch).map_err(text)?;
         self.blocks.push(built.record);
@@ -166,7 +166,7 @@ impl Rig {
         Ok(())
     }
 
-    /// Compares the values that the EVM reads with the accounts of a test.
+    /// Compares the stored accounts and slots with those that a fixture expects.
     pub fn compare(&self, accounts: &Accounts) -> Result<(), String> {
         for (address, wanted) in accounts {
             let account = state::account(&self.store, *address).map_err(text)?;
@@ -190,7 +190,7 @@ impl Rig {
         Ok(())
     }
 
-    /// Takes all blocks back; each has to leave the state of its parent.
+    /// Reverts all blocks, checking that each revert restores the parent's state root.
     pub fn take_back(mut self) -> Result<(), String> {
         self.state = State::new(self.last().header.state_root);
         while let [.., parent, last] = &self.blocks[..] {

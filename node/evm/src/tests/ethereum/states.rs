@@ -1,4 +1,4 @@
-//! State tests: one transaction, the state and the logs that it leaves.
+//! Runs Ethereum's state tests, each of which checks the state and logs after one transaction.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ struct Test {
     config: Config,
     env: Env,
     pre: Accounts,
-    /// By fork.
+    /// Expected results, by fork.
     post: BTreeMap<String, Vec<Expected>>,
 }
 
