@@ -1,8 +1,8 @@
-//! Operators' commands to a running node, over a Unix socket in its home.
+//! Operator commands for a running node, sent over a Unix socket in its home directory.
 //!
-//! One line of JSON asks, one line answers. No TCP port takes a command: whoever may use the
-//! socket may read the key file beside it, so the socket is as safe as the home. It is readable
-//! by its owner only, and the kernel says which user is at the other end.
+//! Each request and each response is one line of JSON. No TCP port accepts commands. Only the socket's owner
+//! can access it, and the node also checks the peer's user ID with the kernel. The socket adds no new
+//! exposure: any user who can connect can also read the key file in the same home.
 
 pub mod answer;
 pub mod client;

@@ -1,7 +1,8 @@
-//! The explorer on the node's page: blocks, transactions, and what an app adds to them.
+//! The block explorer on the status page.
 //!
-//! The server writes sheets of labelled cells with links between them, and the page shows any sheet. So an app needs
-//! no code in the page. Everything in a cell is text, whoever wrote it.
+//! The server describes each view as a *sheet*: a set of labelled cells and tables that may link to other
+//! sheets. The page can render any sheet, so an app can extend the explorer without adding JavaScript. Cell
+//! contents are always rendered as text, never as markup.
 
 mod chain;
 pub mod kv;
@@ -25,118 +26,119 @@ pub use chain::TXS;
 pub use chain::reading;
 pub use routes::router;
 
-/// What an app knows about its chain that the blocks do not show. Without one, transactions are shown as they are.
+/// An app's extension of the explorer. Without an extension, transactions are shown as raw bytes.
 pub trait Explorer: Send + Sync + 'static {
-    /// The transactions of a block from an index on, and facts about the block. `None`: as they are.
+    /// Describes a block and its transactions, starting at index `from`. `None` selects the default
+    /// rendering.
     fn block<'a>(&'a self, block: &'a Block, from: usize) -> BoxFuture<'a, Option<Part>> {
         let _ = (block, from);
         ready(None).boxed()
     }
 
-    /// What a transaction asks for, and what it did; `height`: the block that holds it.
+    /// Describes a transaction and its result. `height` is the block that contains it, if any.
     fn tx<'a>(&'a self, height: Option<Height>, tx: &'a Tx) -> BoxFuture<'a, Part> {
         let _ = (height, tx);
         ready(Part::default()).boxed()
     }
 
-    /// The path of the sheet that a search text names, such as an address.
+    /// Resolves a search term, such as an address, to the path of a sheet.
     fn find<'a>(&'a self, text: &'a str) -> BoxFuture<'a, Option<String>> {
         let _ = text;
         ready(None).boxed()
     }
 
-    /// A sheet of the app's own, by the segments of its path.
+    /// Returns the app-specific sheet with the given path segments.
     fn sheet<'a>(&'a self, path: &'a [Vec<u8>]) -> BoxFuture<'a, Option<Sheet>> {
         let _ = path;
         ready(None).boxed()
     }
 }
 
-/// Where the explorer reads.
+/// The explorer's data sources.
 #[derive(Clone)]
 pub struct Source {
-    /// The chain.
+    /// Reads blocks from the store.
     pub reader: Reader,
-    /// Reports how far the engine is; a witness and a light node have none.
+    /// Reports the engine's height. `None` on a witness or light node.
     pub position: Option<Recipient<GetPosition>>,
-    /// The queue; `None` on a node that takes no transactions.
+    /// The sequencer's queue. `None` on a node that accepts no transactions.
     pub queue: Option<Queue>,
-    /// What the app adds.
+    /// The app's extension.
     pub app: Option<Arc<dyn Explorer>>,
 }
 
-/// Where a transaction is that is in no old block.
+/// Looks up queued and recently committed transactions.
 #[derive(Clone, Debug)]
 pub struct Queue {
-    /// Which transactions wait in the queue.
+    /// Reports which transactions are in the queue.
     pub which_wait: Recipient<WhichWait>,
-    /// Where they are in the newest blocks, and what they did.
+    /// Reports a transaction's position and result if it is in a recent block.
     pub await_tx: Recipient<AwaitTx>,
 }
 
-/// One sheet of the explorer.
+/// One view of the explorer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Sheet {
     /// The heading.
     pub title: String,
-    /// It changes by itself: the page asks again.
+    /// Whether the content can still change, in which case the page polls it.
     pub live: bool,
-    /// Names and values.
+    /// Labelled values.
     pub fields: Vec<(String, Cell)>,
-    /// Below the fields.
+    /// Tables shown below the fields.
     pub tables: Vec<Table>,
-    /// The page shows the sheet at this path instead.
+    /// The path of a sheet to redirect to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub go: Option<String>,
 }
 
-/// Part of a sheet.
+/// Content to add to a sheet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Part {
-    /// Names and values.
+    /// Labelled values.
     pub fields: Vec<(String, Cell)>,
-    /// Below the fields.
+    /// Tables shown below the fields.
     pub tables: Vec<Table>,
 }
 
-/// Rows of cells.
+/// A table on a sheet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Table {
     /// The heading.
     pub title: String,
-    /// The names of the columns.
+    /// The column headings.
     pub columns: Vec<&'static str>,
-    /// The rows, each with a cell for each column.
+    /// The rows, with one cell per column.
     pub rows: Vec<Vec<Cell>>,
-    /// Where the table continues.
+    /// A link to the next page of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub more: Option<Cell>,
 }
 
-/// A piece of text.
+/// A value on a sheet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Cell {
     pub text: String,
-    /// The path of another sheet.
+    /// The path of the sheet that this cell links to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
-    /// The page adds how long ago this was, nanoseconds since the Unix epoch.
+    /// A timestamp in nanoseconds since the Unix epoch, which the page shows as an age.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
-    /// The page adds a sign and a colour.
+    /// A state, which the page shows as an icon and a colour.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<State>,
-    /// Hashes, addresses and bytes.
+    /// Whether to format the text as code. Used for hashes, addresses and bytes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub code: bool,
 }
 
-/// What a step came to.
+/// The state of a processing step, such as execution or DA inclusion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     Done,
-    /// It will be.
+    /// The step is pending.
     Waits,
     Failed,
 }
@@ -147,39 +149,39 @@ impl Cell {
         Self { text: text.into(), ..Self::default() }
     }
 
-    /// A hash, an address, or bytes.
+    /// Creates a cell for a hash, an address or bytes.
     #[must_use]
     pub fn code(text: impl Into<String>) -> Self {
         Self { code: true, ..Self::text(text) }
     }
 
-    /// How long ago something was.
+    /// Creates a cell that shows the age of a timestamp.
     #[must_use]
     pub fn time(time: Timestamp) -> Self {
         Self { time: Some(time.0), ..Self::default() }
     }
 
-    /// The same with a link.
+    /// Adds a link.
     #[must_use]
     pub fn to(self, link: impl Into<String>) -> Self {
         Self { link: Some(link.into()), ..self }
     }
 
-    /// The same with a sign.
+    /// Adds a state icon.
     #[must_use]
     pub fn state(self, state: State) -> Self {
         Self { state: Some(state), ..self }
     }
 }
 
-/// A path from names that may hold anything.
+/// Joins arbitrary bytes into a path, percent-encoding each segment.
 #[must_use]
 pub fn path(parts: &[&[u8]]) -> String {
     let parts = parts.iter().map(|part| percent_encode(part, NON_ALPHANUMERIC).to_string());
     parts.collect::<Vec<_>>().join("/")
 }
 
-/// The beginning and the end of a long hash or address.
+/// Abbreviates a long hash or address to its start and end.
 #[must_use]
 pub fn short(text: &str) -> String {
     match (text.get(..10), text.get(text.len().saturating_sub(6)..)) {
@@ -188,12 +190,12 @@ pub fn short(text: &str) -> String {
     }
 }
 
-/// Bytes as text where they are that, else in hex; at most so many characters.
+/// Renders bytes as text if they are printable UTF-8, and as hex otherwise. Truncates to `most` characters.
 #[must_use]
 pub fn shown(bytes: &[u8], most: usize) -> Cell {
     let begin = &bytes[..bytes.len().min(most * 4)];
     let valid = begin.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    // The cut may be inside of a character.
+    // Tolerate up to three trailing bytes, because the truncation may have split a character.
     let is_text = begin.len() - valid.len() < 4 && !valid.chars().any(char::is_control) && !valid.is_empty();
     if !is_text {
         let hex = hex::encode(&bytes[..bytes.len().min(most / 2)]);

@@ -1,11 +1,13 @@
 //! The HTTP API of the key-value app.
 //!
-//! `POST /tx`, `POST /tx/batch`, `GET /kv`, `GET /store` and `GET /stats` answer with the statuses
-//! and bodies of ev-node's testapp, so that programs written for it run unchanged. Two things
-//! differ: a transaction is accepted only once it is on disk, and what is too large is refused
-//! instead of cut off. `POST /tx?wait=accepted|committed|executed[&timeout=5s]` answers in JSON
-//! how far the transaction came. Every node takes transactions, whoever leads; an answer that is
-//! not final names the leader. A client that posts again says `since=HEIGHT` of the earlier answer.
+//! `POST /tx`, `POST /tx/batch`, `GET /kv`, `GET /store` and `GET /stats` return the same statuses and bodies
+//! as ev-node's testapp, so its clients work unchanged. There are two differences: a transaction is accepted
+//! only after it is on disk, and an oversized body is rejected instead of truncated.
+//!
+//! `POST /tx?wait=accepted|committed|executed[&timeout=5s]` waits for the given stage and reports the
+//! transaction's progress as JSON. Followers accept transactions too. If a node cannot report a definite
+//! outcome, its response identifies the leader. A client that retries passes `since=HEIGHT` from the earlier
+//! response, so that the node can rule out a duplicate.
 
 use std::fmt;
 use std::ops::Deref;
@@ -45,48 +47,49 @@ use crate::body::{Budget, Unread};
 use answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
 pub use gather::Gather;
 
-/// The queue of the sequencer.
+/// Limits of the sequencer's queue.
 #[derive(Clone, Debug)]
 pub struct Queue {
-    /// Most transactions.
+    /// Maximum number of transactions.
     pub max_txs: usize,
-    /// Most bytes.
+    /// Maximum total size in bytes.
     pub max_bytes: usize,
-    /// Most bytes of one transaction: what fits into a block and into the queue.
+    /// Maximum size of one transaction in bytes. It must fit into both a block and the queue.
     pub max_tx_bytes: usize,
-    /// Most requests that wait for an outcome.
+    /// Maximum number of requests waiting for an outcome.
     pub max_waiting: usize,
 }
 
-/// Checks a transaction before it is accepted, and gives the reason for a refusal. It may read the store.
+/// An app's admission check, which returns the reason if it rejects a transaction. It may read the store.
 pub type Admit = Arc<dyn Fn(&Tx) -> Result<(), String> + Send + Sync>;
 
-/// What can be set.
+/// Limits and timeouts of the API.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The largest body of `POST /tx`.
+    /// Maximum body size of `POST /tx`.
     pub max_tx_bytes: usize,
-    /// The largest body of `POST /tx/batch`.
+    /// Maximum body size of `POST /tx/batch`.
     pub max_batch_bytes: usize,
-    /// Most transactions of `POST /tx/batch`: each is looked up, and nobody else is served meanwhile.
+    /// Maximum number of transactions in a `POST /tx/batch`. The sequencer serves no other request while it
+    /// checks a batch for duplicates.
     pub max_batch_txs: usize,
-    /// How long a client may take to send its body, and how long the node may take to accept it.
+    /// Timeout that applies separately to receiving a request body and to accepting its transactions.
     pub request_timeout: Duration,
-    /// How long `wait` waits when the request does not say.
+    /// Timeout for `wait` if the request has no `timeout` parameter.
     pub default_wait: Duration,
-    /// The longest `timeout` a request may ask for.
+    /// Maximum value of the `timeout` parameter.
     pub max_wait: Duration,
-    /// Most requests at a time; more are refused.
+    /// Maximum number of concurrent requests. Further requests are rejected.
     pub max_requests: usize,
-    /// Most bytes of bodies at a time; requests beyond it are refused.
+    /// Maximum total size of the request bodies in memory. Further requests are rejected.
     pub max_body_bytes: usize,
-    /// Most `GET /store` at a time; a few more wait, and further ones are refused.
+    /// Maximum number of concurrent `GET /store` requests. A few more may wait, and the rest are rejected.
     pub max_listings: usize,
-    /// Most entries `GET /store` lists.
+    /// Maximum number of entries that `GET /store` returns.
     pub max_entries: usize,
-    /// Most bytes `GET /store` lists.
+    /// Maximum number of bytes that `GET /store` returns.
     pub max_listing_bytes: usize,
-    /// How long the node may take to say who leads.
+    /// Timeout for looking up the current leader.
     pub leader_within: Duration,
 }
 
@@ -110,7 +113,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Takes what the queue takes.
+    /// Returns the default configuration, adjusted to the limits of the queue.
     #[must_use]
     pub fn of(queue: &Queue) -> Self {
         let default = Self::default();
@@ -119,19 +122,19 @@ impl Config {
     }
 }
 
-/// What the API counts.
+/// Metrics of the API.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Transactions accepted since the start.
+    /// Transactions accepted since the process started.
     pub accepted: Counter,
-    /// Transactions refused since the start.
+    /// Transactions rejected since the process started.
     pub refused: Counter,
-    /// Requests refused because too many ran.
+    /// Requests rejected because of a concurrency limit.
     pub overloaded: Counter,
 }
 
 impl Metrics {
-    /// Adds the metrics to a registry, all with the prefix `kv_http`.
+    /// Registers the metrics with the prefix `kv_http`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("kv_http");
         registry.register("txs_accepted", "Transactions accepted over HTTP", self.accepted.clone());
@@ -144,27 +147,26 @@ impl Metrics {
     }
 }
 
-/// The API and what it talks to.
+/// The API's configuration and its links to the actors.
 #[derive(Clone)]
 pub struct KvHttp {
-    /// Takes transactions: the sequencer.
+    /// The recipient of new transactions, normally the sequencer.
     pub post: Recipient<PostTxs>,
-    /// Takes single transactions in place of `post`, several at a time.
+    /// Batches single-transaction posts. If set, these posts bypass `post`.
     pub gather: Option<Arc<Gather>>,
-    /// Says how far a transaction came.
+    /// Reports when a transaction is committed or executed.
     pub await_tx: Recipient<AwaitTx>,
-    /// Transactions are in a pool in memory first, which is looked into so often; until then the
-    /// sequencer does not know them. `None`: the sequencer has them when they are accepted.
+    /// Interval at which the reaper polls the engine's in-memory pool, if new transactions go there first.
+    /// The sequencer does not know a pooled transaction before the next poll. `None` if transactions go
+    /// directly to the sequencer.
     pub pooled: Option<Duration>,
-    /// Says who leads; `None` where nobody else could.
+    /// Reports the current leader. `None` if no other node can be the leader.
     pub cluster: Option<Recipient<GetCluster>>,
-    /// The key-value app's state; `None` with another app, which has routes of its own.
+    /// The key-value app's state. `None` if the node runs a different app, which provides its own routes.
     pub view: Option<View>,
-    /// The app's own check of a transaction.
+    /// The app's admission check.
     pub admit: Option<Admit>,
-    /// Limits.
     pub config: Config,
-    /// Counters.
     pub metrics: Metrics,
 }
 
@@ -174,10 +176,10 @@ impl fmt::Debug for KvHttp {
     }
 }
 
-/// How many listings may wait for each one that runs.
-const WAITING_EACH: usize = 4;
+/// Number of `GET /store` requests that may wait per running one.
+const WAITERS_PER_LISTING: usize = 4;
 
-/// What the handlers share.
+/// State shared by the request handlers.
 struct Api {
     http: KvHttp,
     requests: Semaphore,
@@ -195,7 +197,7 @@ impl Deref for Api {
 }
 
 impl Api {
-    /// Reads the state on a thread where a slow disk holds up nobody else.
+    /// Reads the app's state on a blocking thread, so that a slow disk does not delay other requests.
     async fn read<T: Send + 'static>(
         &self,
         what: impl FnOnce(&View) -> Result<T, StoreError> + Send + 'static,
@@ -207,18 +209,20 @@ impl Api {
     }
 }
 
-/// The API for a request that holds one of the `max_requests` places. An extractor costs less than a middleware.
+/// Gives a handler access to the API and holds one of the `max_requests` permits until dropped.
+///
+/// This is an extractor because extractors are cheaper than middleware.
 struct Admitted(Arc<Api>);
 
 impl FromRequestParts<Arc<Api>> for Admitted {
     type Rejection = Response;
 
     async fn from_request_parts(_: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
-        let Ok(place) = api.requests.try_acquire() else {
+        let Ok(permit) = api.requests.try_acquire() else {
             api.metrics.overloaded.inc();
             return Err(refusal(StatusCode::TOO_MANY_REQUESTS, "full", "too many requests in progress"));
         };
-        place.forget();
+        permit.forget();
         Ok(Self(api.clone()))
     }
 }
@@ -238,7 +242,7 @@ impl Drop for Admitted {
 }
 
 impl KvHttp {
-    /// The routes, to be served by any server that limits connections and header sizes.
+    /// Builds the router. The server that runs it must limit connections and header sizes.
     pub fn router(self) -> Router {
         let mut routes = Router::new().route("/tx", any(post_tx)).route("/tx/batch", any(post_batch));
         if self.view.is_some() {
@@ -252,13 +256,13 @@ impl KvHttp {
                 requests: Semaphore::new(self.config.max_requests),
                 bodies: Budget::new(self.config.max_body_bytes),
                 listings: Semaphore::new(self.config.max_listings),
-                listings_and_waiting: Semaphore::new(self.config.max_listings * (1 + WAITING_EACH)),
+                listings_and_waiting: Semaphore::new(self.config.max_listings * (1 + WAITERS_PER_LISTING)),
                 http: self,
             }),
         )
     }
 
-    /// Hands transactions in; the error is the response to give.
+    /// Submits transactions. On failure, returns the HTTP response to send.
     async fn accept(&self, txs: Vec<Tx>, since: Option<Height>) -> Result<Posted, Response> {
         let count = txs.len() as u64;
         if let Some(admit) = self.admit.clone() {
@@ -282,20 +286,21 @@ impl KvHttp {
                     "not accepted within {:?}, but it may be queued: sending it again is safe",
                     self.config.request_timeout
                 );
-                let answer = Answer::nameless("unknown").because(reason);
-                // It is not refused: nobody knows.
-                return Err(self.pointing(answer, StatusCode::GATEWAY_TIMEOUT).await);
+                let answer = Answer::without_hash("unknown").with_reason(reason);
+                // The outcome is unknown, so the transactions are not counted as rejected.
+                return Err(self.respond_with_leader(answer, StatusCode::GATEWAY_TIMEOUT).await);
             }
             Err(MailboxError::Closed) => {
-                let answer = Answer::nameless("not_ready").because("this node is stopping".to_owned());
-                self.pointing(answer, StatusCode::SERVICE_UNAVAILABLE).await
+                let answer = Answer::without_hash("not_ready").with_reason("this node is stopping".to_owned());
+                self.respond_with_leader(answer, StatusCode::SERVICE_UNAVAILABLE).await
             }
         };
         self.metrics.refused.inc_by(count);
         Err(refused)
     }
 
-    /// Lets the app check transactions, on a thread where a slow disk holds up no other request.
+    /// Runs the app's admission check on a blocking thread, so that a slow disk does not delay other
+    /// requests.
     async fn check(&self, admit: Admit, txs: Vec<Tx>) -> Result<(), Response> {
         #[allow(clippy::disallowed_methods, reason = "the HTTP server is no part of the simulation")]
         let checked = tokio::task::spawn_blocking(move || txs.iter().try_for_each(|tx| admit(tx)));
@@ -303,7 +308,7 @@ impl KvHttp {
         checked.map_err(|reason| refusal(StatusCode::BAD_REQUEST, "invalid", reason))
     }
 
-    /// What each refusal is in HTTP.
+    /// Converts a submit error into an HTTP response.
     async fn refused(&self, error: &SubmitError) -> Response {
         let (status, word) = match error {
             SubmitError::QueueFull { .. } => (StatusCode::TOO_MANY_REQUESTS, "full"),
@@ -311,25 +316,25 @@ impl KvHttp {
             SubmitError::TooOld { .. } => (StatusCode::CONFLICT, "too_old"),
             SubmitError::Empty => return error_text(StatusCode::BAD_REQUEST, "Empty transaction"),
             SubmitError::NotReady(reason) => {
-                let answer = Answer::nameless("not_ready").because(format!("not ready: {reason}"));
-                return self.pointing(answer, StatusCode::SERVICE_UNAVAILABLE).await;
+                let answer = Answer::without_hash("not_ready").with_reason(format!("not ready: {reason}"));
+                return self.respond_with_leader(answer, StatusCode::SERVICE_UNAVAILABLE).await;
             }
         };
         refusal(status, word, error.to_string())
     }
 
-    /// An answer of a node that does not come any further by itself: it says who leads.
-    async fn pointing(&self, answer: Answer, status: StatusCode) -> Response {
-        answer.led_by(self.leader().await).respond(status)
+    /// Builds a response that also identifies the leader, so that the client can retry there.
+    async fn respond_with_leader(&self, answer: Answer, status: StatusCode) -> Response {
+        answer.with_leader(self.leader().await).respond(status)
     }
 
     async fn leader(&self) -> Option<LeaderHint> {
-        let asked = self.cluster.as_ref()?.send(GetCluster).timeout(self.config.leader_within);
-        asked.await.ok()?.leader
+        let reply = self.cluster.as_ref()?.send(GetCluster).timeout(self.config.leader_within);
+        reply.await.ok()?.leader
     }
 
-    /// Waits until an accepted transaction came that far.
-    async fn follow(
+    /// Waits until an accepted transaction reaches the stage `wait`, and builds the response.
+    async fn wait_and_respond(
         &self,
         hash: Hash,
         wait: Wait,
@@ -338,7 +343,7 @@ impl KvHttp {
         since: Height,
     ) -> Response {
         let dropped = |reason: String| {
-            Answer::new("dropped", hash).because(reason).respond(StatusCode::UNPROCESSABLE_ENTITY)
+            Answer::new("dropped", hash).with_reason(reason).respond(StatusCode::UNPROCESSABLE_ENTITY)
         };
         let level = match (wait, receipt) {
             (_, Receipt::Dropped(_, reason)) => return dropped(reason),
@@ -351,11 +356,11 @@ impl KvHttp {
             (Wait::Committed, Receipt::Queued(_)) => Level::Committed,
             (Wait::Executed, Receipt::Queued(_) | Receipt::InChain(..)) => Level::Executed,
         };
-        let waits = match self.pooled {
+        let location = match self.pooled {
             Some(_) => "in the engine's pool",
             None => "queued",
         };
-        let (status, reason) = match self.arrival(hash, level, timeout).await {
+        let (status, reason) = match self.await_outcome(hash, level, timeout).await {
             Ok(Ok(outcome)) => {
                 return match level {
                     Level::Committed => Answer::committed(hash, outcome.place).respond(StatusCode::OK),
@@ -364,15 +369,15 @@ impl KvHttp {
             }
             Ok(Err(AwaitError::Dropped(reason))) => return dropped(reason),
             Ok(Err(error @ AwaitError::Unknown)) => {
-                let answer = Answer::new("unknown", hash).because(error.to_string());
+                let answer = Answer::new("unknown", hash).with_reason(error.to_string());
                 return answer.respond(StatusCode::NOT_FOUND);
             }
             Ok(Err(error @ AwaitError::TooMany(_))) => {
-                (StatusCode::TOO_MANY_REQUESTS, format!("{error}; the transaction stays {waits}"))
+                (StatusCode::TOO_MANY_REQUESTS, format!("{error}; the transaction stays {location}"))
             }
             Ok(Err(AwaitError::TooLong)) | Err(MailboxError::Timeout) => {
                 let word = wait.word();
-                let reason = format!("not {word} within {timeout:?}; the transaction stays {waits}");
+                let reason = format!("not {word} within {timeout:?}; the transaction stays {location}");
                 (StatusCode::GATEWAY_TIMEOUT, reason)
             }
             Ok(Err(AwaitError::Stopping)) | Err(MailboxError::Closed) => {
@@ -386,20 +391,21 @@ impl KvHttp {
                 (StatusCode::SERVICE_UNAVAILABLE, reason)
             }
         };
-        self.pointing(Answer::accepted(hash, since).because(reason), status).await
+        self.respond_with_leader(Answer::accepted(hash, since).with_reason(reason), status).await
     }
 }
 
 impl KvHttp {
-    /// Waits until a transaction came that far. One in a pool is asked for until the sequencer
-    /// has it.
-    async fn arrival(
+    /// Waits until a transaction reaches `level`.
+    ///
+    /// A pooled transaction is unknown to the sequencer at first, so the query is retried in that case.
+    async fn await_outcome(
         &self,
         hash: Hash,
         level: Level,
         timeout: Duration,
     ) -> Result<Result<Outcome, AwaitError>, MailboxError> {
-        let asked = async {
+        let reply = async {
             loop {
                 let answer = self.await_tx.send(AwaitTx { hash, level }).await;
                 match (answer, self.pooled) {
@@ -408,11 +414,11 @@ impl KvHttp {
                 }
             }
         };
-        tokio::time::timeout(timeout, asked).await.unwrap_or(Err(MailboxError::Timeout))
+        tokio::time::timeout(timeout, reply).await.unwrap_or(Err(MailboxError::Timeout))
     }
 }
 
-/// How far a transaction should get before the answer.
+/// The stage that a transaction must reach before the node responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Wait {
@@ -470,7 +476,7 @@ async fn post_tx(
     let read = api.bodies.read(body, api.config.max_tx_bytes, api.config.request_timeout).await;
     let (tx, held) = match read {
         Ok((body, held)) => (Tx(body), held),
-        Err(error) => return unread(error),
+        Err(error) => return body_error_response(error),
     };
     if tx.0.is_empty() {
         return error_text(StatusCode::BAD_REQUEST, "Empty transaction");
@@ -481,17 +487,18 @@ async fn post_tx(
     };
     let receipt = receipts.into_iter().next().unwrap_or_else(|| Receipt::Queued(tx.hash()));
     let (Receipt::Queued(hash) | Receipt::InChain(hash, _) | Receipt::Dropped(hash, _)) = receipt;
-    // From here on it counts in the queue.
+    // The transaction now counts against the queue's limit, so release its share of the body budget.
     drop((tx, held));
     debug!(%hash, "accepted a transaction");
     match wait {
         None => accepted(since),
-        // Boxed: every request would carry and copy its state.
-        Some(wait) => Box::pin(api.follow(hash, wait, timeout, receipt, since)).await,
+        // Boxing keeps this large future out of the state of requests that do not wait.
+        Some(wait) => Box::pin(api.wait_and_respond(hash, wait, timeout, receipt, since)).await,
     }
 }
 
-/// One transaction per line; all are accepted or none.
+/// Handles `POST /tx/batch`, which has one transaction per line. The batch is accepted or rejected as a
+/// whole.
 async fn post_batch(
     api: Admitted,
     method: Method,
@@ -508,7 +515,7 @@ async fn post_batch(
     let read = api.bodies.read(body, api.config.max_batch_bytes, api.config.request_timeout).await;
     let (body, _held) = match read {
         Ok(read) => read,
-        Err(error) => return unread(error),
+        Err(error) => return body_error_response(error),
     };
     if body.is_empty() {
         return text(StatusCode::BAD_REQUEST, "Empty body");
@@ -518,7 +525,7 @@ async fn post_batch(
     let lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     let lines = lines.filter(|line| !line.is_empty());
     let most = api.config.max_batch_txs;
-    // Copied: a slice would keep the whole body in memory as long as its transaction.
+    // Copy each line, because a slice would keep the whole body in memory for the transaction's lifetime.
     let txs: Vec<Tx> = lines.take(most + 1).map(|line| Tx(Bytes::copy_from_slice(line))).collect();
     if txs.len() > most {
         let reason = format!("the batch has more than {most} transactions: send several smaller ones");
@@ -552,7 +559,8 @@ async fn get_value(api: Admitted, method: Method, RawQuery(query): RawQuery) -> 
     }
 }
 
-/// The whole state, up to the limits; then the header `baton-truncated` says so.
+/// Handles `GET /store`, which lists the whole state. Sets the `baton-truncated` header if the listing hits a
+/// limit.
 async fn get_store(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
@@ -561,8 +569,8 @@ async fn get_store(api: Admitted, method: Method) -> Response {
         api.metrics.overloaded.inc();
         return refusal(StatusCode::TOO_MANY_REQUESTS, "full", "too many listings in progress");
     };
-    // A listing takes several times its size for a moment.
-    let _turn = api.listings.acquire().await.expect("the semaphore is never closed");
+    // Limit concurrency, because building a listing briefly needs several times its size in memory.
+    let _permit = api.listings.acquire().await.expect("the semaphore is never closed");
     let (max_entries, max_bytes) = (api.config.max_entries, api.config.max_listing_bytes);
     let listed = api.read(move |view| {
         let listing = view.all(max_entries, max_bytes)?;
@@ -585,7 +593,8 @@ async fn get_store(api: Admitted, method: Method) -> Response {
     }
 }
 
-/// `injected_txs` counts since the process started, the others since the first block.
+/// Handles `GET /stats`. `injected_txs` counts from process start, and the other counters from the first
+/// block.
 async fn get_stats(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
@@ -603,7 +612,9 @@ async fn get_stats(api: Admitted, method: Method) -> Response {
     }
 }
 
-/// The first `key` of a query. Keys are bytes, so this is not the usual lossy decoding.
+/// Decodes the first `key` parameter of a query string.
+///
+/// Keys are arbitrary bytes, which the usual lossy UTF-8 decoding would corrupt.
 fn key_of(query: &str) -> Vec<u8> {
     let decode =
         |text: &str| -> Vec<u8> { percent_encoding::percent_decode_str(&text.replace('+', " ")).collect() };
@@ -612,7 +623,7 @@ fn key_of(query: &str) -> Vec<u8> {
     values.next().unwrap_or_default()
 }
 
-fn unread(unread: Unread) -> Response {
+fn body_error_response(unread: Unread) -> Response {
     let (status, word) = match unread {
         Unread::Broken => return error_text(StatusCode::BAD_REQUEST, "Failed to read request body"),
         Unread::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),

@@ -1,4 +1,4 @@
-//! What a node answers: RPC, page and metrics over HTTP, the key-value app, and commands on the admin socket.
+//! A node's external interfaces: the RPC server, status page, metrics, key-value HTTP API and admin socket.
 
 pub mod admin;
 pub mod explorer;

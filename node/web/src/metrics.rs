@@ -1,9 +1,10 @@
-//! The node's metrics as Prometheus scrapes them.
+//! The node's Prometheus metrics.
 //!
-//! ev-node's names stand where the meaning is the same (features section 11.1), everything else
-//! is `evnode_<actor>_…`. Every series carries the label `chain_id`. What actors count they count
-//! in handles of their own; what they merely know, and what the store and the process are like,
-//! is asked when somebody scrapes.
+//! A metric keeps ev-node's name if it has the same meaning. Other metrics are named `evnode_<actor>_…`.
+//! Every series has the label `chain_id`.
+//!
+//! Actors update their own counters. The node's status, the store's statistics and the process metrics are
+//! collected at scrape time.
 
 mod node;
 mod process;
@@ -25,10 +26,10 @@ use tracing::error;
 
 use crate::rpc::Condition;
 
-/// What the text is, as scrapers negotiate it.
+/// The content type of the OpenMetrics text format.
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Collects what shall be scraped, before the node starts.
+/// Collects metric registrations before the node starts.
 #[derive(Debug)]
 pub struct Builder {
     registry: Registry,
@@ -36,8 +37,9 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// A registry for this chain that knows the process and the build. The namespace is the first
-    /// part of the names, `evnode` in ev-node and by default.
+    /// Creates a registry for a chain, with the process and build metrics already registered.
+    ///
+    /// `namespace` is the prefix of the metric names. It defaults to `evnode`, as in ev-node.
     #[must_use]
     pub fn new(chain_id: &str, namespace: &str) -> Self {
         let labels = [("chain_id".into(), escaped(chain_id).into())];
@@ -48,14 +50,15 @@ impl Builder {
         Self { registry, namespace: namespace.to_owned() }
     }
 
-    /// Where the actors register what they count, below the namespace. ev-node's own names are
-    /// below its `sequencer_`, everything else below a prefix of the actor's own. A name may be
-    /// registered once: Prometheus refuses a scrape with a series in it twice.
+    /// Returns the namespaced registry in which actors register their metrics.
+    ///
+    /// Metrics shared with ev-node use the prefix `sequencer_`, and all others use a prefix per actor.
+    /// Register each name only once, because Prometheus rejects a scrape with duplicate series.
     pub fn registry(&mut self) -> &mut Registry {
         self.registry.sub_registry_with_prefix(self.namespace.clone())
     }
 
-    /// Everything is registered. Condition and store are asked at each scrape.
+    /// Finishes the registry, adding collectors that query `condition` and `store` at each scrape.
     #[must_use]
     pub fn build(mut self, condition: Condition, store: Store) -> Metrics {
         let snapshot = node::Snapshot::default();
@@ -66,7 +69,7 @@ impl Builder {
     }
 }
 
-/// What can be scraped.
+/// The complete registry, ready to be scraped.
 #[derive(Clone)]
 pub struct Metrics {
     registry: Arc<Registry>,
@@ -81,11 +84,11 @@ impl fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// Everything as text. Parts that do not answer in time are left out.
+    /// Encodes all metrics as text. Status metrics of actors that do not reply in time are omitted.
     ///
     /// # Errors
     ///
-    /// `fmt::Error` when a collector cannot be written.
+    /// Returns an error if a collector fails to encode its metrics.
     pub async fn scrape(&self) -> Result<String, fmt::Error> {
         self.snapshot.set(self.condition.ask().await);
         let mut text = String::new();
@@ -93,13 +96,13 @@ impl Metrics {
         Ok(text)
     }
 
-    /// `GET /metrics`, for the RPC port and the Prometheus port.
+    /// Builds the `GET /metrics` route, which is served on both the RPC port and the Prometheus port.
     pub fn router(self) -> Router {
         Router::new().route("/metrics", get(answer)).with_state(self)
     }
 }
 
-/// A label's value as the text format wants it; the library writes it as it is.
+/// Escapes a label value for the text format, because `prometheus_client` does not.
 fn escaped(value: &str) -> String {
     value.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }

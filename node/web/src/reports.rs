@@ -1,4 +1,4 @@
-//! What a running node reports by itself: a line in the log each minute, and its condition to the service manager.
+//! Periodic reports of a running node: a summary in the log every minute, and status updates to systemd.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::admin::status::status as cluster_status;
 use crate::rpc::{Condition, Report};
 use crate::service::Manager;
 
-/// How often the log has a summary.
-const EVERY: Duration = Duration::from_secs(60);
+/// Interval between summaries in the log.
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The tasks that report.
+/// Handles to the reporting tasks.
 #[derive(Debug)]
 pub struct Reports {
     manager: Option<Arc<Manager>>,
@@ -22,21 +22,21 @@ pub struct Reports {
 }
 
 impl Reports {
-    /// Begins to report; the node answers on its ports.
+    /// Starts the reporting tasks and signals readiness to systemd. Call this once the node serves its ports.
     pub fn begin(node: &str, condition: &Condition, engine: engine::Metrics) -> Self {
-        let (name, asked) = (node.to_owned(), condition.clone());
-        let mut tasks = vec![tokio::spawn(log(name, asked, engine)).abort_handle()];
+        let (name, source) = (node.to_owned(), condition.clone());
+        let mut tasks = vec![tokio::spawn(log(name, source, engine)).abort_handle()];
         let manager = Manager::of_process().map(Arc::new);
         if let Some(manager) = manager.clone() {
             manager.ready();
-            let (name, asked) = (node.to_owned(), condition.clone());
-            let watch = async move { manager.watch(&name, &asked).await };
+            let (name, source) = (node.to_owned(), condition.clone());
+            let watch = async move { manager.watch(&name, &source).await };
             tasks.push(tokio::spawn(watch).abort_handle());
         }
         Self { manager, tasks }
     }
 
-    /// The node stops: nothing is reported any more but that.
+    /// Stops the reporting tasks and notifies systemd of the shutdown.
     pub fn stop(self) {
         self.tasks.iter().for_each(AbortHandle::abort);
         if let Some(manager) = self.manager {
@@ -45,15 +45,15 @@ impl Reports {
     }
 }
 
-/// A line each minute.
+/// Logs a summary every minute.
 async fn log(node: String, condition: Condition, engine: engine::Metrics) {
-    let mut tick = tokio::time::interval(EVERY);
+    let mut tick = tokio::time::interval(SUMMARY_INTERVAL);
     let mut before = None;
     loop {
         tick.tick().await;
         let Some(report) = condition.ask().await else { continue };
         let now =
-            Counted { height: report.status.tip.height.0, txs: engine.applied.get() + engine.skipped.get() };
+            Sample { height: report.status.tip.height.0, txs: engine.applied.get() + engine.skipped.get() };
         if let Some(before) = before.replace(now) {
             let Minute { blocks, txs, lag, waits_for_da, leader } = minute(&node, &report, before, now);
             info!(
@@ -64,26 +64,26 @@ async fn log(node: String, condition: Condition, engine: engine::Metrics) {
     }
 }
 
-/// Counters at a moment.
+/// A sample of the chain height and the transaction counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Counted {
+struct Sample {
     height: u64,
     txs: u64,
 }
 
-/// What a minute came to.
+/// The summary of one minute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Minute {
     blocks: u64,
     txs: u64,
-    /// Blocks behind the highest that is known.
+    /// Number of blocks behind the highest known block.
     lag: Option<u64>,
-    /// Blocks that are not on DA; `None` on a node that posts nothing and follows.
+    /// Number of blocks not yet included on DA. `None` on a full or light node.
     waits_for_da: Option<u64>,
     leader: Option<String>,
 }
 
-fn minute(node: &str, report: &Report, before: Counted, now: Counted) -> Minute {
+fn minute(node: &str, report: &Report, before: Sample, now: Sample) -> Minute {
     let (blocks, txs) = (now.height.saturating_sub(before.height), now.txs.saturating_sub(before.txs));
     if let Some(follow) = &report.status.follow {
         let lag = follow.sync.as_ref().map(|sync| sync.highest.0.saturating_sub(now.height));
@@ -103,8 +103,8 @@ mod tests {
     use super::*;
     use crate::admin::status::tests::node_status;
 
-    const BEFORE: Counted = Counted { height: 5, txs: 10 };
-    const NOW: Counted = Counted { height: 9, txs: 40 };
+    const BEFORE: Sample = Sample { height: 5, txs: 10 };
+    const NOW: Sample = Sample { height: 9, txs: 40 };
 
     #[test]
     fn a_minute_of_a_member_shows_blocks_transactions_lag_and_da() {

@@ -1,8 +1,9 @@
-//! The node's HTTP side: ev-node's RPC services, health, condition and metrics on one port.
+//! The node's HTTP server, which serves ev-node's RPC services, health checks, status and metrics on one
+//! port.
 //!
-//! HTTP/1.1 and h2c; every route is in `docs/http.md`. It answers in every role, without a
-//! quorum, and when the store is in trouble: then calls that need the store get an error, and
-//! health says why (P8).
+//! It supports HTTP/1.1 and cleartext HTTP/2 (h2c). `docs/http.md` lists the routes. The server responds in
+//! every role, without a quorum, and after a store failure. If the store has failed, calls that need it
+//! return an error and the readiness check reports the cause (P8).
 
 mod about;
 mod connect;
@@ -48,10 +49,10 @@ use crate::body::{Budget, Unread};
 use crate::explorer::{self, Source};
 use crate::metrics;
 
-/// Answers from this size on are compressed for those who ask, as ev-node does.
+/// Minimum response size in bytes for compression, as in ev-node. The client must request compression.
 const COMPRESS_FROM: usize = 1024;
 
-/// What is counted about the HTTP side.
+/// Metrics of the HTTP server.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     connections: serve::Metrics,
@@ -59,13 +60,13 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// What the listener counts.
+    /// Returns the listener's connection metrics.
     #[must_use]
     pub fn connections(&self) -> serve::Metrics {
         self.connections.clone()
     }
 
-    /// Puts the handles into a registry, with the prefix `rpc`.
+    /// Registers the metrics with the prefix `rpc`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("rpc");
         self.connections.register(registry);
@@ -73,26 +74,26 @@ impl Metrics {
     }
 }
 
-/// Everything the server answers from.
+/// The server's data sources and limits.
 #[derive(Clone, Debug)]
 pub struct Parts {
-    /// The operator's name for this node: `node_id` of `/raft/node`.
+    /// The node's configured name, reported as `node_id` in `/raft/node`.
     pub node: String,
     pub chain: Chain,
-    /// The node's condition.
+    /// The source of the node's status and readiness.
     pub condition: Condition,
-    /// What `/metrics` answers.
+    /// The registry served at `/metrics`.
     pub metrics: metrics::Metrics,
-    /// Where the server itself counts; registered before.
+    /// The server's own metrics. The caller must have registered them.
     pub counters: Metrics,
     pub limits: Limits,
-    /// Says who is connected; `None` where the peer-to-peer network is off.
+    /// Lists the connected peers. `None` if p2p is disabled.
     pub net_info: Option<Recipient<GetNetInfo>>,
-    /// What `/status` and the page show beside the condition.
+    /// Additional data for `/status` and the status page.
     pub about: About,
 }
 
-/// The HTTP server, bound and not yet answering.
+/// A bound HTTP server that is not serving requests yet.
 pub struct Server {
     listener: serve::Listener,
     router: Router,
@@ -105,29 +106,30 @@ impl fmt::Debug for Server {
 }
 
 impl Server {
-    /// Binds `host:port` for all routes; port zero takes a free one.
+    /// Binds `host:port` and sets up all routes. Port zero selects a free port.
     ///
     /// # Errors
     ///
-    /// `BindError` when the address is taken or cannot be bound.
+    /// Returns an error if the address is in use or cannot be bound.
     pub async fn bind(address: &str, parts: Parts) -> Result<Self, BindError> {
         let listener =
             serve::Listener::bind(address, parts.limits, parts.counters.connections.clone()).await?;
         Ok(Self::on(listener, parts))
     }
 
-    /// Serves all routes on an address that was bound before.
+    /// Creates a server with all routes on an existing listener.
     #[must_use]
     pub fn on(listener: serve::Listener, parts: Parts) -> Self {
         Self { listener, router: router(parts) }
     }
 
-    /// Binds `host:port` for `/metrics` alone (`instrumentation.prometheus_listen_addr`; an address
-    /// like `:26660` is all interfaces, as in ev-node). Nothing is answered yet.
+    /// Binds the separate metrics port (`instrumentation.prometheus_listen_addr`) without serving it yet.
+    ///
+    /// An address without a host, such as `:26660`, binds all interfaces, as in ev-node.
     ///
     /// # Errors
     ///
-    /// `BindError` when the address is taken or cannot be bound.
+    /// Returns an error if the address is in use or cannot be bound.
     pub async fn listen_for_metrics(
         address: &str,
         limits: Limits,
@@ -137,34 +139,34 @@ impl Server {
         serve::Listener::bind(&address, limits, counters).await
     }
 
-    /// Serves `/metrics` alone on an address that was bound before.
+    /// Creates a server with only the `/metrics` route on an existing listener.
     #[must_use]
     pub fn for_metrics(listener: serve::Listener, metrics: metrics::Metrics, limits: Limits) -> Self {
         Self { listener, router: plain(metrics.router(), limits) }
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub const fn local_addr(&self) -> SocketAddr {
         self.listener.local_addr()
     }
 
-    /// Answers until `shutdown` completes; then requests under way may end for a while.
+    /// Serves requests until `shutdown` completes, then gives in-flight requests a grace period.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         self.listener.serve(self.router, shutdown).await;
     }
 }
 
-/// What the plain routes answer from.
+/// State of the health and status routes.
 #[derive(Clone)]
-struct Plain {
+struct StatusState {
     node: Arc<str>,
     chain_id: Arc<str>,
     condition: Condition,
     about: Arc<About>,
 }
 
-/// All routes, without the connection's limits.
+/// Builds the router for all routes. Connection limits are left to the listener.
 fn router(parts: Parts) -> Router {
     let Parts { node, chain, condition, metrics, counters, limits, net_info, about } = parts;
     let services = services(chain.clone(), net_info, condition.clone(), counters.calls, limits);
@@ -179,10 +181,10 @@ fn router(parts: Parts) -> Router {
         about: about.clone(),
         condition: condition.clone(),
         namespaces: [chain.header_namespace, chain.data_namespace],
-        turn: Arc::new(Semaphore::new(1)),
+        fetch_permits: Arc::new(Semaphore::new(1)),
     });
     let chain_id = chain.genesis.chain_id.as_str().into();
-    let state = Plain { node: node.into(), chain_id, condition, about };
+    let state = StatusState { node: node.into(), chain_id, condition, about };
     let routes = Router::new()
         .route("/", get(page::page))
         .route("/health/live", get(live))
@@ -197,7 +199,7 @@ fn router(parts: Parts) -> Router {
     plain(routes, limits).merge(services)
 }
 
-/// Routes that take no body: other methods and paths are told so, and none takes for ever.
+/// Adds 404 and 405 fallbacks and a request timeout to routes that take no body.
 fn plain(routes: Router, limits: Limits) -> Router {
     routes
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"))
@@ -205,7 +207,7 @@ fn plain(routes: Router, limits: Limits) -> Router {
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, limits.request))
 }
 
-/// There is nothing here, in words that a gRPC client understands if it is one.
+/// Handles an unknown path. gRPC clients get `unimplemented`, and all other clients get 404.
 async fn unknown(request: Request) -> Response {
     match Protocol::detect(request.headers()) {
         Some(call) if call.protocol != Protocol::Connect => {
@@ -216,8 +218,9 @@ async fn unknown(request: Request) -> Response {
     }
 }
 
-/// ev-node's services. The library bounds the body, what it unpacks to, and the time for both
-/// the body and the answer.
+/// Builds the routes of ev-node's RPC services.
+///
+/// `connectrpc` limits the body size, the decompressed size and the duration of each call.
 fn services(
     chain: Chain,
     net_info: Option<Recipient<GetNetInfo>>,
@@ -235,31 +238,32 @@ fn services(
         .with_limits(bounds)
         .with_deadline_policy(deadline)
         .with_compression_policy(CompressionPolicy::default().with_min_size(COMPRESS_FROM));
-    let door =
-        Door { bodies: Budget::new(limits.bodies), places: Arc::new(Semaphore::new(limits.calls)), limits };
+    let limiter =
+        CallLimiter { bodies: Budget::new(limits.bodies), permits: Arc::new(Semaphore::new(limits.calls)), limits };
     let mut routes = Router::new();
     for name in ["StoreService", "P2PService", "ConfigService", "HealthService"] {
         routes = routes.route_service(&format!("/evnode.v1.{name}/{{method}}"), service.clone());
     }
-    routes.layer(middleware::from_fn_with_state(door, bounded))
+    routes.layer(middleware::from_fn_with_state(limiter, bounded))
 }
 
-/// What a call must pass.
+/// The limits that each RPC call must pass.
 #[derive(Clone)]
-struct Door {
+struct CallLimiter {
     bodies: Budget,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     limits: Limits,
 }
 
-/// Reads the whole call, then turns it away while too many are being worked on. A place is
-/// taken for a call that is there: one that trickles in holds up nobody.
-async fn bounded(State(door): State<Door>, request: Request, next: Next) -> Response {
-    let Limits { body: limit, request: within, .. } = door.limits;
+/// Reads a call's body, then runs the call unless too many are in progress.
+///
+/// The call takes a permit only after its body has arrived, so a slow sender cannot block other clients.
+async fn bounded(State(limiter): State<CallLimiter>, request: Request, next: Next) -> Response {
+    let Limits { body: limit, request: within, .. } = limiter.limits;
     let (head, body) = request.into_parts();
-    let refused = match door.bodies.read(body, limit, within).await {
-        Ok((body, _held)) => match door.places.try_acquire() {
-            Ok(_place) => return whole(next.run(Request::from_parts(head, Body::from(body))).await).await,
+    let refused = match limiter.bodies.read(body, limit, within).await {
+        Ok((body, _held)) => match limiter.permits.try_acquire() {
+            Ok(_place) => return with_known_size(next.run(Request::from_parts(head, Body::from(body))).await).await,
             Err(_) => ConnectError::unavailable("too many calls at once"),
         },
         Err(error @ Unread::Broken) => ConnectError::invalid_argument(error.to_string()),
@@ -270,9 +274,11 @@ async fn bounded(State(door): State<Door>, request: Request, next: Next) -> Resp
     refused.into_http_response(&head.headers).map(Body::new)
 }
 
-/// An answer with its size. The library has all of it in memory and does not say how much that is, and only
-/// what has a size counts among the answers that nobody reads ([`Unsent`](crate::body::Unsent)).
-async fn whole(answer: Response) -> Response {
+/// Buffers a response so that its body has a known size.
+///
+/// `connectrpc` holds the whole body in memory but does not report its size. Only bodies of known size count
+/// against the budget for unread responses ([`Unsent`](crate::body::Unsent)).
+async fn with_known_size(answer: Response) -> Response {
     let (head, body) = answer.into_parts();
     let Ok(body) = body.collect().await else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
@@ -286,17 +292,18 @@ async fn whole(answer: Response) -> Response {
     Response::from_parts(head, body)
 }
 
-/// Whether the process works: its actors answer. It stays true while the store or the quorum is
-/// away, since a restart would help with neither (P8).
-async fn live(State(plain): State<Plain>) -> Response {
+/// Handles `/health/live`, which succeeds while the actors respond.
+///
+/// A store failure or a lost quorum does not fail the check, because a restart would fix neither (P8).
+async fn live(State(plain): State<StatusState>) -> Response {
     match plain.condition.ask().await {
         Some(_) => (StatusCode::OK, "OK\n").into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "FAIL\n").into_response(),
     }
 }
 
-/// Whether the node does its part.
-async fn ready(State(plain): State<Plain>) -> Response {
+/// Handles `/health/ready`, which lists the reasons if the node is not ready.
+async fn ready(State(plain): State<StatusState>) -> Response {
     let Report { reasons, .. } = plain.report().await;
     if reasons.is_empty() {
         return (StatusCode::OK, "READY\n").into_response();
@@ -305,19 +312,20 @@ async fn ready(State(plain): State<Plain>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, format!("UNREADY: {one_line}\n")).into_response()
 }
 
-/// Whether clients should talk to this node if they want the leader; who else, if not.
-async fn is_leader(State(plain): State<Plain>) -> Response {
+/// Handles `/health/leader`, which succeeds only on the active leader. Response headers identify the leader
+/// if it is known.
+async fn is_leader(State(plain): State<StatusState>) -> Response {
     let Report { status, .. } = plain.report().await;
     let mut headers = HeaderMap::new();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if let Some(leader) = admin::status::leader(&status) {
-        let told = [
+        let leader_headers = [
             ("baton-leader", leader.name),
             ("baton-leader-rpc", leader.rpc),
             ("baton-leader-intake", leader.intake),
             ("baton-term", leader.term.to_string()),
         ];
-        for (name, value) in told.into_iter().filter(|(_, value)| !value.is_empty()) {
+        for (name, value) in leader_headers.into_iter().filter(|(_, value)| !value.is_empty()) {
             if let Ok(value) = HeaderValue::from_str(&value) {
                 headers.insert(name, value);
             }
@@ -332,18 +340,19 @@ async fn is_leader(State(plain): State<Plain>) -> Response {
     }
 }
 
-async fn raft_node(State(plain): State<Plain>) -> Response {
+async fn raft_node(State(plain): State<StatusState>) -> Response {
     let Report { status, reasons } = plain.report().await;
     Json(health::raft_node(&plain.node, &status, &reasons)).into_response()
 }
 
 #[derive(Deserialize)]
-struct Seen {
+struct StatusQuery {
     recent: Option<u64>,
 }
 
-/// Everything the node knows; events and submissions only if they are not what `?recent=` says.
-async fn status(State(plain): State<Plain>, seen: Result<Query<Seen>, QueryRejection>) -> Response {
+/// Handles `/status`. Events and DA submissions are omitted if `?recent=` shows that the client already has
+/// their current version.
+async fn status(State(plain): State<StatusState>, seen: Result<Query<StatusQuery>, QueryRejection>) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
     let (Report { status, reasons }, recent) = futures::join!(plain.report(), plain.about.recent(seen));
     let mut body = health::status(&plain.chain_id, &plain.node, &status, &reasons);
@@ -352,8 +361,8 @@ async fn status(State(plain): State<Plain>, seen: Result<Query<Seen>, QueryRejec
     ([fresh], Json(body)).into_response()
 }
 
-impl Plain {
-    /// The condition, also when nobody knows it.
+impl StatusState {
+    /// Returns the node's status, or a fallback report if the status board does not reply.
     async fn report(&self) -> Report {
         self.condition.ask().await.unwrap_or_else(Report::silent)
     }

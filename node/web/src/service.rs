@@ -1,7 +1,8 @@
-//! What a service manager learns of the node: systemd's `sd_notify`, one datagram for each message.
+//! Notifications to systemd through the `sd_notify` protocol, one datagram per message.
 //!
-//! With `Type=notify` a start counts as done when the node answers on its ports, `systemctl status` shows what it does,
-//! and with `WatchdogSec=` a node whose actors hang is started again. Without `NOTIFY_SOCKET` nothing is sent.
+//! With `Type=notify`, startup is complete once the node serves its ports, and `systemctl status` shows the
+//! node's state. With `WatchdogSec=`, systemd restarts a node whose actors hang. Nothing is sent unless
+//! `NOTIFY_SOCKET` is set.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -17,20 +18,20 @@ use crate::admin::status::status as cluster_status;
 use crate::admin::status::{Behind, behind};
 use crate::rpc::{Condition, Report};
 
-/// How often the node is looked at.
-const EVERY: Duration = Duration::from_secs(1);
+/// Interval between status checks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The manager that started this process.
+/// A handle to the service manager that started this process.
 #[derive(Debug)]
 pub struct Manager {
     socket: UnixDatagram,
     address: SocketAddr,
-    /// It wants a sign of life within this time.
+    /// The watchdog timeout, if the watchdog is enabled.
     watchdog: Option<Duration>,
 }
 
 impl Manager {
-    /// The manager that the environment names, if it does.
+    /// Returns the service manager given by `NOTIFY_SOCKET`, if any.
     #[must_use]
     pub fn of_process() -> Option<Self> {
         let name = std::env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())?;
@@ -45,28 +46,28 @@ impl Manager {
         }
     }
 
-    /// The manager behind a socket: a path, or an abstract name after `@`.
+    /// Creates a handle for the socket `name`, which is a path or an abstract name prefixed with `@`.
     ///
     /// # Errors
     ///
-    /// When the name is no address, or the system gives no socket.
+    /// Returns an error if `name` is not a valid socket address or the socket cannot be created.
     pub fn at(name: &[u8], watchdog: Option<Duration>) -> io::Result<Self> {
         let address = match name.strip_prefix(b"@") {
             Some(name) => SocketAddr::from_abstract_name(name)?,
             None => SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(name))?,
         };
         let socket = UnixDatagram::unbound()?;
-        // A manager that reads nothing must not stop the node.
+        // Do not block the node if the service manager stops reading.
         socket.set_nonblocking(true)?;
         Ok(Self { socket, address, watchdog })
     }
 
-    /// The node answers on its ports.
+    /// Reports that the node is serving its ports.
     pub fn ready(&self) {
         self.send("READY=1");
     }
 
-    /// The node stops.
+    /// Reports that the node is shutting down.
     pub fn stopping(&self) {
         self.send("STOPPING=1\nSTATUS=stopping");
     }
@@ -77,15 +78,15 @@ impl Manager {
         }
     }
 
-    /// Shows what the node does, and that it lives, until the future is dropped.
+    /// Sends status updates and watchdog pings until the future is dropped.
     pub async fn watch(&self, node: &str, condition: &Condition) {
         let pings = self.watchdog.map(|within| within / 2);
-        let mut tick = interval(pings.map_or(EVERY, |pings| pings.min(EVERY)));
+        let mut tick = interval(pings.map_or(CHECK_INTERVAL, |pings| pings.min(CHECK_INTERVAL)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut shown, mut pinged) = (String::new(), None::<Instant>);
         loop {
             tick.tick().await;
-            // Without an answer the actors hang: the manager waits for a sign in vain, and starts the node again.
+            // No reply means that the actors hang. Skip the ping, so that the watchdog restarts the node.
             let Some(report) = condition.ask().await else { continue };
             if let Some(pings) = pings
                 && pinged.is_none_or(|at| at.elapsed() >= pings)
@@ -102,14 +103,14 @@ impl Manager {
     }
 }
 
-/// How often systemd wants a sign of life from this process.
+/// Parses the watchdog timeout. Returns `None` if the watchdog is disabled or applies to another process.
 fn watchdog(micros: Option<String>, pid: Option<String>, own: u32) -> Option<Duration> {
     let is_meant = pid.is_none_or(|pid| pid.parse() == Ok(own));
     let micros = micros?.parse().ok().filter(|micros| *micros > 0 && is_meant)?;
     Some(Duration::from_micros(micros))
 }
 
-/// One line without numbers that change with every block.
+/// Formats a one-line status. It omits numbers that change with every block.
 fn summary(node: &str, report: &Report) -> String {
     let status = cluster_status(node, &report.status);
     let reasons = report.reasons.join("; ").replace('\n', " ");
@@ -184,30 +185,30 @@ mod tests {
         let path = directory.path().join("notify");
         let systemd = tokio::net::UnixDatagram::bind(&path).unwrap();
         let manager = Manager::at(path.as_os_str().as_bytes(), Some(Duration::from_millis(20))).unwrap();
-        let heard = async {
-            let mut heard = vec![];
-            while !heard.iter().any(|line: &String| line == "WATCHDOG=1")
-                || !heard.iter().any(|line| line.starts_with("STATUS="))
+        let received = async {
+            let mut received = vec![];
+            while !received.iter().any(|line: &String| line == "WATCHDOG=1")
+                || !received.iter().any(|line| line.starts_with("STATUS="))
             {
                 let mut buffer = [0; 256];
                 let length = systemd.recv(&mut buffer).await.unwrap();
-                heard.push(String::from_utf8_lossy(&buffer[..length]).into_owned());
+                received.push(String::from_utf8_lossy(&buffer[..length]).into_owned());
             }
-            heard
+            received
         };
         let local = tokio::task::LocalSet::new();
-        let heard = local
+        let received = local
             .run_until(async {
                 let now = Arc::new(|| Timestamp(0));
                 let condition = Condition { node_status: Board.start().recipient(), now, stale_after: None };
                 manager.ready();
                 tokio::select! {
-                    heard = heard => heard,
+                    received = received => received,
                     () = manager.watch("n1", &condition) => unreachable!("it watches for ever"),
                 }
             })
             .await;
-        assert_eq!(heard[0], "READY=1");
+        assert_eq!(received[0], "READY=1");
         manager.stopping();
     }
 }

@@ -1,8 +1,8 @@
-//! The status board answers what the node's condition is, in every role and without a quorum.
+//! The status board, an actor that collects the node's status. It works in every role and without a quorum.
 //!
-//! It asks the actors and the store each time, but once for all who ask within a moment: strangers
-//! who ask without end cost the actors next to nothing. An actor that does not answer
-//! in time is a part that is missing, never a question that hangs (P8).
+//! The board replies to `GetNodeStatus` by querying the other actors and the store. It caches the result
+//! briefly, so a flood of requests puts almost no load on the actors. `NodeChanged` clears the cache. If an
+//! actor does not reply in time, its part of the status is omitted, so a request never hangs (P8).
 
 pub mod following;
 
@@ -22,42 +22,42 @@ use futures::future::{LocalBoxFuture, Shared};
 use tokio::time::Instant;
 use tracing::debug;
 
-/// Who asks within this gets the answer that was begun for the first.
-const SHARED_FOR: Duration = Duration::from_millis(25);
+/// Time during which requests share the result of one query, measured from the start of the query.
+const CACHE_TTL: Duration = Duration::from_millis(25);
 
-/// How patient the board is.
+/// Configuration of the status board.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// For each actor's answer; they are asked at the same time.
+    /// Timeout for each actor's reply. The actors are queried concurrently.
     pub reply_within: Duration,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        // Whoever asks for health gives up after a second (Kubernetes' default).
+        // Stay below one second, the default timeout of Kubernetes health probes.
         Self { reply_within: Duration::from_millis(500) }
     }
 }
 
-/// Whom the board asks.
+/// The actors that the board queries.
 #[derive(Clone, Debug)]
 pub struct Links {
     pub raft_view: Recipient<GetRaftView>,
     pub supervisor_view: Recipient<GetSupervisorView>,
     /// The sequencer.
     pub queue_view: Recipient<GetQueueView>,
-    /// The signer; a witness has none.
+    /// The signer. `None` on a witness.
     pub signer_view: Option<Recipient<GetSignerView>>,
-    /// Raft again, for the cluster.
+    /// Raft's view of the cluster members.
     pub cluster_view: Option<Recipient<GetCluster>>,
 }
 
-/// The status board.
+/// The status board of a cluster member.
 pub struct Board {
     config: Config,
     links: Links,
     store: Store,
-    /// The answer that is under way or was given last, and when it was begun.
+    /// The start time and result of the latest query, which may still be running.
     last: Option<(Instant, Shared<LocalBoxFuture<'static, NodeStatus>>)>,
 }
 
@@ -68,7 +68,7 @@ impl fmt::Debug for Board {
 }
 
 impl Board {
-    /// A board that asks these actors and reads this store.
+    /// Creates a board that queries the given actors and store.
     #[must_use]
     pub fn new(config: Config, links: Links, store: Store) -> Self {
         Self { config, links, store, last: None }
@@ -84,10 +84,10 @@ impl Handler<GetNodeStatus> for Board {
 
     fn handle(&mut self, _: GetNodeStatus, _: &mut Self::Context) -> Self::Result {
         let now = Instant::now();
-        if let Some((_, answer)) = self.last.as_ref().filter(|(at, _)| now.duration_since(*at) < SHARED_FOR) {
+        if let Some((_, answer)) = self.last.as_ref().filter(|(at, _)| now.duration_since(*at) < CACHE_TTL) {
             return Box::pin(answer.clone());
         }
-        // All three are in memory: the board does not wait for a disk.
+        // These three values are in memory, so the board never waits for the disk.
         let reader = self.store.reader();
         let (tip, da) = (reader.tip(), reader.da_progress());
         let store_trouble = self.store.trouble().map(|trouble| trouble.to_string());
@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers everything, or nothing ever.
+    /// A fake for all queried actors. It never replies if `silent` is set.
     struct Actors {
         silent: bool,
     }
@@ -206,8 +206,8 @@ mod tests {
         Store::create_in_memory(&Disk::new(), options("test-chain"), Uuid::from_u128(1)).unwrap()
     }
 
-    /// What a board says, with a silent or a talking Raft among talking actors.
-    async fn board_says(raft_is_silent: bool, store: Store) -> NodeStatus {
+    /// Queries a board on which all actors reply, except Raft if `raft_is_silent` is set.
+    async fn query_board(raft_is_silent: bool, store: Store) -> NodeStatus {
         let ask = async {
             let others = Actors { silent: false }.start();
             let links = Links {
@@ -224,7 +224,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_board_says_what_the_actors_say() {
-        let status = board_says(false, store()).await;
+        let status = query_board(false, store()).await;
         assert_eq!(status.raft.map(|raft| raft.term), Some(Term(3)));
         assert_eq!(status.supervisor.map(|supervisor| supervisor.executed), Some(Height(7)));
         assert_eq!(status.queue.map(|queue| queue.txs), Some(5));
@@ -235,13 +235,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_actor_is_a_missing_part_and_no_more() {
-        let status = board_says(true, store()).await;
+        let status = query_board(true, store()).await;
         assert_eq!(status.raft, None);
         assert_eq!(status.supervisor.map(|supervisor| supervisor.executed), Some(Height(7)));
         assert_eq!(status.queue.map(|queue| queue.txs), Some(5));
     }
 
-    /// Counts how often it is asked.
+    /// A fake Raft actor that counts its queries.
     struct Counting(Rc<Cell<u32>>);
 
     impl Actor for Counting {
@@ -273,9 +273,9 @@ mod tests {
             let board = Board::new(Config::default(), links, store()).start();
             let asking = (0..1000).map(|_| board.send(GetNodeStatus));
             assert!(futures::future::join_all(asking).await.iter().all(Result::is_ok));
-            tokio::time::sleep(SHARED_FOR).await;
+            tokio::time::sleep(CACHE_TTL).await;
             board.send(GetNodeStatus).await.unwrap();
-            // Who asks after a command is not told what was before it.
+            // `NodeChanged` clears the cache, so the next request queries the actors again.
             board.do_send(NodeChanged);
             board.send(GetNodeStatus).await.unwrap();
         };
@@ -288,7 +288,7 @@ mod tests {
         let store = store();
         store.close();
         let failed = store.reader().header(Height(1)).unwrap_err();
-        let status = board_says(false, store).await;
+        let status = query_board(false, store).await;
         assert_eq!(status.store_trouble, Some(failed.to_string()));
         assert_eq!(status.raft.map(|raft| raft.term), Some(Term(3)));
     }

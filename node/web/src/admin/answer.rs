@@ -1,4 +1,4 @@
-//! What becomes of a command: asked of the supervisor or of Raft, and put on record.
+//! Executes admin commands by forwarding them to the responsible actor, and writes the audit events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,55 +17,55 @@ use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::status::status;
 use crate::logging;
 
-/// The longest text an operator gives as a reason, and the longest name or address.
-const LONGEST_TEXT: usize = 256;
+/// Maximum length of a reason, name or address, in bytes.
+const MAX_TEXT_BYTES: usize = 256;
 
-/// Most names in one command.
-const MOST_NAMES: usize = 16;
+/// Maximum number of names in one command.
+const MAX_NAMES: usize = 16;
 
-/// The outcome on record of a command that is about to be carried out.
-pub(super) const ASKED: &str = "asked";
-/// The reason of a pause or a hand-off for which the operator gives none.
+/// The outcome recorded in the audit event that precedes a command's execution.
+pub(super) const OUTCOME_REQUESTED: &str = "asked";
+/// The default reason for a pause or hand-off.
 pub(super) const BY_OPERATOR: &str = "requested by an operator";
 
-/// Whom the admin socket asks.
+/// The recipients of admin commands.
 #[derive(Clone, Debug)]
 pub struct Links {
-    /// The status board.
+    /// The status board, which collects the node's status from the actors.
     pub node_status: Recipient<GetNodeStatus>,
-    /// The status board, told that a command has changed the node.
+    /// Invalidates the status board's cache after a mutating command.
     pub changed: Recipient<NodeChanged>,
-    /// The supervisor.
+    /// Transfers leadership. Handled by the supervisor.
     pub hand_off: Recipient<HandOff>,
-    /// Raft.
+    /// Pauses block production. Handled by Raft.
     pub pause: Recipient<Pause>,
-    /// Raft.
+    /// Resumes block production. Handled by Raft.
     pub resume: Recipient<Resume>,
-    /// The supervisor.
+    /// Checks whether this node can stop safely. Handled by the supervisor.
     pub prepare_stop: Recipient<PrepareStop>,
-    /// Raft.
+    /// Collects the settings of all members. Handled by Raft.
     pub settings: Recipient<CompareSettings>,
-    /// Raft.
+    /// Validates a membership change without applying it. Handled by Raft.
     pub plan: Recipient<PlanChange>,
-    /// Ends the process as SIGTERM does.
+    /// Triggers the same graceful shutdown as SIGTERM.
     pub stop: Arc<Notify>,
-    /// Raft.
+    /// Changes the membership. Handled by Raft.
     pub change: Recipient<ChangeMembers>,
-    /// Raft.
+    /// Posts blocks to DA again. Handled by Raft.
     pub repost: Recipient<Repost>,
-    /// The engine; a witness has none.
+    /// Takes a snapshot of the engine. `None` on a witness.
     pub snapshot: Option<Recipient<TakeSnapshot>>,
-    /// The journal, which puts what was changed on record.
+    /// The journal, which writes the audit events.
     pub journal: Option<Recipient<CommandAudited>>,
 }
 
-/// How long parts of the node may take.
+/// Timeouts for the actors' replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// For a look.
+    /// Timeout for queries.
     pub look: Duration,
-    /// For a hand-off, a pause or a change of the membership. They bound themselves; this is for
-    /// parts that are stuck.
+    /// Timeout for long operations such as a hand-off, pause or membership change. These have their own
+    /// timeouts, so this one only catches a stuck actor.
     pub change: Duration,
 }
 
@@ -75,55 +75,56 @@ impl Default for Patience {
     }
 }
 
-/// Who asks.
+/// The credentials of the connected client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// The user of the process.
+    /// The client's user ID.
     pub uid: u32,
-    /// The process, where the system says it.
+    /// The client's process ID, if the operating system reports it.
     pub pid: Option<i32>,
 }
 
-/// Answers commands.
+/// Executes admin commands.
 #[derive(Clone, Debug)]
 pub struct Desk {
-    /// The name of the node.
+    /// This node's name.
     pub node: String,
-    /// Whom to ask.
     pub links: Links,
-    /// For how long.
+    /// Timeouts for the actors' replies.
     pub patience: Patience,
 }
 
 impl Desk {
-    /// Carries a command out. What could change anything is put on record before, so that a node
-    /// that ends meanwhile has said who asked for what, and after, with what became of it.
+    /// Executes a command.
+    ///
+    /// A mutating command is audited twice. The first event records the request, in case the node crashes
+    /// during execution. The second event records the outcome.
     pub async fn answer(&self, command: Command, peer: Peer) -> Answer {
         let (words, mutating) = (command.words(), command.is_mutating());
         if mutating {
-            self.put_on_record(&words, peer, ASKED).await;
+            self.audit(&words, peer, OUTCOME_REQUESTED).await;
         }
-        let answer = match bounded(&command) {
-            Ok(()) => self.carry_out(command).await.unwrap_or_else(Answer::Refused),
+        let answer = match check_limits(&command) {
+            Ok(()) => self.execute(command).await.unwrap_or_else(Answer::Refused),
             Err(refusal) => Answer::Refused(refusal),
         };
         if mutating {
-            // Before the answer: who has it and looks sees what it did.
+            // Invalidate the cached status before replying, so that the client's next query sees the change.
             self.links.changed.do_send(NodeChanged);
-            self.put_on_record(&words, peer, &answer.words()).await;
+            self.audit(&words, peer, &answer.words()).await;
         }
         answer
     }
 
-    /// Somebody was turned away who may not ask anything.
+    /// Audits a connection attempt by an unauthorised user.
     pub async fn turned_away(&self, peer: Peer, why: &str) {
-        self.put_on_record("connect", peer, &format!("refused: {why}")).await;
+        self.audit("connect", peer, &format!("refused: {why}")).await;
     }
 
-    async fn put_on_record(&self, command: &str, peer: Peer, outcome: &str) {
+    async fn audit(&self, command: &str, peer: Peer, outcome: &str) {
         let Peer { uid, pid } = peer;
         match outcome {
-            ASKED => debug!(command, uid, pid, "an operator's command"),
+            OUTCOME_REQUESTED => debug!(command, uid, pid, "an operator's command"),
             outcome => info!(uid, pid, "operator command: {command}: {outcome}"),
         }
         let line = CommandAudited { command: command.to_owned(), uid, pid, outcome: outcome.to_owned() };
@@ -133,7 +134,7 @@ impl Desk {
         }
     }
 
-    async fn carry_out(&self, command: Command) -> Result<Answer, Refusal> {
+    async fn execute(&self, command: Command) -> Result<Answer, Refusal> {
         let Links {
             node_status, settings, plan, hand_off, pause, resume, prepare_stop, change, repost, ..
         } = &self.links;
@@ -178,7 +179,7 @@ impl Desk {
                             format!("{refused}; wait, or stop the node anyway with --force"),
                         )
                     })?,
-                    // Who is forced to stop is not asked how it is.
+                    // A forced stop proceeds even if the supervisor does not reply.
                     Err(silent) if !force => return Err(silent),
                     Err(_) => {}
                 }
@@ -213,20 +214,20 @@ impl Desk {
     }
 }
 
-async fn ask<M>(who: &str, link: &Recipient<M>, question: M, within: Duration) -> Result<M::Result, Refusal>
+async fn ask<M>(actor: &str, link: &Recipient<M>, question: M, within: Duration) -> Result<M::Result, Refusal>
 where
     M: Message + Send + 'static,
     M::Result: Send,
 {
     link.send(question).timeout(within).await.map_err(|error| {
         let message =
-            format!("no reply from {who} within {within:?} ({error}): check `baton cluster status`");
+            format!("no reply from {actor} within {within:?} ({error}): check `baton cluster status`");
         Refusal::new(Kind::Unavailable, message)
     })
 }
 
-/// Texts go into records and into Raft's log.
-fn bounded(command: &Command) -> Result<(), Refusal> {
+/// Checks the number and length of a command's strings, which end up in audit events and the Raft log.
+fn check_limits(command: &Command) -> Result<(), Refusal> {
     let texts: Vec<&String> = match command {
         Command::Status
         | Command::Settings
@@ -244,12 +245,12 @@ fn bounded(command: &Command) -> Result<(), Refusal> {
             Change::Replace { old, new } => vec![old, new],
         },
     };
-    if texts.len() > MOST_NAMES {
-        return Err(Refusal::new(Kind::BadRequest, format!("more than {MOST_NAMES} names")));
+    if texts.len() > MAX_NAMES {
+        return Err(Refusal::new(Kind::BadRequest, format!("more than {MAX_NAMES} names")));
     }
-    match texts.iter().find(|text| text.len() > LONGEST_TEXT) {
+    match texts.iter().find(|text| text.len() > MAX_TEXT_BYTES) {
         Some(_) => {
-            let message = format!("a name, address or reason is longer than {LONGEST_TEXT} bytes");
+            let message = format!("a name, address or reason is longer than {MAX_TEXT_BYTES} bytes");
             Err(Refusal::new(Kind::BadRequest, message))
         }
         None => Ok(()),

@@ -1,4 +1,4 @@
-//! The other end of the admin socket: what the commands use.
+//! The admin socket's client, used by the CLI.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,20 +9,20 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use crate::admin::protocol::{Answer, Command, LONGEST, Request, Response, VERSION};
-use crate::admin::socket::Near;
+use crate::admin::socket::ShortPath;
 
-/// Longer than the node gives any of its parts.
-const ANSWER_WITHIN: Duration = Duration::from_secs(90);
-/// What only looks answers at once, or the node is frozen.
-const SHOWN_WITHIN: Duration = Duration::from_secs(10);
+/// Default response timeout. It exceeds all of the node's internal timeouts.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
+/// Response timeout for read-only commands, which return immediately unless the node is frozen.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An answer may name every member with all its reasons.
-const LONGEST_ANSWER: u64 = 16 * LONGEST as u64;
+/// Maximum response size in bytes. A status can list every member with all its reasons for being ineligible.
+const MAX_RESPONSE_BYTES: u64 = 16 * LONGEST as u64;
 
-/// Why there is no answer.
+/// A failure to get a response from the node.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Nobody is there.
+    /// No node is listening on the socket.
     #[error(
         "no running node found at home {}: cannot connect to {} ({source}); start the node, or set --home to its home; \
          a full or light node has no admin socket, see /status on its RPC port",
@@ -30,43 +30,44 @@ pub enum Error {
     )]
     NotRunning {
         home: PathBuf,
-        /// The socket.
+        /// The socket's path.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Somebody is, and the system does not let this user in.
+    /// The current user has no permission to access the socket.
     #[error("only the node's user and root may use {}: run this command as that user, with sudo -u", path.display())]
     Forbidden {
-        /// The socket.
+        /// The socket's path.
         path: PathBuf,
     },
-    /// The connection broke. What was asked for may have been done.
+    /// The connection failed. The node may have executed the command.
     #[error(
         "the node did not reply ({0}), but may have carried out the command: check `baton cluster status`"
     )]
     Broken(io::Error),
-    /// Silence.
+    /// The node did not respond in time.
     #[error("no reply within {0:?}, but the node may carry out the command: check `baton cluster status`")]
     TimedOut(Duration),
-    /// Somebody else's words.
+    /// The node uses a different protocol version.
     #[error(
         "the node uses version {0} of the admin protocol, this program {VERSION}: use the same version of baton as the node"
     )]
     OtherVersion(u32),
 }
 
-/// Asks a running node.
+/// Sends a command to a running node and returns its response.
 ///
 /// # Errors
 ///
-/// When there is no answer.
+/// Returns an error if the node is unreachable, does not respond in time, or uses a different protocol
+/// version.
 pub async fn ask(home: &Path, path: &Path, command: Command) -> Result<Answer, Error> {
-    let near = Near::to(path).map_err(|error| unreachable(home, path, error))?;
-    let stream = UnixStream::connect(near.path()).await.map_err(|error| unreachable(home, path, error))?;
+    let short = ShortPath::to(path).map_err(|error| unreachable(home, path, error))?;
+    let stream = UnixStream::connect(short.path()).await.map_err(|error| unreachable(home, path, error))?;
     let within = match command {
-        Command::Status | Command::Settings | Command::CanStop => SHOWN_WITHIN,
-        _ => ANSWER_WITHIN,
+        Command::Status | Command::Settings | Command::CanStop => QUERY_TIMEOUT,
+        _ => COMMAND_TIMEOUT,
     };
     match timeout(within, exchange(stream, command)).await {
         Ok(Ok(response)) if response.v == VERSION => Ok(response.answer),
@@ -88,14 +89,14 @@ async fn exchange(mut stream: UnixStream, command: Command) -> io::Result<Respon
     line.push(b'\n');
     stream.write_all(&line).await?;
     let mut answer = vec![];
-    let mut from = BufReader::new(stream.take(LONGEST_ANSWER));
+    let mut from = BufReader::new(stream.take(MAX_RESPONSE_BYTES));
     from.read_until(b'\n', &mut answer).await?;
     if answer.is_empty() {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     let response: Response = serde_json::from_slice(&answer)?;
     if response.answer == Answer::Stopping {
-        // It ends with the process; how does not matter.
+        // Wait for the node to exit, which closes the connection. A read error also means that it has exited.
         let _ended = from.read_to_end(&mut answer).await;
     }
     Ok(response)

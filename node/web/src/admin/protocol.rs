@@ -1,4 +1,4 @@
-//! What goes over the admin socket: one JSON object per line and direction.
+//! The admin socket's protocol. Each request and each response is a JSON object on one line.
 
 use std::collections::BTreeMap;
 
@@ -9,54 +9,55 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::status::Status;
 
-/// The version of the protocol. A request of another version is refused with this one's number.
+/// The protocol version. A request with a different version is rejected with an error that states this
+/// version.
 pub const VERSION: u32 = 1;
 
-/// The longest line, in bytes.
+/// Maximum length of a request line, in bytes.
 pub const LONGEST: usize = 64 << 10;
 
-/// A line from the operator's command.
+/// A request from the CLI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
-    /// The version of the protocol.
+    /// The protocol version.
     pub v: u32,
-    /// What is asked for.
     pub command: Command,
 }
 
-/// What an operator asks for.
+/// An operator command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// What the node knows of the cluster.
+    /// Return this node's view of the cluster.
     Status,
-    /// The settings of all members.
+    /// Return the settings of all members.
     Settings,
-    /// Whether the chain goes on when this node stops. Nothing is stopped.
+    /// Check whether the chain can continue without this node. Does not stop the node.
     CanStop,
-    /// What the node logs, and to change that until it ends.
+    /// Return the log filter, or change it until the process exits.
     LogLevel {
-        /// A level, directives like `info,baton_actors::raft=debug`, or `default`: as configured. `None` changes nothing.
+        /// A level, directives like `info,baton_actors::raft=debug`, or `default` for the configured filter.
+        /// `None` leaves the filter unchanged.
         #[serde(default)]
         to: Option<String>,
     },
-    /// Give leadership to this voter, or to the best one.
+    /// Transfer leadership to another voter.
     HandOff {
-        /// To whom.
+        /// The target's name. `None` selects the best candidate.
         to: Option<String>,
     },
-    /// Stop producing, on whoever leads.
+    /// Pause block production. The pause persists across leader changes.
     Pause { reason: String },
-    /// Produce again.
+    /// Resume block production.
     Resume,
-    /// Stop this node, when the others can do without it.
+    /// Stop this node if the cluster can continue without it.
     Stop {
-        /// Also when they cannot.
+        /// Stop even if the cluster needs this node.
         #[serde(default)]
         force: bool,
     },
-    /// Post blocks to DA again that it does not hold any more.
+    /// Post a range of blocks again after the DA layer has lost them.
     Repost {
         /// The first height.
         from: u64,
@@ -68,13 +69,13 @@ pub enum Command {
     /// Change the membership.
     Change {
         change: Change,
-        /// The config version the operator has seen.
+        /// The membership's expected config version. The change is rejected if the current version differs.
         #[serde(default)]
         version: Option<u64>,
-        /// Two voters, or a member that is not level, are meant.
+        /// Allow a change that results in two voters or involves a member that has not caught up.
         #[serde(default)]
         force: bool,
-        /// Check the change and carry nothing out.
+        /// Validate the change without applying it.
         #[serde(default, skip_serializing_if = "is_false")]
         dry_run: bool,
     },
@@ -85,19 +86,19 @@ const fn is_false(value: &bool) -> bool {
     !*value
 }
 
-/// A change of the membership.
+/// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Change {
     /// Add a learner.
     Add { name: String, address: String },
-    /// Make learners voters.
+    /// Promote learners to voters.
     Promote { names: Vec<String> },
-    /// Make a voter a learner.
+    /// Demote a voter to a learner.
     Demote { name: String },
     /// Remove a member.
     Remove { name: String },
-    /// Put a learner in a voter's place.
+    /// Replace a voter with a learner.
     Replace {
         /// The voter.
         old: String,
@@ -119,7 +120,7 @@ impl From<Change> for MemberChange {
 }
 
 impl Command {
-    /// Whether it changes anything: then it is put on record.
+    /// Returns whether the command changes any state. Such commands are audited.
     #[must_use]
     pub const fn is_mutating(&self) -> bool {
         match self {
@@ -135,7 +136,7 @@ impl Command {
         }
     }
 
-    /// The command in words, for the record: `promote node2 node3 (version 7)`.
+    /// Formats the command for the audit log, for example `promote node2 node3 (version 7)`.
     #[must_use]
     pub fn words(&self) -> String {
         match self {
@@ -169,67 +170,66 @@ impl Command {
     }
 }
 
-/// A line from the node.
+/// A response from the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
-    /// The version of the protocol.
+    /// The protocol version.
     pub v: u32,
-    /// What became of the request.
     pub answer: Answer,
 }
 
-/// What became of a request.
+/// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// What the node knows.
+    /// This node's view of the cluster.
     Status(Box<Status>),
-    /// The settings of each member that answered, by its name.
+    /// The settings of each member that replied, keyed by member name.
     Settings(BTreeMap<String, MemberSettings>),
-    /// The others can do without this node now.
+    /// The cluster can currently continue without this node.
     CanStop,
-    /// What the node logs from now on.
+    /// The log filter after the command.
     LogLevel {
-        /// The directives in force.
+        /// The active filter directives.
         now: String,
     },
-    /// Somebody else leads now.
+    /// Leadership was transferred.
     HandedOff {
         to: String,
         /// The new term.
         term: u64,
     },
-    /// Nothing is produced from now on.
+    /// Block production is paused.
     Paused,
-    /// Production goes on.
+    /// Block production has resumed.
     Resumed,
-    /// The node hands over and stops; the connection ends when it has.
+    /// The node is handing off leadership and shutting down. The connection closes when the process exits.
     Stopping,
-    /// These blocks go to DA again, whoever leads.
+    /// The blocks will be posted to DA again, even if the leader changes.
     Reposting {
         /// The first height.
         from: u64,
         /// The last height.
         to: u64,
     },
-    /// The change would be carried out. Nothing was changed.
+    /// The dry run succeeded. The membership is unchanged.
     WouldChange(PlannedChange),
-    /// The state after this block is held, and is being written.
+    /// The engine has captured its state after a block and is writing the snapshot.
     SnapshotBegun {
         /// The block's height.
         height: u64,
     },
     /// The membership was changed.
     Changed {
-        /// The config version now.
+        /// The new config version.
         version: u64,
     },
-    /// It was not done.
+    /// The command was rejected or failed.
     Refused(Refusal),
 }
 
 impl Answer {
-    /// The outcome in words, for the record.
+    /// Formats the outcome for the audit log.
     #[must_use]
     pub fn words(&self) -> String {
         match self {
@@ -249,46 +249,46 @@ impl Answer {
     }
 }
 
-/// Why a request was not carried out.
+/// The error response to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// The kind, for programs.
+    /// The machine-readable category.
     pub kind: Kind,
-    /// The reason and what to do, for people.
+    /// The human-readable cause and suggested action.
     pub message: String,
-    /// Whom to ask instead, when that is known.
+    /// The leader to retry on, if known.
     #[serde(default)]
     pub leader: Option<LeaderHint>,
 }
 
-/// The kinds of refusals.
+/// The category of a `Refusal`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// The request cannot be read, or is of another version.
+    /// The request is malformed or has a different protocol version.
     BadRequest,
-    /// The user at the other end may not.
+    /// The client's user is not authorised.
     Forbidden,
-    /// Too many requests at a time, or too slow.
+    /// The socket has too many connections.
     Busy,
-    /// Another member leads, or nobody.
+    /// This node is not the leader.
     NotLeader,
-    /// The membership has changed since the operator looked.
+    /// The membership's config version differs from the expected one.
     Version,
-    /// The same kind of thing is on its way.
+    /// Another operation of the same kind is in progress.
     InProgress,
-    /// It is against a rule, or nobody is fit. Nothing was changed.
+    /// The command violates a safety rule, or no member is eligible. Nothing was changed.
     Refused,
-    /// It was begun and given up. Nothing was changed.
+    /// The operation started but was aborted. Nothing was changed.
     Aborted,
-    /// The outcome is not known. Look at the status.
+    /// The outcome is unknown. The operator should check the cluster status.
     Unconfirmed,
-    /// A part of the node does not answer.
+    /// An actor did not reply or cannot serve the request.
     Unavailable,
 }
 
 impl Refusal {
-    /// A refusal without a leader to ask.
+    /// Creates a refusal without a leader hint.
     pub fn new(kind: Kind, message: impl ToString) -> Self {
         Self { kind, message: message.to_string(), leader: None }
     }

@@ -1,4 +1,4 @@
-//! The cluster as a table on a terminal.
+//! Formats the cluster status for a terminal.
 
 use std::fmt::Write;
 
@@ -7,14 +7,14 @@ use baton_messages::types::Role;
 
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
 
-/// The columns of the table.
+/// The column headings of the member table.
 pub const HEADINGS: [&str; 9] =
     ["NAME", "ROLE", "ADDRESS", "ELIGIBLE", "HEIGHT", "EXECUTED", "LAG", "MATCHED", "HEARD"];
 
-/// Columns that hold words, not numbers.
-const WORDS: usize = 4;
+/// Number of leading text columns, which are left-aligned. The numeric columns after them are right-aligned.
+const TEXT_COLUMNS: usize = 4;
 
-/// The whole page: one line about the cluster, a table, and what is not in order.
+/// Formats the full output: a cluster summary, the member table and any warnings.
 #[must_use]
 pub fn page(status: &Status) -> String {
     let mut page = head(status);
@@ -67,7 +67,7 @@ fn table(members: &[Line]) -> String {
     let line = |cells: &[String; 9]| {
         let padded = cells.iter().enumerate().map(|(column, cell)| {
             let width = widths[column];
-            if column < WORDS { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
+            if column < TEXT_COLUMNS { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
         });
         padded.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
     };
@@ -97,7 +97,7 @@ fn cells(line: &Line) -> [String; 9] {
     ]
 }
 
-/// What an operator should know besides the table.
+/// A warning printed below the member table.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum Note {
     #[error("{node} is waiting: {what}")]
@@ -150,10 +150,10 @@ fn notes(status: &Status) -> Vec<Note> {
         notes.extend(status.differences.iter().map(difference));
         return notes;
     }
-    // A witness has no engine and no DA: its settings are other ones.
-    let mut told = status.members.iter().filter(|line| !line.witness).filter_map(|line| line.config.as_ref());
-    let first = told.next();
-    if told.any(|config| Some(config) != first) {
+    // Skip witnesses. They have no engine and no DA connection, so their settings always differ.
+    let mut hashes = status.members.iter().filter(|line| !line.witness).filter_map(|line| line.config.as_ref());
+    let first = hashes.next();
+    if hashes.any(|config| Some(config) != first) {
         notes.push(Note::Settings);
     }
     notes

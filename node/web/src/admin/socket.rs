@@ -1,4 +1,4 @@
-//! The Unix socket: bound in the home, for its owner only.
+//! The server side of the admin socket, which is created in the node's home with owner-only permissions.
 
 use std::fs;
 use std::io;
@@ -20,24 +20,24 @@ use tracing::{debug, warn};
 use crate::admin::answer::{Desk, Peer};
 use crate::admin::protocol::{Answer, Kind, LONGEST, Refusal, Request, Response, VERSION};
 
-/// The longest path of a socket that the system takes, with some room.
-const LONGEST_PATH: usize = 100;
+/// Maximum length of a Unix socket path, slightly below the operating system's limit.
+const MAX_PATH_BYTES: usize = 100;
 
-/// How the socket behaves.
+/// Configuration of the admin socket.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where it is.
+    /// The socket's path.
     pub path: PathBuf,
-    /// The users that may ask.
+    /// The user IDs that may send commands.
     pub users: Vec<u32>,
-    /// Connections at a time.
+    /// Maximum number of concurrent connections.
     pub connections: usize,
-    /// How long a line may take to arrive, and an answer to be taken.
+    /// Timeout for reading a request or writing a response.
     pub line_within: Duration,
 }
 
 impl Config {
-    /// The socket of a home: for the user of this process and for root.
+    /// Returns the default configuration, which authorises this process's user and root.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
         let users = vec![rustix::process::geteuid().as_raw(), 0];
@@ -45,19 +45,19 @@ impl Config {
     }
 }
 
-/// What the socket counts.
+/// Metrics of the admin socket.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    /// Commands that could change something, and did not fail.
+    /// Mutating commands that succeeded.
     pub done: Counter,
-    /// Commands that were refused.
+    /// Commands that were rejected or failed.
     pub refused: Counter,
-    /// Connections that were turned away.
+    /// Connections that were rejected.
     pub turned_away: Counter,
 }
 
 impl Metrics {
-    /// Makes the metrics visible.
+    /// Registers the metrics with the prefix `admin`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("admin");
         registry.register("commands", "Operator commands carried out", self.done.clone());
@@ -70,16 +70,16 @@ impl Metrics {
     }
 }
 
-/// The socket cannot be made.
+/// An error creating the admin socket.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot create the admin socket {}: {source}", path.display())]
 pub struct BindError {
     pub path: PathBuf,
-    /// What the system says.
+    /// The underlying I/O error.
     pub source: io::Error,
 }
 
-/// The socket, bound and not yet answering.
+/// A bound admin socket that is not serving requests yet.
 #[derive(Debug)]
 pub struct Admin {
     config: Config,
@@ -88,23 +88,25 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Binds the socket. One that an earlier process left is replaced: who has the store has the
-    /// home, so the store must be open before.
+    /// Binds the socket, replacing a stale socket left by an earlier process.
+    ///
+    /// The caller must open the store first. The store's lock guarantees that no other node is using this
+    /// home.
     ///
     /// # Errors
     ///
-    /// When the system refuses, or something that is no socket is in its place.
+    /// Returns an error if binding fails, or if the path exists and is not a socket.
     pub fn bind(config: Config, metrics: Metrics) -> Result<Self, BindError> {
         let listener =
             bind(&config.path).map_err(|source| BindError { path: config.path.clone(), source })?;
         Ok(Self { config, listener, metrics })
     }
 
-    /// Answers until `closed` completes; then the socket is gone.
+    /// Serves requests until `closed` completes, then removes the socket file.
     pub async fn serve(self, desk: Desk, closed: impl Future<Output = ()>) {
         let (desk, metrics) = (Arc::new(desk), self.metrics);
         let config = Arc::new(self.config);
-        let places = Arc::new(Semaphore::new(config.connections));
+        let slots = Arc::new(Semaphore::new(config.connections));
         tokio::pin!(closed);
         loop {
             let accepted = tokio::select! {
@@ -115,40 +117,40 @@ impl Admin {
             let stream = match accepted {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    // Out of file descriptors, most likely: it may pass.
+                    // The likely cause is a temporary shortage of file descriptors.
                     warn!(%error, "cannot accept connections to the admin socket");
                     sleep(Duration::from_millis(100)).await;
                     continue;
                 }
             };
-            let Ok(place) = places.clone().try_acquire_owned() else {
+            let Ok(slot) = slots.clone().try_acquire_owned() else {
                 metrics.turned_away.inc();
                 let busy =
                     Answer::Refused(Refusal::new(Kind::Busy, "too many connections to the admin socket"));
-                tokio::spawn(last_words(stream, busy));
+                tokio::spawn(reply_and_close(stream, busy));
                 continue;
             };
             let (desk, config, metrics) = (desk.clone(), config.clone(), metrics.clone());
             tokio::spawn(async move {
-                if let Err(error) = converse(stream, &desk, &config, &metrics).await {
+                if let Err(error) = handle_connection(stream, &desk, &config, &metrics).await {
                     debug!(%error, "a connection to the admin socket ended");
                 }
-                drop(place);
+                drop(slot);
             });
         }
         let _gone = fs::remove_file(&config.path);
     }
 }
 
-/// Answers one line after the other.
-async fn converse(stream: UnixStream, desk: &Desk, config: &Config, metrics: &Metrics) -> io::Result<()> {
+/// Authorises the client, then serves its requests one at a time.
+async fn handle_connection(stream: UnixStream, desk: &Desk, config: &Config, metrics: &Metrics) -> io::Result<()> {
     let credentials = stream.peer_cred()?;
     let peer = Peer { uid: credentials.uid(), pid: credentials.pid() };
     if !config.users.contains(&peer.uid) {
         metrics.turned_away.inc();
         let why = format!("user {} is not allowed to control this node", peer.uid);
         desk.turned_away(peer, &why).await;
-        last_words(stream, Answer::Refused(Refusal::new(Kind::Forbidden, why))).await;
+        reply_and_close(stream, Answer::Refused(Refusal::new(Kind::Forbidden, why))).await;
         return Ok(());
     }
     let (reading, mut writing) = stream.into_split();
@@ -156,7 +158,7 @@ async fn converse(stream: UnixStream, desk: &Desk, config: &Config, metrics: &Me
     loop {
         let line = match timeout(config.line_within, read_line(&mut reading)).await {
             Ok(Ok(Some(line))) => line,
-            // The end, or silence. Whoever is slow connects again.
+            // The client disconnected or timed out. A slow client has to reconnect.
             Ok(Ok(None)) | Err(_) => return Ok(()),
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 metrics.refused.inc();
@@ -188,14 +190,14 @@ async fn converse(stream: UnixStream, desk: &Desk, config: &Config, metrics: &Me
         let written = write(&mut writing, answer, config.line_within).await;
         if stops {
             desk.links.stop.notify_one();
-            // The other end sees when this node has stopped: the connection ends with the process.
+            // Keep the connection open until the process exits, so that the client can detect the exit.
             std::future::pending::<()>().await;
         }
         written?;
     }
 }
 
-/// A line without its end; `None` at the end. Never more than the longest line is read.
+/// Reads one line of at most `LONGEST` bytes and strips the newline. Returns `None` at the end of the stream.
 async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Option<Vec<u8>>> {
     let mut line = vec![];
     let read = from.take(LONGEST as u64 + 1).read_until(b'\n', &mut line).await?;
@@ -218,7 +220,7 @@ async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Opti
 
 fn read(line: &[u8]) -> Result<Request, Refusal> {
     let bad = |message: String| Refusal::new(Kind::BadRequest, message);
-    // The version first: another one may have other words.
+    // Check the version first, because other versions may have different commands.
     let value: serde_json::Value =
         serde_json::from_slice(line).map_err(|error| bad(format!("invalid request: {error}")))?;
     match value.get("v").and_then(serde_json::Value::as_u64) {
@@ -239,8 +241,8 @@ async fn write(to: &mut (impl AsyncWriteExt + Unpin), answer: Answer, within: Du
     timeout(within, to.write_all(&line)).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn last_words(mut stream: UnixStream, answer: Answer) {
-    let _nobody_hears = write(&mut stream, answer, Duration::from_secs(1)).await;
+async fn reply_and_close(mut stream: UnixStream, answer: Answer) {
+    let _ignored = write(&mut stream, answer, Duration::from_secs(1)).await;
 }
 
 fn bind(path: &Path) -> io::Result<UnixListener> {
@@ -252,26 +254,28 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
-    let near = Near::to(path)?;
-    let listener = UnixListener::bind(near.path())?;
-    // Whoever connects before this is asked for the user all the same.
+    let short = ShortPath::to(path)?;
+    let listener = UnixListener::bind(short.path())?;
+    // A client could connect before the permissions are set, but it must still pass the user ID check.
     fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
     Ok(listener)
 }
 
-/// A socket's path, short enough for the system: a long one goes through its open directory.
+/// A socket path that fits the operating system's length limit.
+///
+/// A longer path is shortened by opening its directory and addressing that through `/proc/self/fd`.
 #[derive(Debug)]
-pub(super) struct Near {
+pub(super) struct ShortPath {
     path: PathBuf,
     _directory: Option<OwnedFd>,
 }
 
-impl Near {
+impl ShortPath {
     pub(super) fn to(path: &Path) -> io::Result<Self> {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
             return Err(io::ErrorKind::InvalidInput.into());
         };
-        if path.as_os_str().len() <= LONGEST_PATH {
+        if path.as_os_str().len() <= MAX_PATH_BYTES {
             return Ok(Self { path: path.to_path_buf(), _directory: None });
         }
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;

@@ -1,4 +1,4 @@
-//! The cluster as a member sees it, for `baton cluster status`, `/raft/node` and `/status`.
+//! A member's view of the cluster, used by `baton cluster status`, `/raft/node` and `/status`.
 
 use std::collections::BTreeMap;
 
@@ -8,71 +8,71 @@ use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
 use serde::{Deserialize, Serialize};
 
-/// The cluster as one member sees it.
+/// One member's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// The node that answers.
+    /// The name of the reporting node.
     pub node: String,
-    /// Its member id, in hex.
+    /// This node's member ID, in hex.
     pub member_id: Option<String>,
-    /// What it is.
+    /// This node's Raft role.
     pub role: Option<Role>,
-    /// The term it is in.
+    /// This node's current term.
     pub term: Option<u64>,
-    /// The cluster's identity; `None` before the node belongs to one.
+    /// The cluster ID. `None` until the node joins a cluster.
     pub cluster: Option<String>,
-    /// The config version: what `--version` compares with.
+    /// The membership's config version, which `--version` is checked against.
     pub version: u64,
-    /// A change of the membership is on its way.
+    /// Whether a membership change is in progress (joint consensus).
     pub joint: bool,
-    /// Who leads.
+    /// The current leader, if known.
     pub leader: Option<Leader>,
-    /// The version of log entries in force.
+    /// The active version of the log entry format.
     pub command_version: u8,
-    /// What a node waits for that belongs to no cluster yet.
+    /// The condition that this node is waiting for, if it has not joined a cluster yet.
     pub waits_for: Option<String>,
-    /// Why this node produces nothing although it leads.
+    /// The reason why this node produces no blocks although it is the leader.
     pub pause: Option<String>,
-    /// Why an operator has stopped production, on whoever leads.
+    /// The operator's reason for pausing production. The pause applies to every leader.
     #[serde(default)]
     pub paused: Option<String>,
-    /// So many voters that are heard now may stop before the chain does. `None`: there is no quorum.
+    /// Number of reachable voters that can fail without losing the quorum. `None` if there is no quorum.
     #[serde(default)]
     pub spare_voters: Option<usize>,
-    /// Why this node may not produce.
+    /// The reasons why this node is not eligible.
     pub reasons: Vec<String>,
-    /// How much of the chain is on DA.
+    /// Progress of DA inclusion.
     #[serde(default)]
     pub da: Da,
-    /// Every member, this one too, voters first.
+    /// All members including this node, with voters first.
     pub members: Vec<Line>,
-    /// Settings in which members differ; `baton cluster status` collects them.
+    /// Settings that differ between members. Filled in by `baton cluster status`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
 }
 
-/// How much of the chain is on DA.
+/// Progress of DA inclusion.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Da {
-    /// Headers and data of all blocks up to here are on DA, and that is recorded.
+    /// The height up to which the log records all headers and data as included.
     pub included: u64,
-    /// Blocks above it.
+    /// Number of blocks above `included`.
     pub waiting: u64,
-    /// Why DA takes nothing. Only the leader posts, so only the leader knows.
+    /// The current DA error. Only the leader posts to DA, so only the leader reports this.
     pub trouble: Option<String>,
 }
 
-/// A setting that members have with different values.
+/// A setting whose value differs between members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Difference {
-    /// The setting.
+    /// The setting's name.
     pub key: String,
-    /// Each value, and the members that have it.
+    /// The names of the members, grouped by value.
     pub values: BTreeMap<String, Vec<String>>,
 }
 
-/// The settings that not all of the members have with the same value. A member that does not report a setting does not
-/// have it.
+/// Returns the settings whose values differ between members. A member that omits a setting is ignored for
+/// that setting.
 #[must_use]
 pub fn differences(settings: &BTreeMap<String, MemberSettings>) -> Vec<Difference> {
     let mut all: BTreeMap<&str, BTreeMap<String, Vec<String>>> = BTreeMap::new();
@@ -85,17 +85,17 @@ pub fn differences(settings: &BTreeMap<String, MemberSettings>) -> Vec<Differenc
     differing.map(|(key, values)| Difference { key: key.to_owned(), values }).collect()
 }
 
-/// Who leads, as clients and operators are told.
+/// The leader's identity and addresses, as reported to clients and operators.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leader {
-    /// Its member id, in hex.
+    /// The member ID, in hex.
     pub id: String,
     pub name: String,
-    /// Its cluster address.
+    /// The address for cluster traffic.
     pub address: String,
-    /// Its RPC address; empty when it is not known.
+    /// The RPC address, or empty if unknown.
     pub rpc: String,
-    /// Its intake address; empty when it has none, or it is not known.
+    /// The address that accepts transactions, or empty if there is none or it is unknown.
     pub intake: String,
     pub term: u64,
 }
@@ -107,58 +107,59 @@ impl From<&LeaderHint> for Leader {
     }
 }
 
-/// After so many milliseconds a member's last word says nothing about now: many heartbeats.
+/// Age in milliseconds after which a member's last report is stale. It spans many heartbeat intervals.
 pub(super) const SILENT_MS: u64 = 1_000;
 
-/// One member, as far as it is known.
+/// The known state of one member, shown as one row of the member table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
-    /// Its id, in hex.
+    /// The member ID, in hex.
     pub id: String,
     pub name: String,
-    /// Its cluster address.
+    /// The address for cluster traffic.
     pub address: String,
     /// `leader`, `voter`, `witness` or `learner`.
     pub role: String,
-    /// It votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// It has neither engine nor key.
+    /// Whether the member is a witness.
     pub witness: bool,
-    /// It holds a grant.
+    /// Whether the member is producing blocks.
     pub producing: bool,
-    /// It may produce. `None`: it has not said.
+    /// Whether the member is eligible. `None` if it has not reported yet.
     pub eligible: Option<bool>,
-    /// Why not.
+    /// The reasons why the member is not eligible.
     pub reasons: Vec<String>,
-    /// What is worth knowing, and no reason against it.
+    /// Advisory notes that do not affect eligibility.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// Its last applied block.
+    /// Height of the last applied block.
     pub height: Option<u64>,
-    /// Its last executed block.
+    /// Height of the last executed block.
     pub executed: Option<u64>,
-    /// Blocks behind the highest that any member has applied.
+    /// Number of blocks behind the highest block that any member has applied.
     pub lag: Option<u64>,
-    /// The first block of which it has the body, and all after.
+    /// The lowest height from which the member has all block bodies.
     pub first_body: Option<u64>,
-    /// The last index in its log, as it says.
+    /// The last log index, as reported by the member.
     pub last_log: Option<u64>,
-    /// The last index in its log, as the leader knows. `None` on a node that does not lead.
+    /// The last log index that the leader knows to be replicated on the member. `None` unless this node is
+    /// the leader.
     pub matched: Option<u64>,
-    /// The newest version of log entries it can apply.
+    /// The newest log entry format that the member can apply.
     pub command_version: Option<u8>,
-    /// The life of its storage.
+    /// The boot counter of the member's store, which increases with every start.
     pub boot: Option<u64>,
-    /// A hash over the settings in which members must agree.
+    /// A hash of the settings that must be equal on all members.
     pub config: Option<String>,
-    /// How long ago it said so, milliseconds.
+    /// Age of the member's last report, in milliseconds.
     pub told_ms_ago: Option<u64>,
-    /// Its RPC address.
+    /// The RPC address.
     #[serde(default)]
     pub rpc: Option<String>,
 }
 
-/// Puts together what the parts of the node say.
+/// Builds the cluster view from the status reported by this node's actors.
 #[must_use]
 pub fn status(node: &str, status: &NodeStatus) -> Status {
     let view = status.cluster.clone().unwrap_or_default();
@@ -191,58 +192,61 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
     }
 }
 
-/// Who leads: Raft's own word, with the addresses that members told.
+/// Returns the leader according to Raft, with the RPC and intake addresses that the leader has advertised.
 #[must_use]
 pub fn leader(status: &NodeStatus) -> Option<LeaderHint> {
     let hint = status.cluster.as_ref().and_then(|view| view.leader.clone());
     let Some(raft) = &status.raft else { return hint };
     let (id, member) = raft.leader.as_ref()?;
-    let told = hint.filter(|hint| hint.id == *id).unwrap_or_default();
+    let advertised = hint.filter(|hint| hint.id == *id).unwrap_or_default();
     Some(LeaderHint {
         id: *id,
         name: member.name.clone(),
         address: member.address.clone(),
-        rpc: told.rpc,
-        intake: told.intake,
+        rpc: advertised.rpc,
+        intake: advertised.intake,
         term: raft.term,
     })
 }
 
-/// Blocks by which a member may be behind and count as caught up: its last report is a heartbeat old.
-const NEARLY: u64 = 2;
+/// Maximum lag in blocks at which a member counts as caught up. Some lag is normal, because reports are up to
+/// one heartbeat old.
+const MAX_CAUGHT_UP_LAG: u64 = 2;
 
-/// Why a node has not caught up.
+/// The reason why a node has not caught up.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Behind {
-    /// It belongs to no cluster yet, and waits for this.
+    /// The node has not joined a cluster yet. The string describes what it is waiting for.
     #[error("{0}")]
     Waits(String),
-    /// Nobody leads.
+    /// No leader is known.
     #[error("no leader is known")]
     NoLeader,
-    /// The leader has not added it yet.
+    /// The leader has not added this node yet.
     #[error("this node is not a member of a cluster yet")]
     NoMember,
-    /// Its numbers may be old.
+    /// The leader has sent no recent heartbeat, so the node's view may be stale.
     #[error("no heartbeat from the leader {0}")]
     LeaderSilent(String),
-    /// It lacks blocks.
+    /// The node is missing this number of blocks.
     #[error("{0} blocks behind")]
     Blocks(u64),
-    /// It has the blocks, and its engine has not run them.
+    /// The node has the blocks, but its engine has not executed them.
     #[error("executed {executed} of {height} blocks")]
     Execution {
-        /// Its last executed block.
+        /// Height of the last executed block.
         executed: u64,
-        /// Its last block.
+        /// Height of the last applied block.
         height: u64,
     },
-    /// It could not take over.
+    /// The node is not eligible.
     #[error("{0}")]
     Ineligible(String),
 }
 
-/// Why the node that reports this has not caught up; `None`: it has, and could take over if it is a voter with an engine.
+/// Returns the reason why the reporting node has not caught up.
+///
+/// `None` means that it has caught up. A voter with an engine is then also able to take over.
 #[must_use]
 pub fn behind(status: &Status) -> Option<Behind> {
     if let Some(waits_for) = &status.waits_for {
@@ -257,27 +261,27 @@ pub fn behind(status: &Status) -> Option<Behind> {
         return Some(Behind::LeaderSilent(leader.name.clone()));
     }
     let (height, executed, lag) = (own.height.unwrap_or(0), own.executed.unwrap_or(0), own.lag.unwrap_or(0));
-    if lag > NEARLY {
+    if lag > MAX_CAUGHT_UP_LAG {
         return Some(Behind::Blocks(lag));
     }
-    if !own.witness && executed + NEARLY < height {
+    if !own.witness && executed + MAX_CAUGHT_UP_LAG < height {
         return Some(Behind::Execution { executed, height });
     }
     (!own.reasons.is_empty() && !own.witness).then(|| Behind::Ineligible(own.reasons.join("; ")))
 }
 
-/// How many of the voters that are heard may stop; a quorum of all must be left.
+/// Returns how many reachable voters can fail without losing the quorum, or `None` if there is no quorum.
 fn spare_voters(members: &[Line]) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
-    let heard = voters.clone().filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= SILENT_MS)).count();
-    heard.checked_sub(voters.count() / 2 + 1)
+    let reachable = voters.clone().filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= SILENT_MS)).count();
+    reachable.checked_sub(voters.count() / 2 + 1)
 }
 
 fn lines(view: &ClusterView, status: &NodeStatus, leader: Option<MemberId>) -> Vec<Line> {
     let own = status.raft.as_ref().map(|raft| raft.id);
     let paused = status.supervisor.as_ref().is_some_and(|supervisor| supervisor.paused.is_some());
     let mut lines: Vec<_> = view.members.iter().map(|member| line(member, leader, paused)).collect();
-    // What this node says of itself is newer than what it told the others.
+    // This node's local state is newer than the last report that it sent to the other members.
     for (line, member) in lines.iter_mut().zip(&view.members) {
         if Some(member.id) != own {
             continue;
@@ -334,7 +338,7 @@ fn line(view: &MemberView, leader: Option<MemberId>, paused: bool) -> Line {
     }
 }
 
-/// Reasons why a member cannot take over, and what is information only.
+/// Splits reasons into those that make a member ineligible and those that are only advisory.
 fn split(reasons: &[String]) -> (Vec<String>, Vec<String>) {
     let (notes, reasons) = reasons.iter().cloned().partition(|reason| is_advisory(reason));
     (reasons, notes)
@@ -379,7 +383,8 @@ pub(crate) mod tests {
         }
     }
 
-    /// n1 leads term 3 with block 9; n2 votes and has block 7; n3 is a silent learner.
+    /// Returns a status in which n1 leads term 3 at height 9, n2 is a voter at height 7, and n3 is a learner
+    /// that has never reported.
     pub(crate) fn node_status() -> NodeStatus {
         let hint = LeaderHint {
             id: MemberId(1),
@@ -423,7 +428,7 @@ pub(crate) mod tests {
         let rows: Vec<_> = status.members.iter().map(|line| (&*line.name, &*line.role, line.lag)).collect();
         assert_eq!(rows, [("n1", "leader", Some(0)), ("n2", "voter", Some(2)), ("n3", "learner", None)]);
         assert_eq!((status.version, status.term), (4, Some(3)));
-        // Its own numbers are of this moment, not of its last word to the others.
+        // The node's own heights come from its local state, not from its last report.
         assert_eq!((status.members[0].height, status.members[0].executed), (Some(9), Some(9)));
         assert!(status.members[0].producing);
         assert_eq!((status.members[2].eligible, status.members[2].told_ms_ago), (None, None));

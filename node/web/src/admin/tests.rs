@@ -1,4 +1,4 @@
-//! The socket with actors behind it that answer as told.
+//! Tests of the admin socket, run against fake actors with preset replies.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -20,34 +20,34 @@ use tokio::net::UnixStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::LocalSet;
 
-use super::answer::{ASKED, BY_OPERATOR, Desk, Links, Patience};
+use super::answer::{OUTCOME_REQUESTED, BY_OPERATOR, Desk, Links, Patience};
 use super::protocol::{Answer, Change, Command, Kind, LONGEST, Refusal};
 use super::status::tests::node_status;
 use super::{Admin, Config, Metrics, client};
 
-/// What the parts of the node heard, in words.
-type Heard = Arc<Mutex<Vec<String>>>;
+/// Descriptions of the messages that the fake actors received.
+type MessageLog = Arc<Mutex<Vec<String>>>;
 
-/// All parts of the node at once.
-struct Parts {
-    heard: Heard,
+/// One actor that fakes all recipients of admin commands.
+struct FakeActors {
+    received: MessageLog,
     status: NodeStatus,
     hand_off: Result<HandedOff, HandOffError>,
     change: Result<LogIndex, ChangeError>,
     stop: Result<(), StopRefused>,
 }
 
-impl Parts {
-    fn hears(&self, words: String) {
-        self.heard.lock().unwrap().push(words);
+impl FakeActors {
+    fn log_message(&self, words: String) {
+        self.received.lock().unwrap().push(words);
     }
 }
 
-impl Actor for Parts {
+impl Actor for FakeActors {
     type Context = Context<Self>;
 }
 
-impl Handler<GetNodeStatus> for Parts {
+impl Handler<GetNodeStatus> for FakeActors {
     type Result = actix::MessageResult<GetNodeStatus>;
 
     fn handle(&mut self, _: GetNodeStatus, _: &mut Context<Self>) -> Self::Result {
@@ -55,76 +55,76 @@ impl Handler<GetNodeStatus> for Parts {
     }
 }
 
-impl Handler<NodeChanged> for Parts {
+impl Handler<NodeChanged> for FakeActors {
     type Result = ();
 
     fn handle(&mut self, _: NodeChanged, _: &mut Context<Self>) {}
 }
 
-impl Handler<HandOff> for Parts {
+impl Handler<HandOff> for FakeActors {
     type Result = Result<HandedOff, HandOffError>;
 
     fn handle(&mut self, message: HandOff, _: &mut Context<Self>) -> Self::Result {
-        self.hears(format!("hand off to {:?}", message.to));
+        self.log_message(format!("hand off to {:?}", message.to));
         self.hand_off.clone()
     }
 }
 
-impl Handler<Pause> for Parts {
+impl Handler<Pause> for FakeActors {
     type Result = Result<LogIndex, ChangeError>;
 
     fn handle(&mut self, message: Pause, _: &mut Context<Self>) -> Self::Result {
-        self.hears(format!("pause {}", message.reason));
+        self.log_message(format!("pause {}", message.reason));
         self.change.clone()
     }
 }
 
-impl Handler<Resume> for Parts {
+impl Handler<Resume> for FakeActors {
     type Result = Result<LogIndex, ChangeError>;
 
     fn handle(&mut self, _: Resume, _: &mut Context<Self>) -> Self::Result {
-        self.hears("resume".to_owned());
+        self.log_message("resume".to_owned());
         self.change.clone()
     }
 }
 
-impl Handler<Repost> for Parts {
+impl Handler<Repost> for FakeActors {
     type Result = Result<(Height, Height), ChangeError>;
 
     fn handle(&mut self, message: Repost, _: &mut Context<Self>) -> Self::Result {
-        self.hears(format!("repost {} {}", message.from, message.to));
+        self.log_message(format!("repost {} {}", message.from, message.to));
         self.change.clone().map(|_| (message.from, message.to))
     }
 }
 
-impl Handler<PrepareStop> for Parts {
+impl Handler<PrepareStop> for FakeActors {
     type Result = Result<(), StopRefused>;
 
     fn handle(&mut self, message: PrepareStop, _: &mut Context<Self>) -> Self::Result {
-        self.hears(format!("prepare to stop {}", message.force));
+        self.log_message(format!("prepare to stop {}", message.force));
         if message.force { Ok(()) } else { self.stop.clone() }
     }
 }
 
-impl Handler<ChangeMembers> for Parts {
+impl Handler<ChangeMembers> for FakeActors {
     type Result = Result<LogIndex, ChangeError>;
 
     fn handle(&mut self, message: ChangeMembers, _: &mut Context<Self>) -> Self::Result {
-        self.hears(format!("{:?} {:?} {}", message.change, message.version, message.force));
+        self.log_message(format!("{:?} {:?} {}", message.change, message.version, message.force));
         self.change.clone()
     }
 }
 
-impl Handler<PlanChange> for Parts {
+impl Handler<PlanChange> for FakeActors {
     type Result = Result<PlannedChange, ChangeError>;
 
     fn handle(&mut self, message: PlanChange, _: &mut Context<Self>) -> Self::Result {
-        self.hears(format!("plan {}", message.0.change));
+        self.log_message(format!("plan {}", message.0.change));
         self.change.clone().map(|version| PlannedChange { version, ..PlannedChange::default() })
     }
 }
 
-impl Handler<CompareSettings> for Parts {
+impl Handler<CompareSettings> for FakeActors {
     type Result = actix::MessageResult<CompareSettings>;
 
     fn handle(&mut self, _: CompareSettings, _: &mut Context<Self>) -> Self::Result {
@@ -133,27 +133,27 @@ impl Handler<CompareSettings> for Parts {
     }
 }
 
-impl Handler<CommandAudited> for Parts {
+impl Handler<CommandAudited> for FakeActors {
     type Result = ();
 
     fn handle(&mut self, message: CommandAudited, _: &mut Context<Self>) {
-        self.hears(format!("record: {} by {}: {}", message.command, message.uid, message.outcome));
+        self.log_message(format!("record: {} by {}: {}", message.command, message.uid, message.outcome));
     }
 }
 
-/// A served socket.
-struct Site {
+/// A running admin socket in a temporary directory.
+struct TestSocket {
     directory: TempDir,
     path: PathBuf,
-    heard: Heard,
+    received: MessageLog,
     stop: Arc<Notify>,
     close: Option<oneshot::Sender<()>>,
     served: tokio::task::JoinHandle<()>,
 }
 
-fn parts() -> Parts {
-    Parts {
-        heard: Heard::default(),
+fn parts() -> FakeActors {
+    FakeActors {
+        received: MessageLog::default(),
         status: node_status(),
         hand_off: Ok(HandedOff { to: "n2".to_owned(), term: Term(4) }),
         change: Ok(LogIndex(9)),
@@ -161,13 +161,13 @@ fn parts() -> Parts {
     }
 }
 
-impl Site {
-    fn of(parts: Parts, adjust: impl FnOnce(&mut Config)) -> Self {
+impl TestSocket {
+    fn of(parts: FakeActors, adjust: impl FnOnce(&mut Config)) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("admin.sock");
         let mut config = Config { line_within: Duration::from_millis(300), ..Config::new(path.clone()) };
         adjust(&mut config);
-        let heard = parts.heard.clone();
+        let received = parts.received.clone();
         let address = parts.start();
         let stop = Arc::new(Notify::new());
         let links = Links {
@@ -191,7 +191,7 @@ impl Site {
         let served = tokio::spawn(admin.serve(desk, async {
             let _ = closed.await;
         }));
-        Self { directory, path, heard, stop, close: Some(close), served }
+        Self { directory, path, received, stop, close: Some(close), served }
     }
 
     async fn ask(&self, command: Command) -> Answer {
@@ -205,7 +205,7 @@ impl Site {
         }
     }
 
-    /// Sends bytes and reads until the other end closes or is silent.
+    /// Sends raw bytes, then reads until the server closes the connection or two seconds pass.
     async fn raw(&self, bytes: &[u8]) -> String {
         let mut stream = UnixStream::connect(&self.path).await.unwrap();
         let _may_be_closed = stream.write_all(bytes).await;
@@ -214,9 +214,9 @@ impl Site {
         String::from_utf8(answer).unwrap()
     }
 
-    /// What was heard since the last time.
-    fn heard(&self) -> Vec<String> {
-        std::mem::take(&mut *self.heard.lock().unwrap())
+    /// Returns the messages received since the previous call.
+    fn received(&self) -> Vec<String> {
+        std::mem::take(&mut *self.received.lock().unwrap())
     }
 }
 
@@ -232,41 +232,41 @@ fn uid() -> u32 {
 #[test]
 fn commands_reach_their_part_and_every_change_is_on_record() {
     run(|| async {
-        let site = Site::of(parts(), |_| {});
-        let Answer::Status(status) = site.ask(Command::Status).await else { panic!("no status") };
+        let socket = TestSocket::of(parts(), |_| {});
+        let Answer::Status(status) = socket.ask(Command::Status).await else { panic!("no status") };
         assert_eq!((status.node.as_str(), status.members.len()), ("n1", 3));
-        assert_eq!(site.heard(), [""; 0], "a look is not on record");
+        assert_eq!(socket.received(), [""; 0], "a look is not on record");
 
         let to = Some("n2".to_owned());
-        let handed = site.ask(Command::HandOff { to }).await;
+        let handed = socket.ask(Command::HandOff { to }).await;
         assert_eq!(handed, Answer::HandedOff { to: "n2".to_owned(), term: 4 });
-        assert_eq!(site.ask(Command::Pause { reason: String::new() }).await, Answer::Paused);
-        assert_eq!(site.ask(Command::Resume).await, Answer::Resumed);
-        let reposting = site.ask(Command::Repost { from: 3, to: 9 }).await;
+        assert_eq!(socket.ask(Command::Pause { reason: String::new() }).await, Answer::Paused);
+        assert_eq!(socket.ask(Command::Resume).await, Answer::Resumed);
+        let reposting = socket.ask(Command::Repost { from: 3, to: 9 }).await;
         assert_eq!(reposting, Answer::Reposting { from: 3, to: 9 });
         let change = Change::Promote { names: vec!["n2".to_owned(), "n3".to_owned()] };
         let change = Command::Change { change, version: Some(4), force: true, dry_run: false };
-        assert_eq!(site.ask(change).await, Answer::Changed { version: 9 });
+        assert_eq!(socket.ask(change).await, Answer::Changed { version: 9 });
         let promote = MemberChange::Promote(vec!["n2".to_owned(), "n3".to_owned()]);
         let record = |command: &str, outcome: &str| format!("record: {command} by {}: {outcome}", uid());
         let done = |command: &str, answer: Answer| record(command, &answer.words());
         let change = "promote n2 n3 (version 4) by force";
         assert_eq!(
-            site.heard(),
+            socket.received(),
             [
-                record("handoff to n2", ASKED),
+                record("handoff to n2", OUTCOME_REQUESTED),
                 "hand off to Some(\"n2\")".to_owned(),
                 done("handoff to n2", Answer::HandedOff { to: "n2".to_owned(), term: 4 }),
-                record("pause", ASKED),
+                record("pause", OUTCOME_REQUESTED),
                 format!("pause {BY_OPERATOR}"),
                 done("pause", Answer::Paused),
-                record("resume", ASKED),
+                record("resume", OUTCOME_REQUESTED),
                 "resume".to_owned(),
                 done("resume", Answer::Resumed),
-                record("repost 3..9", ASKED),
+                record("repost 3..9", OUTCOME_REQUESTED),
                 "repost 3 9".to_owned(),
                 done("repost 3..9", Answer::Reposting { from: 3, to: 9 }),
-                record(change, ASKED),
+                record(change, OUTCOME_REQUESTED),
                 format!("{promote:?} Some(LogIndex(4)) true"),
                 done(change, Answer::Changed { version: 9 }),
             ]
@@ -277,15 +277,15 @@ fn commands_reach_their_part_and_every_change_is_on_record() {
 #[test]
 fn a_dry_run_changes_nothing_and_is_not_audited() {
     run(|| async {
-        let site = Site::of(parts(), |_| {});
+        let socket = TestSocket::of(parts(), |_| {});
         let change = Change::Demote { name: "n2".to_owned() };
         let change = Command::Change { change, version: None, force: false, dry_run: true };
         let planned = PlannedChange { version: LogIndex(9), ..PlannedChange::default() };
-        assert_eq!(site.ask(change).await, Answer::WouldChange(planned));
-        assert_eq!(site.refusal(Command::CanStop).await.kind, Kind::Refused);
-        let Answer::Settings(settings) = site.ask(Command::Settings).await else { panic!("no settings") };
+        assert_eq!(socket.ask(change).await, Answer::WouldChange(planned));
+        assert_eq!(socket.refusal(Command::CanStop).await.kind, Kind::Refused);
+        let Answer::Settings(settings) = socket.ask(Command::Settings).await else { panic!("no settings") };
         assert_eq!(settings["n1"]["k"], "v");
-        assert_eq!(site.heard(), ["plan demote n2", "prepare to stop false"]);
+        assert_eq!(socket.received(), ["plan demote n2", "prepare to stop false"]);
     });
 }
 
@@ -299,7 +299,7 @@ fn who_does_not_lead_says_whom_to_ask() {
         raft.leader.as_mut().unwrap().1.name = "n2".to_owned();
         parts.change = Err(ChangeError::NotLeader(Some(leader.clone())));
         parts.hand_off = Err(HandOffError::NotLeader(Some(leader)));
-        let site = Site::of(parts, |_| {});
+        let socket = TestSocket::of(parts, |_| {});
         let remove = Change::Remove { name: "n3".to_owned() };
         for command in [
             Command::Change { change: remove, version: None, force: false, dry_run: false },
@@ -307,7 +307,7 @@ fn who_does_not_lead_says_whom_to_ask() {
             Command::Pause { reason: "maintenance".to_owned() },
             Command::Resume,
         ] {
-            let refusal = site.refusal(command).await;
+            let refusal = socket.refusal(command).await;
             assert_eq!(refusal.kind, Kind::NotLeader);
             assert!(refusal.message.contains("n2"), "{}", refusal.message);
             assert_eq!(refusal.leader.unwrap().name, "n2");
@@ -318,17 +318,17 @@ fn who_does_not_lead_says_whom_to_ask() {
 #[test]
 fn a_node_needed_for_quorum_stops_only_with_force() {
     run(|| async {
-        let site = Site::of(parts(), |_| {});
-        let refusal = site.refusal(Command::Stop { force: false }).await;
+        let socket = TestSocket::of(parts(), |_| {});
+        let refusal = socket.refusal(Command::Stop { force: false }).await;
         let needed = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 }.to_string();
         assert_eq!(refusal.kind, Kind::Refused);
         assert!(refusal.message.contains(&needed) && refusal.message.contains("--force"));
-        let asked = tokio::time::timeout(Duration::from_millis(200), site.stop.notified());
+        let asked = tokio::time::timeout(Duration::from_millis(200), socket.stop.notified());
         assert!(asked.await.is_err(), "it stops although it was refused");
         let line = b"{\"v\":1,\"command\":{\"stop\":{\"force\":true}}}\n";
-        let mut stream = UnixStream::connect(&site.path).await.unwrap();
+        let mut stream = UnixStream::connect(&socket.path).await.unwrap();
         stream.write_all(line).await.unwrap();
-        site.stop.notified().await;
+        socket.stop.notified().await;
         let mut answer = vec![0; 64];
         let read = stream.read(&mut answer).await.unwrap();
         assert!(String::from_utf8_lossy(&answer[..read]).contains("stopping"));
@@ -340,22 +340,22 @@ fn a_node_needed_for_quorum_stops_only_with_force() {
 #[test]
 fn another_user_is_turned_away_and_put_on_record() {
     run(|| async {
-        let site = Site::of(parts(), |config| config.users = vec![u32::MAX]);
-        assert!(site.raw(b"").await.contains("forbidden"));
-        let heard = site.heard();
-        assert!(heard.len() == 1 && heard[0].starts_with("record: connect by"), "{heard:?}");
+        let socket = TestSocket::of(parts(), |config| config.users = vec![u32::MAX]);
+        assert!(socket.raw(b"").await.contains("forbidden"));
+        let received = socket.received();
+        assert!(received.len() == 1 && received[0].starts_with("record: connect by"), "{received:?}");
     });
 }
 
 #[test]
 fn the_socket_is_for_its_owner_and_gone_after_the_end() {
     run(|| async {
-        let mut site = Site::of(parts(), |_| {});
-        assert_eq!(std::fs::metadata(&site.path).unwrap().permissions().mode() & 0o777, 0o600);
-        site.close.take().unwrap().send(()).unwrap();
-        site.served.await.unwrap();
-        assert!(!site.path.exists());
-        let error = client::ask(site.directory.path(), &site.path, Command::Status).await.unwrap_err();
+        let mut socket = TestSocket::of(parts(), |_| {});
+        assert_eq!(std::fs::metadata(&socket.path).unwrap().permissions().mode() & 0o777, 0o600);
+        socket.close.take().unwrap().send(()).unwrap();
+        socket.served.await.unwrap();
+        assert!(!socket.path.exists());
+        let error = client::ask(socket.directory.path(), &socket.path, Command::Status).await.unwrap_err();
         assert!(matches!(error, client::Error::NotRunning { .. }), "{error}");
     });
 }
@@ -383,17 +383,17 @@ fn a_home_with_a_long_path_has_a_socket_too() {
         let deep = directory.path().join("d".repeat(120));
         std::fs::create_dir(&deep).unwrap();
         let path = deep.join("admin.sock");
-        let site = Site::of(parts(), |config| config.path = path.clone());
+        let socket = TestSocket::of(parts(), |config| config.path = path.clone());
         let answer = client::ask(&deep, &path, Command::Status).await.unwrap();
         assert!(matches!(answer, Answer::Status(_)));
-        drop(site);
+        drop(socket);
     });
 }
 
 #[test]
 fn what_is_no_request_is_refused_with_a_reason() {
     run(|| async {
-        let site = Site::of(parts(), |_| {});
+        let socket = TestSocket::of(parts(), |_| {});
         let longest = LONGEST.to_string();
         for (line, named) in [
             (&b"GET / HTTP/1.1\r\n\r\n"[..], ""),
@@ -403,27 +403,27 @@ fn what_is_no_request_is_refused_with_a_reason() {
             (b"{\"v\":1,\"command\":\"reboot\"}\n", "reboot"),
             (&[b'x'; LONGEST + 10], &longest),
         ] {
-            let answer = site.raw(line).await;
+            let answer = socket.raw(line).await;
             assert!(answer.contains("bad_request") && answer.contains(named), "{answer}");
         }
         let long = Command::Pause { reason: "x".repeat(1000) };
-        assert_eq!(site.refusal(long).await.kind, Kind::BadRequest);
-        assert!(!site.heard().iter().any(|words| words.starts_with("pause")));
+        assert_eq!(socket.refusal(long).await.kind, Kind::BadRequest);
+        assert!(!socket.received().iter().any(|words| words.starts_with("pause")));
     });
 }
 
 #[test]
 fn silence_and_crowds_are_bounded() {
     run(|| async {
-        let site = Site::of(parts(), |config| config.connections = 2);
+        let socket = TestSocket::of(parts(), |config| config.connections = 2);
         let begun = tokio::time::Instant::now();
-        assert_eq!(site.raw(b"{\"v\":1").await, "", "half a line is not waited for");
+        assert_eq!(socket.raw(b"{\"v\":1").await, "", "half a line is not waited for");
         assert!(begun.elapsed() < Duration::from_millis(1500));
         let _holders =
-            [UnixStream::connect(&site.path).await.unwrap(), UnixStream::connect(&site.path).await.unwrap()];
+            [UnixStream::connect(&socket.path).await.unwrap(), UnixStream::connect(&socket.path).await.unwrap()];
         tokio::time::sleep(Duration::from_millis(50)).await;
-        assert!(site.raw(b"").await.contains("busy"));
+        assert!(socket.raw(b"").await.contains("busy"));
         tokio::time::sleep(Duration::from_millis(400)).await;
-        assert!(matches!(site.ask(Command::Status).await, Answer::Status(_)), "places are given back");
+        assert!(matches!(socket.ask(Command::Status).await, Answer::Status(_)), "places are given back");
     });
 }

@@ -1,4 +1,4 @@
-//! Blocks and transactions as every chain has them.
+//! The explorer's app-independent sheets for blocks and transactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use baton_storage::{Reader, StoreError};
 use super::search::hash;
 use super::{Cell, Part, Sheet, Source, State, Table, short, shown};
 
-/// Rows of the list on the overview.
+/// Number of blocks in the overview.
 const LATEST: u64 = 8;
-/// Rows of a list of its own.
+/// Number of blocks per page of the block list.
 const LISTED: u64 = 50;
-/// Transactions of a block that are shown at once.
+/// Number of transactions per page of a block.
 pub const TXS: usize = 100;
-/// For the answers of actors.
+/// Timeout for the actors' replies.
 const REPLY_WITHIN: Duration = Duration::from_millis(250);
 
-/// Reads the store on a thread that may wait for the disk.
+/// Runs a store read on a blocking thread.
 pub async fn reading<T: Send + 'static>(
     read: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, StoreError> {
@@ -31,7 +31,7 @@ pub async fn reading<T: Send + 'static>(
     read.unwrap_or_else(|failed| Err(StoreError::Io(failed.to_string())))
 }
 
-/// A block and where it is on DA.
+/// A block with its signing state and DA heights.
 struct Found {
     header: Header,
     hash: Hash,
@@ -55,7 +55,8 @@ impl Found {
         self.block.as_ref().is_some_and(|block| block.txs().is_empty())
     }
 
-    /// Where header and data are on DA. Nothing is posted for an empty block's data.
+    /// Returns the fields that show the DA heights of the header and the data. An empty block has no data to
+    /// post.
     fn on_da(&self) -> [(String, Cell); 2] {
         let at = |height: Option<DaHeight>| match height {
             Some(height) => Cell::text(format!("in DA block {height}")).state(State::Done),
@@ -68,7 +69,7 @@ impl Found {
 }
 
 impl Source {
-    /// The sheet at a path; `None`: there is none.
+    /// Returns the sheet at `path`, or `None` if it does not exist.
     pub(super) async fn sheet(&self, path: &[Vec<u8>]) -> Result<Option<Sheet>, StoreError> {
         let words: Vec<&str> =
             path.iter().map(|part| std::str::from_utf8(part).unwrap_or_default()).collect();
@@ -99,7 +100,7 @@ impl Source {
         }
     }
 
-    /// The newest blocks, or those before a height.
+    /// Lists the newest blocks, or the blocks below the height `before`.
     async fn blocks(&self, before: Option<Height>, count: u64) -> Result<Sheet, StoreError> {
         let reader = self.reader.clone();
         let list = move || {
@@ -189,7 +190,7 @@ impl Source {
         Ok(Some(Sheet { title: format!("Block {height}"), live: !is_final, fields, tables, go: None }))
     }
 
-    /// A transaction in a block.
+    /// Builds the sheet of a committed transaction.
     async fn tx(&self, height: Height, index: usize) -> Result<Option<Sheet>, StoreError> {
         let Some(found) = self.found(height).await? else { return Ok(None) };
         let Some(tx) = found.block.as_ref().and_then(|block| block.txs().get(index)).cloned() else {
@@ -230,7 +231,8 @@ impl Source {
         Ok(Some(Sheet { title, live, fields, tables: part.tables, go: None }))
     }
 
-    /// A transaction that may be in no block yet.
+    /// Builds the sheet for a transaction hash. Redirects to the committed transaction if it is in a recent
+    /// block.
     async fn queued(&self, hash: Hash) -> Sheet {
         let waits = self.waits(hash).await;
         if !waits && let Some(place) = self.place(hash).await {
@@ -254,7 +256,7 @@ impl Source {
         Sheet { title, live: waits, fields, ..Sheet::default() }
     }
 
-    /// What every transaction has, and what the app adds.
+    /// Returns the app's description of a transaction, followed by the generic fields.
     async fn describe(&self, height: Option<Height>, tx: &Tx) -> Part {
         let mut part = match &self.app {
             Some(app) => app.tx(height, tx).await,
@@ -268,30 +270,30 @@ impl Source {
         part
     }
 
-    /// Whether a transaction is in this node's queue.
+    /// Returns whether a transaction is in this node's queue.
     pub(super) async fn waits(&self, hash: Hash) -> bool {
         let Some(queue) = &self.queue else { return false };
-        let asked = queue.which_wait.send(WhichWait(vec![hash])).timeout(REPLY_WITHIN).await;
-        asked.is_ok_and(|waits| waits.first() == Some(&true))
+        let query = queue.which_wait.send(WhichWait(vec![hash])).timeout(REPLY_WITHIN).await;
+        query.is_ok_and(|waits| waits.first() == Some(&true))
     }
 
-    /// Where a transaction is in the newest blocks.
+    /// Returns a transaction's position if it is in a recent block.
     pub(super) async fn place(&self, hash: Hash) -> Option<Place> {
         self.outcome(hash, Level::Committed).await.map(|outcome| outcome.place)
     }
 
-    /// What a transaction did; forgotten after a while.
+    /// Returns a transaction's execution result. Results are retained only for recent blocks.
     async fn result(&self, hash: Hash) -> Option<TxResult> {
         self.outcome(hash, Level::Executed).await?.result
     }
 
     async fn outcome(&self, hash: Hash, level: Level) -> Option<Outcome> {
-        let asked = self.queue.as_ref()?.await_tx.send(AwaitTx { hash, level }).timeout(REPLY_WITHIN);
-        asked.await.ok()?.ok()
+        let query = self.queue.as_ref()?.await_tx.send(AwaitTx { hash, level }).timeout(REPLY_WITHIN);
+        query.await.ok()?.ok()
     }
 }
 
-/// Transactions as they are.
+/// Lists a block's transactions with their raw content.
 fn plain(block: &Block, from: usize) -> Part {
     let row = |(index, tx): (usize, &Tx)| {
         let link = format!("tx/{}/{index}", block.height());

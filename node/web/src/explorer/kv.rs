@@ -1,4 +1,4 @@
-//! What the explorer shows of the key-value app: each key has a sheet.
+//! The key-value app's explorer extension, which adds a sheet for each key.
 
 use baton_actors::engine::kv::View;
 use baton_messages::types::{Height, Tx};
@@ -8,10 +8,10 @@ use futures::future::BoxFuture;
 
 use super::{Cell, Explorer, Part, Sheet, path, reading, shown};
 
-/// Most characters of a value.
-const VALUE: usize = 10_000;
+/// Maximum number of characters shown of a value.
+const MAX_VALUE_CHARS: usize = 10_000;
 
-/// The state of the key-value app.
+/// The explorer extension over the key-value app's state.
 #[derive(Clone, Debug)]
 pub struct Keys(pub View);
 
@@ -28,7 +28,7 @@ impl Explorer for Keys {
             let Some(at) = tx.0.iter().position(|byte| *byte == b'=') else { return Part::default() };
             let (key, value) = (tx.0[..at].trim_ascii(), tx.0[at + 1..].trim_ascii());
             let key = ("Key".to_owned(), shown(key, 200).to(path(&[b"key", key])));
-            Part { fields: vec![key, ("Value".to_owned(), shown(value, VALUE))], tables: vec![] }
+            Part { fields: vec![key, ("Value".to_owned(), shown(value, MAX_VALUE_CHARS))], tables: vec![] }
         }
         .boxed()
     }
@@ -44,7 +44,7 @@ impl Explorer for Keys {
                 return None;
             }
             let value = self.get(key.clone()).await;
-            let value = value.map_or_else(|| Cell::text("no value"), |value| shown(&value, VALUE));
+            let value = value.map_or_else(|| Cell::text("no value"), |value| shown(&value, MAX_VALUE_CHARS));
             let fields = vec![("Key".to_owned(), shown(key, 200)), ("Value now".to_owned(), value)];
             Some(Sheet { title: "Key".to_owned(), live: true, fields, ..Sheet::default() })
         }

@@ -1,4 +1,4 @@
-//! `GET /explorer/…`: the sheets as JSON.
+//! `GET /explorer/…`: serves the explorer's views (sheets) as JSON.
 
 use std::sync::Arc;
 
@@ -12,30 +12,30 @@ use tokio::sync::Semaphore;
 
 use super::Source;
 
-/// Sheets that are written at a time; further requests wait, as long as a request may take.
-const AT_ONCE: usize = 2;
+/// Maximum number of sheets built concurrently. Further requests wait until their request timeout.
+const MAX_CONCURRENT_SHEETS: usize = 2;
 
 #[derive(Clone)]
-struct Desk {
+struct ExplorerState {
     source: Source,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
-/// The explorer's routes.
+/// Builds the explorer's routes.
 pub fn router(source: Source) -> Router {
-    let desk = Desk { source, turns: Arc::new(Semaphore::new(AT_ONCE)) };
-    Router::new().route("/explorer/{*path}", get(answer)).with_state(desk)
+    let state = ExplorerState { source, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_SHEETS)) };
+    Router::new().route("/explorer/{*path}", get(answer)).with_state(state)
 }
 
-async fn answer(State(desk): State<Desk>, uri: Uri) -> Response {
+async fn answer(State(state): State<ExplorerState>, uri: Uri) -> Response {
     let path = uri.path().strip_prefix("/explorer/").unwrap_or_default();
-    // Names may hold slashes: the segments are decoded one by one.
+    // Split before decoding, because a segment may contain an encoded slash.
     let path: Vec<Vec<u8>> = path.split('/').map(|part| percent_decode_str(part).collect()).collect();
-    let Ok(_turn) = desk.turns.acquire().await else {
+    let Ok(_permit) = state.permits.acquire().await else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     let fresh = (header::CACHE_CONTROL, "no-store");
-    match desk.source.sheet(&path).await {
+    match state.source.sheet(&path).await {
         Ok(Some(sheet)) => ([fresh], Json(sheet)).into_response(),
         Ok(None) => (StatusCode::NOT_FOUND, [fresh], "not found\n").into_response(),
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, [fresh], format!("{error}\n")).into_response(),

@@ -1,4 +1,4 @@
-//! The search box: a height, a hash, or whatever the app has names for.
+//! The explorer's search by height, hash or app-specific name.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use tokio::time::Instant;
 
 use super::{Cell, Sheet, Source, path, reading};
 
-/// How long old blocks are searched for one request.
-const SEARCH: Duration = Duration::from_millis(300);
+/// Time that one request may spend scanning old blocks.
+const SCAN_TIME_LIMIT: Duration = Duration::from_millis(300);
 
-/// What a search through blocks came to.
+/// The result of scanning blocks for a transaction.
 enum Searched {
     Found(Place),
-    /// Not from this height on; below it nothing was searched yet.
+    /// The transaction is not at this height or above. Lower blocks have not been scanned.
     Until(Height),
 }
 
 impl Source {
-    /// Finds what a user typed. `before`: the blocks from there on were searched already.
+    /// Resolves a search term. `before` resumes an earlier scan below that height.
     pub(super) async fn find(&self, text: &str, before: Option<Height>) -> Result<Sheet, StoreError> {
         let go = |go: String| Ok(Sheet { go: Some(go), ..Sheet::default() });
         let text = text.trim();
@@ -73,17 +73,17 @@ fn message(why: String) -> Sheet {
     Sheet { title: "Search".to_owned(), fields, ..Sheet::default() }
 }
 
-/// A hash in hex, with or without `0x`.
+/// Parses a hex hash with an optional `0x` prefix.
 pub(super) fn hash(text: &str) -> Option<Hash> {
     let text = text.strip_prefix("0x").unwrap_or(text);
     Some(Hash(hex::decode(text).ok()?.try_into().ok()?))
 }
 
-/// Looks for a transaction downwards, for a while.
+/// Scans blocks backwards for a transaction, starting below `before`, for at most `SCAN_TIME_LIMIT`.
 fn search(reader: &Reader, hash: Hash, before: Height) -> Result<Searched, StoreError> {
     let (since, first) = (Instant::now(), reader.first_height_with_body());
     let mut height = before;
-    while height > first && since.elapsed() < SEARCH {
+    while height > first && since.elapsed() < SCAN_TIME_LIMIT {
         height = height.previous();
         let Some(block) = reader.block(height)? else { break };
         if let Some(index) = block.txs().iter().position(|tx| tx.hash() == hash) {

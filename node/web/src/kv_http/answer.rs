@@ -1,4 +1,4 @@
-//! What the API says, byte for byte as ev-node's testapp where that has the route.
+//! Responses of the key-value API. On routes that ev-node's testapp also has, they match it byte for byte.
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -14,14 +14,14 @@ const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream")
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const NO_SNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 
-/// The height below which an accepted transaction is in no block.
+/// Header with a height up to which no block contains the accepted transaction.
 const SINCE: HeaderName = HeaderName::from_static("baton-since");
-/// The leader's name.
+/// Header with the leader's name.
 const LEADER: HeaderName = HeaderName::from_static("baton-leader");
-/// The term it leads.
+/// Header with the leader's term.
 const TERM: HeaderName = HeaderName::from_static("baton-term");
 
-/// How far a transaction came.
+/// The JSON response that reports a transaction's progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Answer {
     status: &'static str,
@@ -43,7 +43,7 @@ pub(super) struct Answer {
     leader: Option<Leader>,
 }
 
-/// Who leads, for clients of a node that cannot answer by itself.
+/// The leader's identity and addresses, for clients that need to retry there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Leader {
     id: String,
@@ -54,17 +54,18 @@ struct Leader {
     term: u64,
 }
 
-/// What the transaction did. Without one the engine no longer knows: it ran before a restart.
+/// The execution result of a transaction. It is absent if the engine no longer has it, for example after a
+/// restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Effect {
-    /// The engine's answer, in hex.
+    /// The engine's output, in hex.
     Applied(String),
-    /// Why it did nothing.
+    /// The reason why the engine skipped the transaction.
     Skipped(String),
 }
 
-/// The counters, named as testapp does.
+/// The body of `GET /stats`, with testapp's field names.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Stats {
     pub injected_txs: u64,
@@ -74,10 +75,10 @@ pub(super) struct Stats {
 
 impl Answer {
     pub(super) fn new(status: &'static str, hash: Hash) -> Self {
-        Self { hash: Some(hash.to_string()), ..Self::nameless(status) }
+        Self { hash: Some(hash.to_string()), ..Self::without_hash(status) }
     }
 
-    pub(super) const fn nameless(status: &'static str) -> Self {
+    pub(super) const fn without_hash(status: &'static str) -> Self {
         Self {
             status,
             hash: None,
@@ -112,11 +113,11 @@ impl Answer {
         Self { status: "executed", result, ..Self::committed(hash, outcome.place) }
     }
 
-    pub(super) fn because(self, reason: String) -> Self {
+    pub(super) fn with_reason(self, reason: String) -> Self {
         Self { reason: Some(reason), ..self }
     }
 
-    pub(super) fn led_by(self, leader: Option<LeaderHint>) -> Self {
+    pub(super) fn with_leader(self, leader: Option<LeaderHint>) -> Self {
         let leader = leader.map(|hint| Leader {
             id: hint.id.to_string(),
             name: hint.name,
@@ -136,7 +137,7 @@ impl Answer {
         }
         if let Some(leader) = &self.leader {
             response.headers_mut().insert(TERM, leader.term.into());
-            // A name that no header can hold is in the body.
+            // A name that is not a valid header value appears only in the body.
             if let Ok(name) = HeaderValue::from_str(&leader.name) {
                 response.headers_mut().insert(LEADER, name);
             }
@@ -145,37 +146,38 @@ impl Answer {
     }
 }
 
-/// The plain answer of `POST /tx`, as testapp's, and the height to name in a repetition.
+/// Builds testapp's plain-text response to `POST /tx`, plus a header with the `since` height for retries.
 pub(super) fn accepted(since: Height) -> Response {
     let mut response = text(StatusCode::ACCEPTED, "Transaction accepted");
     response.headers_mut().insert(SINCE, since.0.into());
     response
 }
 
-/// A refusal with its reason, as JSON.
+/// Builds a JSON error response.
 pub(super) fn refusal(status: StatusCode, word: &'static str, reason: impl Into<String>) -> Response {
-    Answer::nameless(word).because(reason.into()).respond(status)
+    Answer::without_hash(word).with_reason(reason.into()).respond(status)
 }
 
-/// Plain text.
+/// Builds a plain-text response.
 pub(super) fn text(status: StatusCode, text: &'static str) -> Response {
     (status, [(header::CONTENT_TYPE, TEXT)], text).into_response()
 }
 
-/// An error as Go's `http.Error` writes it: with a line feed.
+/// Builds an error response with a trailing newline, like Go's `http.Error`.
 pub(super) fn error_text(status: StatusCode, text: &'static str) -> Response {
     let headers = [(header::CONTENT_TYPE, TEXT), (header::X_CONTENT_TYPE_OPTIONS, NO_SNIFF)];
     (status, headers, format!("{text}\n")).into_response()
 }
 
-/// A stored value. Browsers must not take it for a page: anybody can store one.
+/// Builds the response for a stored value. Any client can store a value, so browsers must not render it as
+/// HTML.
 pub(super) fn value(bytes: Bytes) -> Response {
     let content = if std::str::from_utf8(&bytes).is_ok() { TEXT } else { BINARY };
     let headers = [(header::CONTENT_TYPE, content), (header::X_CONTENT_TYPE_OPTIONS, NO_SNIFF)];
     (headers, bytes).into_response()
 }
 
-/// JSON as Go's encoder writes it: with a line feed.
+/// Builds a JSON response with a trailing newline, like Go's encoder.
 pub(super) fn json_line(value: &impl Serialize) -> Response {
     let mut body = serde_json::to_vec(value).expect("strings, numbers and maps with string keys serialise");
     body.push(b'\n');

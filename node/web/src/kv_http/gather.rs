@@ -1,4 +1,6 @@
-//! Posts that arrive together go to the sequencer in one message: waking its thread costs more than a transaction.
+//! Batches concurrent posts into one message to the sequencer.
+//!
+//! Waking the sequencer's thread costs more than processing a transaction.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,7 +11,9 @@ use tokio::sync::oneshot;
 
 type Reply = Result<Result<Posted, SubmitError>, MailboxError>;
 
-/// Gathers the posts of one turn of the runtime; `Config::max_requests` bounds them. No post waits for a timer.
+/// Collects the posts that arrive during one pass of the runtime's scheduler.
+///
+/// `Config::max_requests` bounds the size of a batch. No timer delays a post.
 #[derive(Debug)]
 pub struct Gather {
     sequencer: Recipient<PostEach>,
@@ -26,7 +30,7 @@ impl Gather {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// As a `send` of the post with this time-out.
+    /// Adds a post to the current batch and waits for its result, like `Recipient::send` with a timeout.
     pub(super) async fn post(self: &Arc<Self>, post: PostTxs, within: Duration) -> Reply {
         let (reply, replied) = oneshot::channel();
         let is_first = {
@@ -35,7 +39,7 @@ impl Gather {
             waiting.len() == 1
         };
         if is_first {
-            // A task of its own: the first client may leave.
+            // Send from a separate task, because the first client may disconnect and cancel this future.
             tokio::spawn(self.clone().send(within));
         }
         replied.await.unwrap_or(Err(MailboxError::Closed))
@@ -44,7 +48,7 @@ impl Gather {
     async fn send(self: Arc<Self>, within: Duration) {
         tokio::task::yield_now().await;
         let (posts, replies): (Vec<_>, Vec<_>) = self.waiting().drain(..).unzip();
-        // A client may have gone.
+        // Send errors are ignored, because a client may have disconnected.
         match self.sequencer.send(PostEach(posts)).timeout(within).await {
             Ok(results) => replies.into_iter().zip(results).for_each(|(to, result)| _ = to.send(Ok(result))),
             Err(error) => replies.into_iter().for_each(|to| _ = to.send(Err(error))),
@@ -64,7 +68,7 @@ mod tests {
 
     const SYNC: Duration = Duration::from_secs(1);
 
-    /// Refuses each post with its `since` and the size of its group.
+    /// A fake sequencer that rejects each post with an error containing its `since` and the batch size.
     struct Sequencer;
 
     impl Actor for Sequencer {

@@ -1,4 +1,4 @@
-//! The intake of a key-value app that keeps a pool of its own (`engine.kv_pool`).
+//! Transaction intake for a key-value app that has its own mempool (`engine.kv_pool`).
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use baton_messages::sequencer::{FindTxs, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
@@ -6,21 +6,22 @@ use baton_messages::supervisor::GetSupervisorView;
 use baton_messages::types::Tx;
 use baton_storage::Reader;
 
-/// Stands where the sequencer takes transactions otherwise, and puts them into the engine's pool:
-/// the reaper of a leader brings them from there to the sequencer. Nobody looks into the pool of
-/// a node that does not lead, so that one refuses.
+/// Receives `PostTxs` in place of the sequencer and adds the transactions to the engine's pool.
 ///
-/// What is in the chain already is found here and not pooled: when the reaper comes, the replay window may have
-/// gone on (P3).
+/// The leader's reaper later moves them from the pool to the sequencer. A follower runs no reaper, so it
+/// rejects all posts.
+///
+/// Transactions that are already in the chain are not pooled. By the time the reaper submits them, they could
+/// have left the replay window and would be committed twice (P3).
 #[derive(Clone, Debug)]
 pub struct PoolIntake {
-    /// The engine.
+    /// The engine's pool.
     pub pool: Recipient<SubmitTxs>,
-    /// Says whether this node leads.
+    /// Reports whether this node holds a grant.
     pub supervisor: Recipient<GetSupervisorView>,
-    /// Knows what the last blocks hold.
+    /// Looks up transactions in the replay window.
     pub sequencer: Recipient<FindTxs>,
-    /// The chain.
+    /// Provides the current tip.
     pub reader: Reader,
 }
 
@@ -58,7 +59,8 @@ impl Handler<PostTxs> for PoolIntake {
             if let Some(since) = since.filter(|since| !fresh.is_empty() && since.next() < found.window) {
                 return Err(SubmitError::TooOld { since, window: found.window });
             }
-            // What is committed from here on the pool hears of with its execution.
+            // If a transaction is committed after this point, the pool learns of it when the block is
+            // executed.
             let pooled = match fresh.is_empty() {
                 true => vec![],
                 false => pool.send(SubmitTxs { txs: fresh }).await.map_err(gone)??,
@@ -90,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// A leader whose window holds "old" at height 7, and an engine that takes everything.
+    /// A fake leader whose replay window contains "old" at height 7 and whose pool accepts every transaction.
     #[derive(Clone, Default)]
     struct Leader(Rc<RefCell<Vec<Tx>>>);
 
@@ -142,11 +144,11 @@ mod tests {
     async fn a_committed_tx_is_not_pooled_and_an_old_repeat_is_refused() {
         let check = async {
             let leader = Leader::default();
-            let asked = leader.clone().start();
+            let actor = leader.clone().start();
             let intake = PoolIntake {
-                pool: asked.clone().recipient(),
-                supervisor: asked.clone().recipient(),
-                sequencer: asked.recipient(),
+                pool: actor.clone().recipient(),
+                supervisor: actor.clone().recipient(),
+                sequencer: actor.recipient(),
                 reader: Store::create_in_memory(&Disk::new(), options("test-chain"), Uuid::from_u128(1))
                     .expect("it opens")
                     .reader(),

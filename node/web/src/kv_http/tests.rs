@@ -1,3 +1,5 @@
+//! Tests of the key-value API's routes, run against a scripted sequencer without a socket.
+
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -21,16 +23,17 @@ use super::*;
 
 type Submitted = Result<Posted, SubmitError>;
 type Awaited = Result<Outcome, AwaitError>;
-/// The height that accepted transactions are in no block up to.
+/// The `since` height that the fake sequencer returns for accepted transactions.
 const SINCE: Height = Height(5);
 
 type Script<M, T> = Box<dyn Fn(&M) -> Option<T>>;
 
-/// Answers for the sequencer, and writes down what it was handed. `None` is no answer ever.
+/// A fake sequencer that replies from a script and records accepted transactions. If the script returns
+/// `None`, it never replies.
 struct Sequencer {
     submit: Script<PostTxs, Submitted>,
     await_tx: Script<AwaitTx, Awaited>,
-    handed: Rc<RefCell<Vec<Vec<u8>>>>,
+    received: Rc<RefCell<Vec<Vec<u8>>>>,
     since: Rc<RefCell<Vec<Option<Height>>>>,
     leader: Rc<RefCell<Option<LeaderHint>>>,
 }
@@ -55,7 +58,7 @@ impl Handler<PostTxs> for Sequencer {
         self.since.borrow_mut().push(message.since);
         let answer = (self.submit)(&message);
         if let Some(Ok(_)) = answer {
-            self.handed.borrow_mut().extend(message.txs.iter().map(|tx| tx.0.to_vec()));
+            self.received.borrow_mut().extend(message.txs.iter().map(|tx| tx.0.to_vec()));
         }
         reply(answer)
     }
@@ -78,10 +81,10 @@ impl Handler<AwaitTx> for Sequencer {
     }
 }
 
-/// The API over a sequencer that says what the test wants and a state of one block.
-struct Stage {
+/// The API with a scripted sequencer and the app's state after one block.
+struct Fixture {
     router: Router,
-    handed: Rc<RefCell<Vec<Vec<u8>>>>,
+    received: Rc<RefCell<Vec<Vec<u8>>>>,
     since: Rc<RefCell<Vec<Option<Height>>>>,
     leader: Rc<RefCell<Option<LeaderHint>>>,
 }
@@ -109,24 +112,24 @@ async fn view(txs: &[&'static [u8]]) -> View {
     kv.view()
 }
 
-impl Stage {
+impl Fixture {
     async fn new(
         submit: impl Fn(&PostTxs) -> Option<Submitted> + 'static,
         await_tx: impl Fn(&AwaitTx) -> Option<Awaited> + 'static,
     ) -> Self {
-        Self::taking(2, submit, await_tx).await
+        Self::with_max_requests(2, submit, await_tx).await
     }
 
-    async fn taking(
+    async fn with_max_requests(
         max_requests: usize,
         submit: impl Fn(&PostTxs) -> Option<Submitted> + 'static,
         await_tx: impl Fn(&AwaitTx) -> Option<Awaited> + 'static,
     ) -> Self {
-        let (handed, since, leader) = (Rc::default(), Rc::default(), Rc::default());
+        let (received, since, leader) = (Rc::default(), Rc::default(), Rc::default());
         let sequencer = Sequencer {
             submit: Box::new(submit),
             await_tx: Box::new(await_tx),
-            handed: Rc::clone(&handed),
+            received: Rc::clone(&received),
             since: Rc::clone(&since),
             leader: Rc::clone(&leader),
         };
@@ -149,7 +152,7 @@ impl Stage {
             },
             metrics: Metrics::default(),
         };
-        Self { router: api.router(), handed, since, leader }
+        Self { router: api.router(), received, since, leader }
     }
 
     async fn usual() -> Self {
@@ -188,17 +191,17 @@ fn hash(text: &str) -> String {
 #[tokio::test(start_paused = true)]
 async fn posting_answers_as_testapp_does() {
     local(async {
-        let stage = Stage::usual().await;
+        let fixture = Fixture::usual().await;
         let answer = |status, text: &str| (status, text.to_owned());
-        assert_eq!(stage.text("POST", "/tx", "s=v").await, answer(202, "Transaction accepted"));
-        assert_eq!(stage.text("POST", "/tx", "").await, answer(400, "Empty transaction\n"));
+        assert_eq!(fixture.text("POST", "/tx", "s=v").await, answer(202, "Transaction accepted"));
+        assert_eq!(fixture.text("POST", "/tx", "").await, answer(400, "Empty transaction\n"));
         for method in ["GET", "PUT", "DELETE"] {
-            assert_eq!(stage.text(method, "/tx", "s=v").await, answer(405, "Method not allowed\n"));
+            assert_eq!(fixture.text(method, "/tx", "s=v").await, answer(405, "Method not allowed\n"));
         }
-        assert_eq!(stage.text("GET", "/tx/batch", "").await, answer(405, "Method not allowed\n"));
-        assert_eq!(stage.text("POST", "/tx/batch", "").await, answer(400, "Empty body"));
-        assert_eq!(stage.text("GET", "/other", "").await, answer(404, "404 page not found\n"));
-        assert_eq!(*stage.handed.borrow(), [b"s=v"]);
+        assert_eq!(fixture.text("GET", "/tx/batch", "").await, answer(405, "Method not allowed\n"));
+        assert_eq!(fixture.text("POST", "/tx/batch", "").await, answer(400, "Empty body"));
+        assert_eq!(fixture.text("GET", "/other", "").await, answer(404, "404 page not found\n"));
+        assert_eq!(*fixture.received.borrow(), [b"s=v"]);
     })
     .await;
 }
@@ -206,18 +209,18 @@ async fn posting_answers_as_testapp_does() {
 #[tokio::test(start_paused = true)]
 async fn a_batch_is_one_transaction_per_line() {
     local(async {
-        let stage = Stage::usual().await;
-        let (status, answer) = stage.json("POST", "/tx/batch", "a=1\n\nb=2\r\nc=3").await;
+        let fixture = Fixture::usual().await;
+        let (status, answer) = fixture.json("POST", "/tx/batch", "a=1\n\nb=2\r\nc=3").await;
         assert_eq!((status, answer), (200, json!({ "accepted": 3, "since": 5 })));
-        assert_eq!(*stage.handed.borrow(), [b"a=1", b"b=2", b"c=3"]);
-        assert_eq!(stage.json("POST", "/tx/batch", "\n\n").await.1, json!({ "accepted": 0 }));
-        let (status, answer) = stage.json("POST", "/tx/batch", "a\na\na\na\na\na\na\na\na\n").await;
+        assert_eq!(*fixture.received.borrow(), [b"a=1", b"b=2", b"c=3"]);
+        assert_eq!(fixture.json("POST", "/tx/batch", "\n\n").await.1, json!({ "accepted": 0 }));
+        let (status, answer) = fixture.json("POST", "/tx/batch", "a\na\na\na\na\na\na\na\na\n").await;
         assert_eq!(
             (status, &answer["status"]),
             (413, &json!("too_large")),
             "each costs a look, however small"
         );
-        assert_eq!(stage.json("POST", "/tx/batch", "a\na\na\na\na\na\na\na\n").await.0, 200);
+        assert_eq!(fixture.json("POST", "/tx/batch", "a\na\na\na\na\na\na\na\n").await.0, 200);
     })
     .await;
 }
@@ -225,10 +228,10 @@ async fn a_batch_is_one_transaction_per_line() {
 #[tokio::test(start_paused = true)]
 async fn binary_transactions_pass_as_they_are() {
     local(async {
-        let stage = Stage::usual().await;
-        let (status, _, _) = stage.send("POST", "/tx", &b"\x00\xff\n=\xfe"[..]).await;
+        let fixture = Fixture::usual().await;
+        let (status, _, _) = fixture.send("POST", "/tx", &b"\x00\xff\n=\xfe"[..]).await;
         assert_eq!(status, 202);
-        assert_eq!(*stage.handed.borrow(), [b"\x00\xff\n=\xfe"]);
+        assert_eq!(*fixture.received.borrow(), [b"\x00\xff\n=\xfe"]);
     })
     .await;
 }
@@ -236,16 +239,16 @@ async fn binary_transactions_pass_as_they_are() {
 #[tokio::test(start_paused = true)]
 async fn values_are_read_as_testapp_reads_them() {
     local(async {
-        let stage = Stage::usual().await;
+        let fixture = Fixture::usual().await;
         let answer = |status, text: &str| (status, text.to_owned());
-        assert_eq!(stage.text("GET", "/kv?key=a", "").await, answer(200, "1"));
-        assert_eq!(stage.text("GET", "/kv?x=1&key=a+b%2Fc&key=a", "").await, answer(200, "slash"));
-        assert_eq!(stage.text("GET", "/kv?key=empty", "").await, answer(200, ""));
-        assert_eq!(stage.text("GET", "/kv?key=none", "").await, answer(404, "Key not found\n"));
-        assert_eq!(stage.text("GET", "/kv?key=", "").await, answer(400, "Missing key parameter\n"));
-        assert_eq!(stage.text("GET", "/kv", "").await, answer(400, "Missing key parameter\n"));
-        assert_eq!(stage.text("POST", "/kv?key=a", "").await, answer(405, "Method not allowed\n"));
-        let (status, headers, body) = stage.send("GET", "/kv?key=%FF", "").await;
+        assert_eq!(fixture.text("GET", "/kv?key=a", "").await, answer(200, "1"));
+        assert_eq!(fixture.text("GET", "/kv?x=1&key=a+b%2Fc&key=a", "").await, answer(200, "slash"));
+        assert_eq!(fixture.text("GET", "/kv?key=empty", "").await, answer(200, ""));
+        assert_eq!(fixture.text("GET", "/kv?key=none", "").await, answer(404, "Key not found\n"));
+        assert_eq!(fixture.text("GET", "/kv?key=", "").await, answer(400, "Missing key parameter\n"));
+        assert_eq!(fixture.text("GET", "/kv", "").await, answer(400, "Missing key parameter\n"));
+        assert_eq!(fixture.text("POST", "/kv?key=a", "").await, answer(405, "Method not allowed\n"));
+        let (status, headers, body) = fixture.send("GET", "/kv?key=%FF", "").await;
         assert_eq!((status, &body[..]), (200, &b"\xfe"[..]));
         assert_eq!(headers[CONTENT_TYPE], "application/octet-stream");
     })
@@ -255,13 +258,13 @@ async fn values_are_read_as_testapp_reads_them() {
 #[tokio::test(start_paused = true)]
 async fn the_store_is_listed_up_to_a_limit_and_says_so() {
     local(async {
-        let stage = Stage::usual().await;
-        let (status, headers, body) = stage.send("GET", "/store", "").await;
+        let fixture = Fixture::usual().await;
+        let (status, headers, body) = fixture.send("GET", "/store", "").await;
         let listed: Value = serde_json::from_slice(&body).unwrap();
         assert_eq!(status, 200);
         assert_eq!(listed, json!({ "a": "1", "a b/c": "slash", "b": "<2>", "empty": "" }));
         assert_eq!(headers["baton-truncated"], "true");
-        assert_eq!(stage.text("POST", "/store", "").await, (405, "Method not allowed\n".into()));
+        assert_eq!(fixture.text("POST", "/store", "").await, (405, "Method not allowed\n".into()));
     })
     .await;
 }
@@ -269,13 +272,13 @@ async fn the_store_is_listed_up_to_a_limit_and_says_so() {
 #[tokio::test(start_paused = true)]
 async fn the_counters_have_testapps_names() {
     local(async {
-        let stage = Stage::usual().await;
-        stage.text("POST", "/tx", "s=v").await;
-        stage.json("POST", "/tx/batch", "a=1\nb=2").await;
-        let (status, stats) = stage.json("GET", "/stats", "").await;
+        let fixture = Fixture::usual().await;
+        fixture.text("POST", "/tx", "s=v").await;
+        fixture.json("POST", "/tx/batch", "a=1\nb=2").await;
+        let (status, stats) = fixture.json("GET", "/stats", "").await;
         let expected = json!({ "injected_txs": 3, "executed_txs": 5, "blocks_produced": 1 });
         assert_eq!((status, stats), (200, expected));
-        assert_eq!(stage.text("POST", "/stats", "").await.0, 405);
+        assert_eq!(fixture.text("POST", "/stats", "").await.0, 405);
     })
     .await;
 }
@@ -283,19 +286,19 @@ async fn the_counters_have_testapps_names() {
 #[tokio::test(start_paused = true)]
 async fn waiting_answers_how_far_the_transaction_came() {
     local(async {
-        let stage = Stage::usual().await;
-        let (status, accepted) = stage.json("POST", "/tx?wait=accepted", "s=v").await;
+        let fixture = Fixture::usual().await;
+        let (status, accepted) = fixture.json("POST", "/tx?wait=accepted", "s=v").await;
         assert_eq!((status, accepted), (202, json!({ "status": "accepted", "hash": hash("s=v"), "since": 5 })));
 
         let mut expected = json!({
             "status": "committed", "hash": hash("s=v"), "height": 7, "index": 3, "header_hash": hash("header"),
         });
-        let (status, committed) = stage.json("POST", "/tx?wait=committed&timeout=5s", "s=v").await;
+        let (status, committed) = fixture.json("POST", "/tx?wait=committed&timeout=5s", "s=v").await;
         assert_eq!((status, &committed), (200, &expected));
 
         expected["status"] = json!("executed");
         expected["result"] = json!({ "applied": hex::encode("ok") });
-        let (status, executed) = stage.json("POST", "/tx?wait=executed", "s=v").await;
+        let (status, executed) = fixture.json("POST", "/tx?wait=executed", "s=v").await;
         assert_eq!((status, executed), (200, expected));
     })
     .await;
@@ -306,12 +309,12 @@ async fn a_skipped_tx_has_a_reason_and_a_dropped_result_is_omitted() {
     local(async {
         let skipped = TxResult::Skipped("not key=value".into());
         let outcome = Outcome { place: place(), result: Some(skipped) };
-        let stage = Stage::new(queued, move |_| Some(Ok(outcome.clone()))).await;
-        let (status, executed) = stage.json("POST", "/tx?wait=executed", "hello").await;
+        let fixture = Fixture::new(queued, move |_| Some(Ok(outcome.clone()))).await;
+        let (status, executed) = fixture.json("POST", "/tx?wait=executed", "hello").await;
         assert_eq!((status, &executed["result"]), (200, &json!({ "skipped": "not key=value" })));
 
-        let stage = Stage::new(queued, |_| Some(Ok(Outcome { place: place(), result: None }))).await;
-        let (_, executed) = stage.json("POST", "/tx?wait=executed", "hello").await;
+        let fixture = Fixture::new(queued, |_| Some(Ok(Outcome { place: place(), result: None }))).await;
+        let (_, executed) = fixture.json("POST", "/tx?wait=executed", "hello").await;
         assert_eq!((&executed["status"], executed.get("result")), (&json!("executed"), None));
     })
     .await;
@@ -324,12 +327,12 @@ async fn a_duplicate_is_answered_with_the_place_of_the_first() {
             let receipts = vec![Receipt::InChain(message.txs[0].hash(), place())];
             Some(Ok(Posted { receipts, since: SINCE }))
         };
-        let stage = Stage::new(known, |_| None).await;
+        let fixture = Fixture::new(known, |_| None).await;
         for wait in ["accepted", "committed"] {
-            let (status, answer) = stage.json("POST", &format!("/tx?wait={wait}"), "s=v").await;
+            let (status, answer) = fixture.json("POST", &format!("/tx?wait={wait}"), "s=v").await;
             assert_eq!((status, &answer["status"], &answer["height"]), (200, &json!("committed"), &json!(7)));
         }
-        assert_eq!(stage.text("POST", "/tx", "s=v").await.0, 202);
+        assert_eq!(fixture.text("POST", "/tx", "s=v").await.0, 202);
     })
     .await;
 }
@@ -344,12 +347,12 @@ async fn each_refusal_has_its_status_and_says_why() {
         ];
         for (error, status, word) in cases {
             let reason = error.to_string();
-            let stage = Stage::new(move |_| Some(Err(error.clone())), |_| None).await;
+            let fixture = Fixture::new(move |_| Some(Err(error.clone())), |_| None).await;
             for (uri, body) in [("/tx", "s=v"), ("/tx?wait=executed", "s=v"), ("/tx/batch", "s=v\ns=w")] {
-                let answer = stage.json("POST", uri, body).await;
+                let answer = fixture.json("POST", uri, body).await;
                 assert_eq!(answer, (status, json!({ "status": word, "reason": reason })), "{uri}");
             }
-            let (_, stats) = stage.json("GET", "/stats", "").await;
+            let (_, stats) = fixture.json("GET", "/stats", "").await;
             assert_eq!(stats["injected_txs"], 0);
         }
     })
@@ -359,13 +362,13 @@ async fn each_refusal_has_its_status_and_says_why() {
 #[tokio::test(start_paused = true)]
 async fn a_body_over_the_limit_is_refused_and_not_cut_off() {
     local(async {
-        let stage = Stage::usual().await;
-        assert_eq!(stage.text("POST", "/tx", "a=12345678901234").await.0, 202);
-        let (status, answer) = stage.json("POST", "/tx", "a=123456789012345").await;
+        let fixture = Fixture::usual().await;
+        assert_eq!(fixture.text("POST", "/tx", "a=12345678901234").await.0, 202);
+        let (status, answer) = fixture.json("POST", "/tx", "a=123456789012345").await;
         assert_eq!((status, &answer["status"]), (413, &json!("too_large")));
-        let (status, _) = stage.json("POST", "/tx/batch", "a=123456789012345\nb=123456789012345").await;
+        let (status, _) = fixture.json("POST", "/tx/batch", "a=123456789012345\nb=123456789012345").await;
         assert_eq!(status, 413);
-        assert_eq!(stage.handed.borrow().len(), 1);
+        assert_eq!(fixture.received.borrow().len(), 1);
     })
     .await;
 }
@@ -373,14 +376,14 @@ async fn a_body_over_the_limit_is_refused_and_not_cut_off() {
 #[tokio::test(start_paused = true)]
 async fn a_body_that_never_ends_or_breaks_is_given_up() {
     local(async {
-        let stage = Stage::usual().await;
+        let fixture = Fixture::usual().await;
         let endless = Body::from_stream(futures::stream::pending::<Result<Bytes, std::io::Error>>());
-        assert_eq!(stage.send("POST", "/tx", endless).await.0, 408);
+        assert_eq!(fixture.send("POST", "/tx", endless).await.0, 408);
         let broken =
             futures::stream::iter([Ok(Bytes::from_static(b"a=")), Err(std::io::Error::other("gone"))]);
-        let (status, _, body) = stage.send("POST", "/tx", Body::from_stream(broken)).await;
+        let (status, _, body) = fixture.send("POST", "/tx", Body::from_stream(broken)).await;
         assert_eq!((status, &body[..]), (400, &b"Failed to read request body\n"[..]));
-        assert_eq!(stage.handed.borrow().len(), 0);
+        assert_eq!(fixture.received.borrow().len(), 0);
     })
     .await;
 }
@@ -388,8 +391,8 @@ async fn a_body_that_never_ends_or_breaks_is_given_up() {
 #[tokio::test(start_paused = true)]
 async fn a_wait_that_runs_out_says_that_the_transaction_stays_queued() {
     local(async {
-        let stage = Stage::new(queued, |_| None).await;
-        let (status, answer) = stage.json("POST", "/tx?wait=committed&timeout=5s", "s=v").await;
+        let fixture = Fixture::new(queued, |_| None).await;
+        let (status, answer) = fixture.json("POST", "/tx?wait=committed&timeout=5s", "s=v").await;
         let reason = "not committed within 5s; the transaction stays queued";
         assert_eq!(status, 504);
         let expected = json!({ "status": "accepted", "hash": hash("s=v"), "since": 5, "reason": reason });
@@ -401,8 +404,8 @@ async fn a_wait_that_runs_out_says_that_the_transaction_stays_queued() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_does_not_answer_leaves_the_outcome_open() {
     local(async {
-        let stage = Stage::new(|_| None, |_| None).await;
-        let (status, answer) = stage.json("POST", "/tx", "s=v").await;
+        let fixture = Fixture::new(|_| None, |_| None).await;
+        let (status, answer) = fixture.json("POST", "/tx", "s=v").await;
         assert_eq!((status, &answer["status"]), (504, &json!("unknown")));
     })
     .await;
@@ -418,8 +421,8 @@ async fn what_cannot_be_waited_for_says_why() {
             (AwaitError::Stopping, 503, "accepted"),
         ];
         for (error, status, word) in cases {
-            let stage = Stage::new(queued, move |_| Some(Err(error.clone()))).await;
-            let (code, answer) = stage.json("POST", "/tx?wait=executed", "s=v").await;
+            let fixture = Fixture::new(queued, move |_| Some(Err(error.clone()))).await;
+            let (code, answer) = fixture.json("POST", "/tx?wait=executed", "s=v").await;
             assert_eq!((code, &answer["status"]), (status, &json!(word)));
             assert!(answer["reason"].is_string());
         }
@@ -430,14 +433,14 @@ async fn what_cannot_be_waited_for_says_why() {
 #[tokio::test(start_paused = true)]
 async fn a_repetition_names_the_height_of_the_first_answer() {
     local(async {
-        let stage = Stage::usual().await;
-        let (_, headers, _) = stage.send("POST", "/tx", "s=v").await;
+        let fixture = Fixture::usual().await;
+        let (_, headers, _) = fixture.send("POST", "/tx", "s=v").await;
         assert_eq!(headers["baton-since"], "5");
-        stage.text("POST", "/tx?since=5", "s=v").await;
-        stage.json("POST", "/tx/batch?since=4", "s=v\ns=w").await;
-        assert_eq!(*stage.since.borrow(), [None, Some(Height(5)), Some(Height(4))]);
+        fixture.text("POST", "/tx?since=5", "s=v").await;
+        fixture.json("POST", "/tx/batch?since=4", "s=v\ns=w").await;
+        assert_eq!(*fixture.since.borrow(), [None, Some(Height(5)), Some(Height(4))]);
         for uri in ["/tx?since=-1", "/tx?since=now", "/tx/batch?since="] {
-            let (status, answer) = stage.json("POST", uri, "s=v").await;
+            let (status, answer) = fixture.json("POST", uri, "s=v").await;
             assert_eq!((status, &answer["status"]), (400, &json!("invalid")), "{uri}");
         }
     })
@@ -448,9 +451,9 @@ async fn a_repetition_names_the_height_of_the_first_answer() {
 async fn a_repeat_older_than_the_window_gets_409_and_blocks_to_check() {
     local(async {
         let too_old = |_: &PostTxs| Some(Err(SubmitError::TooOld { since: Height(3), window: Height(9) }));
-        let stage = Stage::new(too_old, |_| None).await;
+        let fixture = Fixture::new(too_old, |_| None).await;
         for uri in ["/tx?since=3", "/tx?wait=committed&since=3", "/tx/batch?since=3"] {
-            let (status, answer) = stage.json("POST", uri, "s=v").await;
+            let (status, answer) = fixture.json("POST", uri, "s=v").await;
             assert_eq!((status, &answer["status"]), (409, &json!("too_old")), "{uri}");
             let reason = answer["reason"].as_str().unwrap();
             assert_eq!(reason, SubmitError::TooOld { since: Height(3), window: Height(9) }.to_string());
@@ -476,22 +479,22 @@ async fn every_answer_that_is_not_final_says_who_leads() {
         });
         let not_ready = |_: &PostTxs| Some(Err(SubmitError::NotReady("the disk is full".into())));
         let stages = [
-            (Stage::new(not_ready, |_| None).await, "/tx", 503),
-            (Stage::new(not_ready, |_| None).await, "/tx/batch", 503),
-            (Stage::new(queued, |_| None).await, "/tx?wait=committed&timeout=1s", 504),
-            (Stage::new(|_| None, |_| None).await, "/tx", 504),
+            (Fixture::new(not_ready, |_| None).await, "/tx", 503),
+            (Fixture::new(not_ready, |_| None).await, "/tx/batch", 503),
+            (Fixture::new(queued, |_| None).await, "/tx?wait=committed&timeout=1s", 504),
+            (Fixture::new(|_| None, |_| None).await, "/tx", 504),
         ];
-        for (stage, uri, status) in stages {
-            *stage.leader.borrow_mut() = Some(leader.clone());
-            let (code, headers, body) = stage.send("POST", uri, "s=v").await;
+        for (fixture, uri, status) in stages {
+            *fixture.leader.borrow_mut() = Some(leader.clone());
+            let (code, headers, body) = fixture.send("POST", uri, "s=v").await;
             let answer: Value = serde_json::from_slice(&body).unwrap();
             assert_eq!((code, &answer["leader"]), (status, &expected), "{uri}");
             assert_eq!(
                 (&headers["baton-leader"], &headers["baton-term"]),
                 (&"node2".parse().unwrap(), &"7".parse().unwrap())
             );
-            *stage.leader.borrow_mut() = None;
-            let (_, headers, body) = stage.send("POST", uri, "s=v").await;
+            *fixture.leader.borrow_mut() = None;
+            let (_, headers, body) = fixture.send("POST", uri, "s=v").await;
             let answer: Value = serde_json::from_slice(&body).unwrap();
             assert!(answer.get("leader").is_none() && !headers.contains_key("baton-leader"), "{uri}");
         }
@@ -502,12 +505,12 @@ async fn every_answer_that_is_not_final_says_who_leads() {
 #[tokio::test(start_paused = true)]
 async fn nonsense_in_the_query_is_refused_before_anything_is_accepted() {
     local(async {
-        let stage = Stage::usual().await;
+        let fixture = Fixture::usual().await;
         for query in ["wait=now", "wait=", "wait=committed&timeout=soon", "timeout=0s", "timeout=2m"] {
-            let (status, answer) = stage.json("POST", &format!("/tx?{query}"), "s=v").await;
+            let (status, answer) = fixture.json("POST", &format!("/tx?{query}"), "s=v").await;
             assert_eq!((status, &answer["status"]), (400, &json!("invalid")), "{query}");
         }
-        assert_eq!(stage.handed.borrow().len(), 0);
+        assert_eq!(fixture.received.borrow().len(), 0);
     })
     .await;
 }
@@ -515,13 +518,13 @@ async fn nonsense_in_the_query_is_refused_before_anything_is_accepted() {
 #[tokio::test(start_paused = true)]
 async fn more_requests_than_the_limit_are_refused() {
     local(async {
-        let stage = Stage::new(queued, |_| None).await;
-        let wait = || stage.json("POST", "/tx?wait=committed&timeout=5s", "s=v");
+        let fixture = Fixture::new(queued, |_| None).await;
+        let wait = || fixture.json("POST", "/tx?wait=committed&timeout=5s", "s=v");
         let answers = futures::future::join_all([wait(), wait(), wait()]).await;
         let statuses: Vec<u16> = answers.iter().map(|answer| answer.0).collect();
         assert_eq!(statuses, [504, 504, 429]);
         assert_eq!(answers[2].1["status"], "full");
-        assert_eq!(stage.text("POST", "/tx", "s=v").await.0, 202, "there is room again");
+        assert_eq!(fixture.text("POST", "/tx", "s=v").await.0, 202, "there is room again");
     })
     .await;
 }
@@ -530,15 +533,15 @@ async fn more_requests_than_the_limit_are_refused() {
 fn listings_without_end_leave_room_for_transactions() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
     runtime.unwrap().block_on(local(async {
-        let stage = Stage::taking(20, queued, applied).await;
-        // No listing ends before the post is answered: the only thread for reads is taken.
+        let fixture = Fixture::with_max_requests(20, queued, applied).await;
+        // Occupy the only blocking thread, so that no listing can finish before the post gets its response.
         let (release, released) = std::sync::mpsc::channel::<()>();
         #[allow(clippy::disallowed_methods, reason = "the HTTP server is no part of the simulation")]
         tokio::task::spawn_blocking(move || released.recv());
-        let listings = futures::future::join_all((0..19).map(|_| stage.send("GET", "/store", "")));
+        let listings = futures::future::join_all((0..19).map(|_| fixture.send("GET", "/store", "")));
         let post = async {
             let _until_answered = release;
-            stage.send("POST", "/tx", "s=v").await
+            fixture.send("POST", "/tx", "s=v").await
         };
         let (listed, posted) = futures::join!(listings, post);
         let refused = listed.iter().filter(|(status, ..)| *status == 429).count();

@@ -1,4 +1,4 @@
-//! What the node knows at a scrape: the status board's answer as series.
+//! Exports the node's status as gauges at scrape time.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 
 use crate::rpc::{Report, is_eligible};
 
-/// The newest answer of the status board, if it gave one.
+/// The status board's reply for the latest scrape, or `None` if it did not reply.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot(Arc<Mutex<Option<Report>>>);
 
@@ -26,7 +26,7 @@ impl Snapshot {
     }
 }
 
-/// Writes gauges one after the other; a value that is not known is left out.
+/// Encodes a sequence of gauges, skipping those whose value is unknown.
 struct Gauges<'a>(DescriptorEncoder<'a>);
 
 impl Gauges<'_> {
@@ -39,21 +39,21 @@ impl Gauges<'_> {
         }
     }
 
-    /// Whether the node is ready, and why not.
+    /// Encodes the `ready` gauge and one `unready` series per reason.
     fn ready(&mut self, reasons: &[String]) -> fmt::Result {
         self.put("ready", "1 while /health/ready returns 200", Some(reasons.is_empty().into()))?;
-        let timeless: BTreeSet<String> = reasons.iter().map(|reason| timeless(reason)).collect();
-        let timeless: Vec<String> = timeless.into_iter().collect();
-        self.say(
+        let labels: BTreeSet<String> = reasons.iter().map(|reason| without_numbers(reason)).collect();
+        let labels: Vec<String> = labels.into_iter().collect();
+        self.put_labelled(
             "unready",
             "Reasons why this node is not ready, one series each, without numbers",
             "reason",
-            &timeless,
+            &labels,
         )
     }
 
-    /// One series that is 1 while there is something to say.
-    fn say(&mut self, name: &str, help: &str, label: &str, words: &[String]) -> fmt::Result {
+    /// Encodes one series with the value 1 for each label value in `words`.
+    fn put_labelled(&mut self, name: &str, help: &str, label: &str, words: &[String]) -> fmt::Result {
         let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for word in words {
             metric.encode_family(&[(label, super::escaped(word))])?.encode_gauge(&1_u64)?;
@@ -62,8 +62,8 @@ impl Gauges<'_> {
     }
 }
 
-/// A reason without its numbers: each would be a series of its own.
-fn timeless(reason: &str) -> String {
+/// Replaces the numbers in a reason with an ellipsis. Otherwise every new number would create a new series.
+fn without_numbers(reason: &str) -> String {
     let word = |word: &str| {
         if word.starts_with(|first: char| first.is_ascii_digit()) { "…" } else { word }.to_owned()
     };
@@ -72,7 +72,7 @@ fn timeless(reason: &str) -> String {
     words.join(" ")
 }
 
-/// What the board said.
+/// A collector for the node's status.
 #[derive(Debug)]
 pub(super) struct Node(pub(super) Snapshot);
 

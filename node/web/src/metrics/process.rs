@@ -1,4 +1,4 @@
-//! The process as the kernel sees it, under the names every Prometheus client uses.
+//! Process metrics from the kernel, with the standard Prometheus names.
 
 use std::fmt;
 use std::fs;
@@ -7,7 +7,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 
-/// Reads `/proc/self` at each scrape. What cannot be read is left out.
+/// A collector that reads `/proc/self` at each scrape. Unreadable values are omitted.
 #[derive(Debug)]
 pub(super) struct Process;
 
@@ -63,7 +63,10 @@ fn max_files(limits: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// User and system time. The process' name stands in parentheses and may hold anything.
+/// Parses the sum of user and system time from `/proc/self/stat`.
+///
+/// The process name is in parentheses and may contain any character, so parsing starts after the last closing
+/// parenthesis.
 fn cpu_ticks(stat: &str) -> Option<u64> {
     let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11);
     let user: u64 = fields.next()?.parse().ok()?;

@@ -1,4 +1,4 @@
-//! What the store is doing.
+//! Metrics of the store.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 
-/// Reads the store's counters at each scrape.
+/// A collector that reads the store's counters at each scrape.
 #[derive(Debug)]
 pub(super) struct Storage(pub(super) Store);
 

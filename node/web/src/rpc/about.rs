@@ -1,4 +1,4 @@
-//! What `/status` has beside the status board's answer: settings that give its numbers a scale, and what happened lately.
+//! Additions to `/status` that do not come from the status board: configured limits and recent events.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,35 +15,35 @@ use serde_json::{Value, json};
 
 use crate::explorer::{Explorer, Queue};
 
-/// For the journal's answer, which may wait for its disk.
+/// Timeout for the journal's reply. The journal may be blocked on disk I/O.
 const JOURNAL_REPLIES_WITHIN: Duration = Duration::from_millis(250);
-/// Submissions in `/status`; `/da/submissions` has all that are kept.
+/// Number of DA submissions in `/status`. `/da/submissions` lists all retained submissions.
 const SUBMISSIONS: usize = 10;
 
-/// What the node's page needs to know.
+/// Settings and data sources for the status page.
 #[derive(Clone, Default)]
 pub struct About {
-    /// The journal: events and DA submissions.
+    /// The journal, which provides recent events and DA submissions.
     pub recent: Option<Recipient<GetRecent>>,
-    /// What executes the blocks (`engine.kind`); empty: nothing does.
+    /// The engine kind (`engine.kind`), or empty if the node has no engine.
     pub app: String,
-    /// The time between two blocks; zero where it is not known.
+    /// The interval between blocks, or zero if unknown.
     pub block_time: Duration,
-    /// The longest time between two blocks in lazy mode.
+    /// The maximum interval between blocks in lazy mode.
     pub lazy_interval: Option<Duration>,
-    /// Most blocks that may wait for DA; zero on a node that does not produce.
+    /// Maximum number of blocks waiting for DA inclusion. Zero on a node that never produces.
     pub max_da_backlog: u64,
     /// Free bytes on the store's file system.
     pub disk_free: Gauge,
-    /// Production stops below so many.
+    /// Minimum free bytes. Production stops below this value.
     pub disk_min_free: u64,
-    /// Seconds until the cluster certificate expires; zero without one.
+    /// Seconds until the cluster certificate expires, or zero if there is no certificate.
     pub certificate: Gauge,
     /// Reads blobs from DA.
     pub blobs: Option<Recipient<GetBlobs>>,
-    /// Where new transactions are.
+    /// Looks up queued and recently committed transactions.
     pub queue: Option<Queue>,
-    /// What the app adds to the explorer.
+    /// The app's extension of the explorer.
     pub explorer: Option<Arc<dyn Explorer>>,
 }
 
@@ -54,12 +54,12 @@ impl fmt::Debug for About {
 }
 
 impl About {
-    /// What happened lately; `None`: the journal does not answer.
+    /// Returns recent events and DA submissions, or `None` if the journal does not reply.
     pub(super) async fn recent(&self, seen: Option<u64>) -> Option<RecentView> {
         self.recent.as_ref()?.send(GetRecent { seen }).timeout(JOURNAL_REPLIES_WITHIN).await.ok()
     }
 
-    /// Adds all of it to the body of `/status`.
+    /// Adds the settings and recent events to the body of `/status`.
     pub(super) fn add_to(
         &self,
         body: &mut Value,
@@ -79,7 +79,7 @@ impl About {
             0 => Value::Null,
             left => json!({ "seconds_left": left }),
         };
-        // The leader's supervisor is nearer to the source than its reports.
+        // Prefer the supervisor's DA error. On the leader it is more current than the journal's copy.
         let own = status.supervisor.as_ref().and_then(|supervisor| supervisor.da_trouble.clone());
         let da = &mut body["da"];
         da["backlog"] = json!(status.tip.height.0.saturating_sub(status.da.included.0));
@@ -106,8 +106,9 @@ fn leader(leadership: &Leadership) -> Value {
     })
 }
 
-/// An event as it is recorded, without who gave a command and from where somebody called: the port is open to all who
-/// reach it, the record is not.
+/// Serialises an audit event without its user ID, process ID and remote address.
+///
+/// These fields are private, and the RPC port has no authentication.
 fn event(line: &Line) -> Value {
     let mut event = serde_json::to_value(&line.event).unwrap_or_default();
     if let Some(fields) = event.as_object_mut() {

@@ -1,7 +1,7 @@
-//! ev-node's services in Connect JSON, Connect proto, gRPC and gRPC-Web.
+//! Dispatches calls to ev-node's RPC services over Connect (JSON and protobuf), gRPC and gRPC-Web.
 //!
-//! The protocols, their framing and compression are the library's; the messages are those of
-//! the wire module. A call reads the store on a thread of its own, at most so many at once.
+//! `connectrpc` implements the protocols, framing and compression. The message types are in
+//! `baton_messages::wire::rpc`. Store reads run on blocking threads with limited concurrency.
 
 use std::sync::Arc;
 
@@ -25,10 +25,11 @@ use tracing::{debug, error};
 
 use super::service::Service;
 
-/// Larger answers are not compressed: the library does that on a thread that has Raft's heartbeats to send.
+/// Maximum response size in bytes for compression. `connectrpc` compresses on the thread that also sends
+/// Raft's heartbeats.
 const COMPRESS_TO: usize = 256 << 10;
 
-/// The methods there are, by path.
+/// The supported RPC methods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Method {
     GetBlock,
@@ -60,7 +61,7 @@ fn named(path: &str) -> Option<(&'static str, Method)> {
     METHODS.into_iter().find(|(name, _)| *name == path)
 }
 
-/// What is counted about calls.
+/// Metrics of RPC calls.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     calls: Family<Call, Counter>,
@@ -73,7 +74,7 @@ struct Call {
 }
 
 impl Metrics {
-    /// Puts the handles into a registry.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register("calls", "Replies to calls, by method and Connect code", self.calls.clone());
     }
@@ -84,7 +85,7 @@ impl Metrics {
     }
 }
 
-/// Finds the method of a path and calls it.
+/// Routes each call to its method by path.
 #[derive(Clone)]
 pub(super) struct Services {
     service: Arc<Service>,
@@ -121,7 +122,8 @@ impl Services {
         }
     }
 
-    /// Answers from the store, on a thread where a slow disk holds up nobody else.
+    /// Runs a method that reads the store on a blocking thread, so that a slow disk does not delay other
+    /// requests.
     async fn read<Q, A>(
         &self,
         body: &[u8],
@@ -211,7 +213,7 @@ fn decode<Q: Message + Default + DeserializeOwned>(
     format: CodecFormat,
 ) -> Result<Q, ConnectError> {
     let decoded = match format {
-        // serde would take an array for a struct; protojson takes an object.
+        // serde also accepts a JSON array for a struct, but Go's protojson requires an object.
         CodecFormat::Json if !body.trim_ascii_start().starts_with(b"{") => {
             Err("not a JSON object".to_owned())
         }

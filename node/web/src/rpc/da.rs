@@ -1,6 +1,7 @@
-//! `/da/…`: the routes and bodies of ev-node's DA visualiser, from what the journal keeps.
+//! The `/da/…` routes of ev-node's DA visualiser, served from the journal's recent submissions.
 //!
-//! On every member, not only on the one that posts. `/da` itself is part of the node's page.
+//! Every member serves these routes, although only the leader posts to DA. `/da` redirects to the status
+//! page.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,21 +22,21 @@ use tokio::sync::Semaphore;
 use super::about::About;
 use super::health::Condition;
 
-/// For a blob from DA.
+/// Timeout for fetching a blob from DA.
 const DA_REPLIES_WITHIN: Duration = Duration::from_secs(8);
-/// The submissions by which the health is judged.
-const JUDGED: usize = 10;
+/// Number of recent submissions that `/da/health` evaluates.
+const HEALTH_SAMPLE_SIZE: usize = 10;
 const MINUTE: u64 = 60;
 
-/// What the routes answer from.
+/// State of the `/da/…` routes.
 #[derive(Clone)]
 pub(super) struct Visualiser {
     pub(super) about: Arc<About>,
     pub(super) condition: Condition,
-    /// Of headers and of data.
+    /// The header namespace and the data namespace.
     pub(super) namespaces: [Namespace; 2],
-    /// One blob at a time is read for strangers.
-    pub(super) turn: Arc<Semaphore>,
+    /// Limits these unauthenticated routes to one blob fetch at a time.
+    pub(super) fetch_permits: Arc<Semaphore>,
 }
 
 pub(super) fn router(visualiser: Visualiser) -> Router {
@@ -49,7 +50,7 @@ pub(super) fn router(visualiser: Visualiser) -> Router {
 }
 
 impl Visualiser {
-    /// The newest first; `None` on a node that follows the chain.
+    /// Returns the recent submissions, newest first, or `None` on a full or light node.
     async fn posted(&self) -> Option<Vec<Posted>> {
         if self.about.max_da_backlog == 0 {
             return None;
@@ -69,7 +70,7 @@ fn date(time: Timestamp) -> Value {
     jiff::Timestamp::from_nanosecond(time.0.into()).map_or(Value::Null, |time| json!(time.to_string()))
 }
 
-/// ev-node's word for a result.
+/// Returns ev-node's status string for a submission's outcome.
 fn status_code(outcome: &Outcome) -> &'static str {
     let Outcome::Failed { reason, .. } = outcome else { return "Success" };
     match reason.as_str() {
@@ -141,16 +142,16 @@ async fn stats(State(da): State<Visualiser>) -> Json<Value> {
         "total_submissions": total,
         "success_count": succeeded,
         "error_count": total - succeeded,
-        "success_rate": format!("{:.2}%", share(succeeded, total) * 100.0),
+        "success_rate": format!("{:.2}%", ratio(succeeded, total) * 100.0),
         "total_blob_size": bytes,
-        "avg_blob_size": share(usize::try_from(bytes).unwrap_or(usize::MAX), total),
-        "avg_gas_price": prices.sum::<f64>() * share(1, total),
+        "avg_blob_size": ratio(usize::try_from(bytes).unwrap_or(usize::MAX), total),
+        "avg_gas_price": prices.sum::<f64>() * ratio(1, total),
         "time_range": { "first": time(posted.last()), "last": time(posted.first()) },
     }))
 }
 
-/// Zero where there is nothing to share.
-fn share(part: usize, total: usize) -> f64 {
+/// Returns `part / total`, or zero if `total` is zero.
+fn ratio(part: usize, total: usize) -> f64 {
     let float = |number: usize| u32::try_from(number).map_or(f64::from(u32::MAX), f64::from);
     if total == 0 { 0.0 } else { float(part) / float(total) }
 }
@@ -166,17 +167,19 @@ async fn health(State(da): State<Visualiser>) -> Json<Value> {
             "timestamp": date(now),
         }));
     };
-    Json(judge(&posted, now))
+    Json(health_report(&posted, now))
 }
 
-/// By ev-node's rules, but for the connection: it counts as healthy while the newest submission succeeded.
-fn judge(posted: &[Posted], now: Timestamp) -> Value {
-    let judged = &posted[..posted.len().min(JUDGED)];
-    let errors = judged.iter().filter(|posted| !is_success(posted)).count();
-    let rate = share(errors, judged.len()) * 100.0;
+/// Builds the body of `/da/health` using ev-node's rules.
+///
+/// Only the connection status differs: it is healthy if the latest submission succeeded.
+fn health_report(posted: &[Posted], now: Timestamp) -> Value {
+    let sample = &posted[..posted.len().min(HEALTH_SAMPLE_SIZE)];
+    let errors = sample.iter().filter(|posted| !is_success(posted)).count();
+    let rate = ratio(errors, sample.len()) * 100.0;
     let seconds = |posted: &Posted| now.0.saturating_sub(posted.submission.time.0) / 1_000_000_000;
-    let last_success = judged.iter().find(|posted| is_success(posted));
-    let last_error = judged.iter().find(|posted| !is_success(posted));
+    let last_success = sample.iter().find(|posted| is_success(posted));
+    let last_error = sample.iter().find(|posted| !is_success(posted));
     let (mut status, mut issues) = ("healthy", vec![]);
     if rate > 20.0 {
         status = "degraded";
@@ -204,8 +207,8 @@ fn judge(posted: &[Posted], now: Timestamp) -> Value {
         "metrics": {
             "recent_error_rate": format!("{rate:.1}%"),
             "recent_errors": errors,
-            "recent_successes": judged.len() - errors,
-            "recent_sample_size": judged.len(),
+            "recent_successes": sample.len() - errors,
+            "recent_sample_size": sample.len(),
             "total_submissions": posted.len(),
             "last_submission_time": time(posted.first()),
             "last_success_time": time(last_success),
@@ -217,25 +220,25 @@ fn judge(posted: &[Posted], now: Timestamp) -> Value {
 }
 
 #[derive(Deserialize)]
-struct Wanted {
+struct BlobQuery {
     id: Option<String>,
     namespace: Option<String>,
 }
 
-/// The DA height and the commitment in a blob's id.
+/// Splits a blob ID into its DA height and commitment.
 fn split(id: &str) -> Option<(DaHeight, Hash)> {
     let id = hex::decode(id).ok()?;
     let (height, commitment) = id.split_first_chunk::<8>()?;
     Some((DaHeight(u64::from_le_bytes(*height)), Hash(commitment.try_into().ok()?)))
 }
 
-/// A namespace in hex, or the text from which one is made.
+/// Parses a namespace from hex. If that fails, derives the namespace from the text.
 fn namespace(text: &str) -> Namespace {
     let bytes = hex::decode(text.strip_prefix("0x").unwrap_or(text)).ok();
     bytes.and_then(|bytes| bytes.try_into().ok()).map_or_else(|| Namespace::of(text), Namespace)
 }
 
-async fn blob(State(da): State<Visualiser>, Query(wanted): Query<Wanted>) -> Response {
+async fn blob(State(da): State<Visualiser>, Query(wanted): Query<BlobQuery>) -> Response {
     let refuse = |status: StatusCode, text: String| (status, format!("{text}\n")).into_response();
     let Some(id) = wanted.id.filter(|id| !id.is_empty()) else {
         return refuse(StatusCode::BAD_REQUEST, "Missing blob ID parameter".to_owned());
@@ -246,8 +249,9 @@ async fn blob(State(da): State<Visualiser>, Query(wanted): Query<Wanted>) -> Res
     let Some(blobs) = &da.about.blobs else {
         return refuse(StatusCode::SERVICE_UNAVAILABLE, NO_AGGREGATOR.to_owned());
     };
-    let Ok(_turn) = da.turn.acquire().await else { return StatusCode::SERVICE_UNAVAILABLE.into_response() };
-    // The node reads the chain's own namespaces only: the operator's DA node is not for strangers.
+    let Ok(_permit) = da.fetch_permits.acquire().await else { return StatusCode::SERVICE_UNAVAILABLE.into_response() };
+    // Allow only the chain's own namespaces, so that clients cannot use this route as a proxy to the
+    // operator's DA node.
     let namespaces = match wanted.namespace.as_deref().map(namespace) {
         None => da.namespaces.to_vec(),
         Some(own) if da.namespaces.contains(&own) => vec![own],
@@ -263,7 +267,7 @@ async fn blob(State(da): State<Visualiser>, Query(wanted): Query<Wanted>) -> Res
             return refuse(StatusCode::INTERNAL_SERVER_ERROR, format!("Failed to retrieve blob: {error}"));
         }
     };
-    // A DA block may hold megabytes: hashing them takes its time.
+    // A DA block can hold megabytes of blobs, so hash them on a blocking thread.
     #[allow(clippy::disallowed_methods, reason = "the HTTP server is no part of the simulation")]
     let shown = tokio::task::spawn_blocking(move || {
         let blob = found.into_iter().find(|blob| blob.commitment() == commitment)?;
@@ -317,7 +321,7 @@ mod tests {
     #[test]
     fn health_follows_ev_nodes_rules() {
         let status =
-            |posted: &[Posted], second: u64| judge(posted, Timestamp(second * SECOND))["status"].clone();
+            |posted: &[Posted], second: u64| health_report(posted, Timestamp(second * SECOND))["status"].clone();
         assert_eq!(status(&[], 5), "unknown");
         assert_eq!(status(&[posted(4, true)], 5), "healthy");
         assert_eq!(status(&[posted(4, false), posted(3, true)], 5), "degraded");

@@ -1,4 +1,6 @@
-//! Health and condition as plain HTTP: ev-node's bodies, and more in JSON.
+//! Evaluates readiness and leadership, and builds the JSON bodies of `/raft/node` and `/status`.
+//!
+//! The bodies contain ev-node's fields plus Baton's own.
 
 mod following;
 mod reason;
@@ -22,19 +24,19 @@ pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
 use crate::admin::status::{leader, status as cluster_status};
 
-/// Longer than the board gives the actors it asks: an answer with parts missing is better
-/// than none.
+/// Timeout for the status board's reply. It exceeds the board's own timeout, so that a partial status still
+/// arrives when an actor hangs.
 const BOARD_REPLIES_WITHIN: Duration = Duration::from_secs(3);
 
-/// Asks for the node's condition and judges it.
+/// Queries the node's status and evaluates its readiness.
 #[derive(Clone)]
 pub struct Condition {
-    /// The status board.
+    /// The status board, which collects the node's status from the actors.
     pub node_status: Recipient<GetNodeStatus>,
     /// The wall clock.
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
-    /// How old the tip may get while this node produces: five block times, or two lazy block
-    /// intervals in lazy mode, as in ev-node. `None` does not look at it.
+    /// Maximum age of the tip while this node produces. As in ev-node, this is five block times, or two lazy
+    /// block intervals in lazy mode. `None` disables the check.
     pub stale_after: Option<Duration>,
 }
 
@@ -44,20 +46,21 @@ impl fmt::Debug for Condition {
     }
 }
 
-/// A leader that was not heard for so long is none; it tells how it is every heartbeat interval.
+/// Time in milliseconds without a report after which the leader counts as lost. The leader reports once per
+/// heartbeat interval.
 const LEADER_SILENT_MS: u64 = 3_000;
 
-/// What the board said, and why the node is not ready; without reasons it is.
+/// The node's status and readiness.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// What the board said.
+    /// The status board's reply.
     pub status: NodeStatus,
-    /// Every reason why not.
+    /// The reasons why the node is not ready. Empty if it is ready.
     pub reasons: Vec<String>,
 }
 
 impl Report {
-    /// What can be said when the board does not answer.
+    /// Returns the report to use when the status board does not reply.
     #[must_use]
     pub fn silent() -> Self {
         Self { reasons: vec!["the node's actors do not answer".to_owned()], ..Self::default() }
@@ -65,7 +68,8 @@ impl Report {
 }
 
 impl Condition {
-    /// Asks now. `None` when the board does not answer, that is, the actors are stuck.
+    /// Queries the current status. Returns `None` if the status board does not reply, which means that the
+    /// actors are stuck.
     pub async fn ask(&self) -> Option<Report> {
         match self.node_status.send(GetNodeStatus).timeout(BOARD_REPLIES_WITHIN).await {
             Ok(status) => {
@@ -81,11 +85,11 @@ impl Condition {
     }
 }
 
-/// Why the node is not ready; empty is ready.
+/// Returns the reasons why the node is not ready. The list is empty if it is ready.
 ///
-/// Ready is: the store answers and holds a block, a leader is known, and this node is able to do
-/// its part: eligible, and producing if it leads. `stale_after` is how old the tip of a leader may
-/// get before it counts as not producing, as in ev-node (features section 7.3).
+/// A member is ready if its store works and holds a block, a leader is known, and the member is eligible. A
+/// leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as not
+/// producing.
 #[must_use]
 fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> Vec<Unready> {
     let mut reasons = Vec::new();
@@ -109,7 +113,7 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
             false
         }
         Some(raft) => {
-            reasons.extend(unheard(status, raft));
+            reasons.extend(lost_leader(status, raft));
             raft.role == Role::Leader
         }
     };
@@ -119,7 +123,7 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     };
     let unfit = &supervisor.eligibility.reasons;
     let of = |part: Part| move |reason: &&String| reason.split(':').next() == Some(part.name());
-    // A witness does its part without an engine and a key.
+    // A witness has no engine or key by design, so those reasons do not affect its readiness.
     let is_witness = unfit.iter().any(|reason| of(Part::Witness)(&reason));
     let counts = |reason: &&String| {
         !is_advisory(reason) && (!is_witness || !(of(Part::Witness)(reason) || of(Part::Execution)(reason)))
@@ -136,9 +140,11 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     reasons
 }
 
-/// Why a node that follows does not follow: Raft asks the others before it gives a leader up, and one
-/// that reaches nobody would name the last one for ever, also after a start: it votes as it did.
-fn unheard(status: &NodeStatus, raft: &RaftView) -> Option<Unready> {
+/// Returns a reason if this follower has received no recent report from its leader.
+///
+/// Raft's view alone is not enough. Raft forgets a leader only after a successful pre-vote, so an isolated
+/// node would report its last leader indefinitely. The vote is persisted, so this also holds after a restart.
+fn lost_leader(status: &NodeStatus, raft: &RaftView) -> Option<Unready> {
     let (id, member) = raft.leader.as_ref().filter(|(id, _)| *id != raft.id)?;
     let members = &status.cluster.as_ref()?.members;
     let ago = members.iter().find(|known| known.id == *id)?.told_ms_ago;
@@ -147,8 +153,9 @@ fn unheard(status: &NodeStatus, raft: &RaftView) -> Option<Unready> {
     is_silent.then(|| Unready::LeaderSilent { leader: member.name.clone(), ago })
 }
 
-/// Why clients must not take this node for the leader; `None`: it leads, holds the grant of its
-/// term, and a quorum acknowledges it.
+/// Returns the reason why clients must not treat this node as the leader.
+///
+/// Returns `None` if the node leads, holds the grant for its term, and is acknowledged by a quorum.
 #[must_use]
 pub fn not_leading(status: &NodeStatus) -> Option<NotLeading> {
     if status.follow.is_some() {
@@ -177,7 +184,7 @@ fn stale(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> 
     (age > limit).then_some(Unready::Late(age))
 }
 
-/// A member as `/raft/node` and `/status` show it.
+/// A member as shown in `/raft/node` and `/status`.
 #[derive(Debug, Serialize)]
 struct Node<'a> {
     id: String,
@@ -192,7 +199,7 @@ impl<'a> From<&'a (MemberId, Member)> for Node<'a> {
     }
 }
 
-/// Whether this node could take over now.
+/// Returns whether this node could take over now.
 #[must_use]
 pub fn is_eligible(supervisor: &SupervisorView) -> bool {
     supervisor.eligibility.reasons.iter().all(|reason| is_advisory(reason))
@@ -202,8 +209,10 @@ fn nodes(members: &[(MemberId, Member)]) -> Vec<Node<'_>> {
     members.iter().map(Node::from).collect()
 }
 
-/// The body of `/raft/node`. `is_leader` and `node_id` are ev-node's; a node whose Raft does
-/// not answer is no leader.
+/// Builds the body of `/raft/node`.
+///
+/// The fields `is_leader` and `node_id` come from ev-node. `is_leader` is false if the Raft actor does not
+/// reply.
 #[must_use]
 pub fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
     let supervisor = status.supervisor.as_ref();
@@ -262,7 +271,8 @@ fn raft_fields(raft: &RaftView, hint: Option<&LeaderHint>) -> Value {
     })
 }
 
-/// The body of `/status`: everything the board knows. A part that did not answer is null.
+/// Builds the body of `/status` from the status board's reply. The section of an actor that did not reply is
+/// null.
 #[must_use]
 pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
     json!({
@@ -337,7 +347,7 @@ mod tests {
         (MemberId(id), Member { name: format!("n{id}"), address: format!("h{id}:5001"), ..Member::default() })
     }
 
-    /// Leads term 3 and has just produced block 7.
+    /// Returns the status of a leader in term 3 that has just produced block 7.
     fn leader() -> NodeStatus {
         let raft = RaftView {
             id: MemberId(1),
@@ -373,7 +383,7 @@ mod tests {
         unready(status, NOW, STALE)
     }
 
-    /// The leader, with a change to what its supervisor says.
+    /// Returns the leader's status with `change` applied to the supervisor's view.
     fn supervised(change: impl FnOnce(&mut SupervisorView)) -> NodeStatus {
         let mut status = leader();
         status.supervisor.as_mut().map(change);
@@ -506,7 +516,7 @@ mod tests {
         assert!(not_leading(&status).is_some(), "a grant of an older term");
         let status = supervised(|view| view.lease_lapsed = true);
         assert_eq!(not_leading(&status), Some(NotLeading::NoQuorum));
-        // It still takes transactions.
+        // A leader that is paused by its DA backlog still accepts transactions.
         let status = supervised(|view| view.pause = Some("1000 blocks wait for the DA layer".to_owned()));
         assert_eq!(not_leading(&status), None);
         let mut status = follower();

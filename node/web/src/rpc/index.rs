@@ -1,16 +1,16 @@
-//! Finds a block by ev-node's index hash: SHA-256 over the signed header's bytes (wire section 1.4).
+//! Looks up blocks by ev-node's index hash, which is the SHA-256 of the encoded signed header.
 //!
-//! The store knows header hashes, which identify a block. ev-node's clients may ask with the
-//! other hash; it is computed for the newest blocks when somebody does.
+//! The store indexes blocks by header hash only, but ev-node's clients may query by index hash. Index hashes
+//! are computed on demand for the most recent blocks.
 
 use std::collections::BTreeMap;
 
 use baton_messages::types::{Hash, Height};
 
-/// How many of the newest blocks are found.
+/// Number of recent blocks that can be found by index hash.
 pub(super) const WINDOW: u64 = 10_000;
 
-/// The index hashes computed so far.
+/// A cache of computed index hashes.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     heights: BTreeMap<Hash, Height>,
@@ -18,7 +18,7 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Finds a hash among the newest blocks; `compute` says a block's.
+    /// Searches the most recent blocks for `hash`. `compute` returns the index hash of the block at a height.
     pub(super) fn find<E>(
         &mut self,
         hash: Hash,

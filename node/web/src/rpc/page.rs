@@ -1,7 +1,7 @@
-//! `GET /`: one page that shows the cluster live.
+//! `GET /`: the status page, a live view of the cluster.
 //!
-//! Its parts are in `node/web/src/page`, and sent as one document. The policy that goes with it allows the page's own script
-//! and style by their hashes, requests to the node that served it, and nothing else.
+//! The files in `node/web/src/page` are combined into one document. Its content security policy allows only
+//! the page's own script and style, identified by hash, and requests to the serving node.
 
 use std::sync::LazyLock;
 
@@ -20,7 +20,7 @@ const SCRIPTS: [&str; 4] = [
     include_str!("../page/explorer.js"),
 ];
 
-/// Where the document has a place for style and script.
+/// Placeholders in the document for the style sheet and the script.
 const STYLE_HERE: &str = "/* style */";
 const SCRIPT_HERE: &str = "/* script */";
 
@@ -38,12 +38,12 @@ static PAGE: LazyLock<Page> = LazyLock::new(|| {
         format!("script-src {}", hash(&script)),
         format!("style-src {}", hash(STYLE)),
         "connect-src 'self'".to_owned(),
-        // The icon, which has the colour of the state.
+        // Allows the favicon, whose colour shows the node's state.
         "img-src data:".to_owned(),
         "base-uri 'none'".to_owned(),
         "form-action 'none'".to_owned(),
         "frame-ancestors 'none'".to_owned(),
-        // Text from the node cannot become markup, whatever the script does.
+        // Prevents the script from inserting text from the node as markup.
         "require-trusted-types-for 'script'".to_owned(),
         "trusted-types 'none'".to_owned(),
     ];
@@ -74,7 +74,7 @@ mod tests {
         for outside in ["src=", "@import", "url(", "https://"] {
             assert!(!body.contains(outside), "{outside}");
         }
-        // The namespace of SVG is a name, not an address.
+        // The SVG namespace looks like a URL, but is never fetched.
         let addresses = body.matches("http://").count();
         assert_eq!(
             addresses,

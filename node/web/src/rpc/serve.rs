@@ -1,8 +1,8 @@
-//! One listener for HTTP/1.1 and h2c on which nobody can hold a place for nothing.
+//! A listener for HTTP/1.1 and cleartext HTTP/2 (h2c) that limits connections and idle time.
 //!
-//! Connections are counted; the one too many is told so and closed. A connection has a short
-//! time for its first request and a longer one between requests, so that clients that send
-//! nothing, or one byte at a time, cost a bounded number of places for a bounded time.
+//! A connection above the limit gets a 503 response and is closed. Each connection has a short timeout for
+//! its first request and a longer timeout between requests. Slow or idle clients therefore occupy a bounded
+//! number of slots for a bounded time.
 
 use std::future::Future;
 use std::io::{self, Write};
@@ -31,30 +31,33 @@ use tracing::{debug, error, warn};
 
 use crate::body::{Budget, Unsent};
 
-/// How much a client may take.
+/// Resource limits and timeouts of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections open at once; further ones get 503 and are closed.
+    /// Maximum number of open connections. Further connections get a 503 response and are closed.
     pub connections: usize,
-    /// From the connection to the end of its first request's header.
+    /// Timeout from accepting a connection until its first request header is complete.
     pub first_request: Duration,
-    /// Between the end of one request and the end of the next one's header. Reading the
-    /// answer is in it too.
+    /// Timeout from the end of one request until the next request header is complete. It includes the time
+    /// that the client takes to read the response.
     pub idle: Duration,
-    /// From a request's header to its answer, the body's arrival included.
+    /// Timeout from a request's header until its response, including the time to receive the body.
     pub request: Duration,
-    /// Bytes of a request's body. No request of these services needs more than a few hundred.
+    /// Maximum size of a request body in bytes. Valid RPC requests need only a few hundred bytes.
     pub body: usize,
-    /// Bytes of all bodies of RPC calls at once; calls beyond it get `unavailable`.
+    /// Maximum total size of the RPC request bodies in memory. Further calls fail with `unavailable`.
     pub bodies: usize,
-    /// Bytes of all large answers that are not read yet; further ones become 503. A connection
-    /// has a quarter of it at the most, and its first small answers do not count.
+    /// Maximum total size of the responses that clients have not read yet. Further large responses are
+    /// replaced with 503.
+    ///
+    /// One connection may use at most a quarter of this budget. Each connection also has a small allowance
+    /// outside the budget.
     pub answers: usize,
-    /// RPC calls worked on at once; further ones get `unavailable`.
+    /// Maximum number of concurrent RPC calls. Further calls fail with `unavailable`.
     pub calls: usize,
-    /// RPC calls that read the store at once; further ones wait.
+    /// Maximum number of RPC calls that read the store concurrently. Further calls wait.
     pub reads: usize,
-    /// After a stop, for the requests under way to end.
+    /// Grace period for in-flight requests at shutdown.
     pub drain: Duration,
 }
 
@@ -76,14 +79,14 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Files that the process needs for other things than these connections: the store's, and
-    /// connections of peers.
+    /// File descriptors reserved for other uses, such as the store and peer connections.
     const OTHER_FILES: u64 = 832;
-    /// Ports with connections: RPC, metrics, key-value.
+    /// Number of ports that share the remaining descriptors: RPC, metrics and key-value.
     const PORTS: u64 = 3;
 
-    /// These limits for a process that may open so many files: a connection is one, and a store
-    /// that cannot open its files is worse than a client that is turned away.
+    /// Lowers the connection limit to fit the process's limit of open files.
+    ///
+    /// Rejecting a client is better than leaving the store without file descriptors.
     #[must_use]
     pub fn within(self, open_files: u64) -> Self {
         let each = open_files.saturating_sub(Self::OTHER_FILES) / Self::PORTS;
@@ -92,8 +95,9 @@ impl Limits {
     }
 }
 
-/// Raises the number of files this process may open to what the system allows it, and returns it.
-/// Shells and service managers start with 1024, which is for programs that use `select`.
+/// Raises the process's soft limit of open files to the hard limit, and returns the resulting limit.
+///
+/// Shells and service managers default to 1024, for compatibility with programs that use `select`.
 pub fn raise_open_files() -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -105,23 +109,23 @@ pub fn raise_open_files() -> u64 {
     maximum.unwrap_or(u64::MAX)
 }
 
-/// Streams one HTTP/2 connection may have open, as in ev-node.
-const STREAMS: u32 = 100;
-/// HTTP/2: silence after which a ping goes out, and how long its answer may take.
+/// Maximum number of concurrent streams per HTTP/2 connection, as in ev-node.
+const MAX_STREAMS: u32 = 100;
+/// Interval and timeout of HTTP/2 keep-alive pings.
 const PING: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(15));
-/// Bytes of a request's header.
-const HEADER: usize = 64 << 10;
-/// Clients that may wait to be accepted, as far as the system lets them (`somaxconn`).
+/// Maximum size of a request header in bytes.
+const MAX_HEADER_BYTES: usize = 64 << 10;
+/// Length of the accept queue. The kernel caps it at `somaxconn`.
 const BACKLOG: u32 = 4096;
-/// For a polite good-bye to an idle connection.
-const GOODBYE: Duration = Duration::from_secs(1);
-/// Before accepting again after an error, such as too many open files.
+/// Time allowed for the graceful shutdown of an idle connection.
+const IDLE_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Backoff after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The answer to a connection too many.
+/// The response to a connection above the limit.
 const FULL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\
     content-length: 21\r\n\r\ntoo many connections\n";
 
-/// What happens on a listener.
+/// Connection metrics of a listener.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     open: Gauge,
@@ -129,7 +133,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Puts the handles into a registry.
+    /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register("connections", "Open connections", self.open.clone());
         registry.register(
@@ -140,35 +144,35 @@ impl Metrics {
     }
 }
 
-/// Why there is no listener.
+/// An error binding a listener.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// Somebody else listens there.
+    /// Another process is listening on the address.
     #[error("{address} is in use by another process: stop that process or choose another address")]
     Taken {
-        /// What was asked for.
+        /// The requested address.
         address: String,
     },
-    /// The operating system refuses.
+    /// Binding failed for any other reason.
     #[error("cannot listen on {address}: {source}")]
     Refused {
-        /// What was asked for.
+        /// The requested address.
         address: String,
-        /// What it says.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// What all connections of a port are served with.
+/// State shared by all connections of a listener.
 #[derive(Clone)]
-struct Served {
+struct ConnectionContext {
     router: Router,
     answers: Budget,
     limits: Limits,
     stopping: watch::Receiver<bool>,
 }
 
-/// A bound port that does not answer yet.
+/// A bound port that is not serving requests yet.
 #[derive(Debug)]
 pub struct Listener {
     listener: TcpListener,
@@ -178,11 +182,11 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds `host:port`; port zero takes a free one.
+    /// Binds `host:port`. Port zero selects a free port.
     ///
     /// # Errors
     ///
-    /// `BindError` when the address is taken or cannot be bound.
+    /// Returns an error if the address is in use or cannot be bound.
     pub async fn bind(address: &str, limits: Limits, metrics: Metrics) -> Result<Self, BindError> {
         let refused = |source: io::Error| match source.kind() {
             io::ErrorKind::AddrInUse => BindError::Taken { address: address.to_owned() },
@@ -193,18 +197,18 @@ impl Listener {
         Ok(Self { listener, address: bound, limits, metrics })
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub const fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    /// Answers until `shutdown` completes, then lets requests under way end for a while.
+    /// Serves requests until `shutdown` completes, then waits up to `Limits::drain` for in-flight requests.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
         let Self { listener, limits, metrics, .. } = self;
-        let places = Arc::new(Semaphore::new(limits.connections));
+        let slots = Arc::new(Semaphore::new(limits.connections));
         let (stop, stopping) = watch::channel(false);
-        let served = Served { router, answers: Budget::new(limits.answers), limits, stopping };
+        let context = ConnectionContext { router, answers: Budget::new(limits.answers), limits, stopping };
         let mut connections = JoinSet::new();
         tokio::pin!(shutdown);
         loop {
@@ -213,10 +217,10 @@ impl Listener {
                 () = &mut shutdown => break,
                 Some(ended) = connections.join_next() => report(ended),
                 accepted = listener.accept() => match accepted {
-                    Ok((stream, peer)) => match Arc::clone(&places).try_acquire_owned() {
-                        Ok(place) => {
-                            let place = ConnectionSlot::taken(place, metrics.open.clone());
-                            connections.spawn(converse(stream, served.clone(), place));
+                    Ok((stream, peer)) => match Arc::clone(&slots).try_acquire_owned() {
+                        Ok(slot) => {
+                            let slot = ConnectionSlot::taken(slot, metrics.open.clone());
+                            connections.spawn(handle_connection(stream, context.clone(), slot));
                         }
                         Err(_) => {
                             debug!(%peer, "refused a connection: too many are open");
@@ -231,11 +235,11 @@ impl Listener {
                 },
             }
         }
-        // Clients that have connected already are answered.
+        // Also serve the connections that are already in the accept queue.
         while let Some(Ok((stream, _))) = listener.accept().now_or_never() {
-            let Ok(place) = Arc::clone(&places).try_acquire_owned() else { break };
-            let place = ConnectionSlot::taken(place, metrics.open.clone());
-            connections.spawn(converse(stream, served.clone(), place));
+            let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else { break };
+            let slot = ConnectionSlot::taken(slot, metrics.open.clone());
+            connections.spawn(handle_connection(stream, context.clone(), slot));
         }
         drop(listener);
         stop.send_replace(true);
@@ -250,8 +254,10 @@ impl Listener {
     }
 }
 
-/// As `TcpListener::bind`, which lets no more than 128 clients wait to be accepted: of a thousand
-/// that come at once the others would wait for a second each, until they ask again.
+/// Binds like `TcpListener::bind`, but with a longer accept queue.
+///
+/// With the default length of 128, most clients in a large burst would wait a second for a TCP
+/// retransmission.
 async fn listen(address: &str) -> io::Result<TcpListener> {
     let mut refused = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
     for address in tokio::net::lookup_host(address).await? {
@@ -265,7 +271,7 @@ async fn listen(address: &str) -> io::Result<TcpListener> {
     Err(refused)
 }
 
-/// One of the places for connections; counted while it is held.
+/// A permit for one connection, counted in the `open` gauge while it is held.
 struct ConnectionSlot {
     _permit: OwnedSemaphorePermit,
     open: Gauge,
@@ -292,7 +298,7 @@ fn report(ended: Result<(), tokio::task::JoinError>) {
     }
 }
 
-/// Tells the client why, as far as one write goes.
+/// Sends the 503 response with one best-effort write and closes the connection.
 fn refuse(stream: TcpStream) {
     if let Ok(mut stream) = stream.into_std()
         && let Err(error) = stream.write_all(FULL)
@@ -301,17 +307,17 @@ fn refuse(stream: TcpStream) {
     }
 }
 
-/// Serves one connection to its end, or until it has asked for nothing for too long.
-async fn converse(stream: TcpStream, served: Served, _place: ConnectionSlot) {
-    let Served { router, answers, limits, mut stopping } = served;
-    // The second of two replies must not wait until the client acknowledges the first.
+/// Serves one connection until the client closes it, it times out, or the server shuts down.
+async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot: ConnectionSlot) {
+    let ConnectionContext { router, answers, limits, mut stopping } = context;
+    // Disable Nagle's algorithm, which would delay a response until the previous one is acknowledged.
     if let Err(error) = stream.set_nodelay(true) {
         debug!(%error, "cannot switch off delays on a connection");
     }
-    let pace = Arc::new(Pace::new(limits));
+    let idle_timer = Arc::new(IdleTimer::new(limits));
     let unsent = Unsent::new(answers);
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let busy = pace.begin();
+        let busy = idle_timer.begin();
         let answer = router.clone().oneshot(request.map(Body::new));
         let unsent = unsent.clone();
         async move {
@@ -325,21 +331,22 @@ async fn converse(stream: TcpStream, served: Served, _place: ConnectionSlot) {
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    // `pace` limits the time for a header, without a timer for each request.
-    builder.http1().header_read_timeout(None).max_buf_size(HEADER);
+    // `idle_timer` already limits the time to read a header, and avoids one timer per request.
+    builder.http1().header_read_timeout(None).max_buf_size(MAX_HEADER_BYTES);
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS)
-        .max_header_list_size(u32::try_from(HEADER).unwrap_or(u32::MAX))
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_header_list_size(u32::try_from(MAX_HEADER_BYTES).unwrap_or(u32::MAX))
         .keep_alive_interval(PING.0)
         .keep_alive_timeout(PING.1);
     let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
     tokio::pin!(connection);
     let mut last = None;
     loop {
-        // Who reads no answers gets no time for further requests.
-        let due = last.unwrap_or_else(|| pace.due().min(Instant::now() + limits.idle / 4));
+        // Wake up regularly, so that a client cannot keep the connection by sending requests without reading
+        // responses.
+        let due = last.unwrap_or_else(|| idle_timer.due().min(Instant::now() + limits.idle / 4));
         tokio::select! {
             biased;
             ended = connection.as_mut() => {
@@ -360,37 +367,37 @@ async fn converse(stream: TcpStream, served: Served, _place: ConnectionSlot) {
                     debug!("closed a connection whose client does not read replies");
                     return;
                 }
-                if pace.is_over() {
+                if idle_timer.is_expired() {
                     connection.as_mut().graceful_shutdown();
-                    last = Some(Instant::now() + GOODBYE);
+                    last = Some(Instant::now() + IDLE_CLOSE_TIMEOUT);
                 }
             }
         }
     }
 }
 
-/// When a connection has asked for nothing for too long.
-struct Pace {
+/// Tracks when a connection has been idle for too long.
+struct IdleTimer {
     since: Instant,
     idle: Duration,
-    /// Requests being worked on.
+    /// Number of in-flight requests.
     busy: AtomicUsize,
-    /// Milliseconds from `since`.
+    /// The idle deadline, in milliseconds after `since`.
     deadline: AtomicU64,
 }
 
-impl Pace {
+impl IdleTimer {
     fn new(limits: Limits) -> Self {
         let deadline = AtomicU64::new(millis(limits.first_request));
         Self { since: Instant::now(), idle: limits.idle, busy: AtomicUsize::new(0), deadline }
     }
 
-    fn begin(self: &Arc<Self>) -> Busy {
+    fn begin(self: &Arc<Self>) -> RequestGuard {
         self.busy.fetch_add(1, Ordering::SeqCst);
-        Busy(Arc::clone(self))
+        RequestGuard(Arc::clone(self))
     }
 
-    /// When to look again.
+    /// Returns the time of the next idle check.
     fn due(&self) -> Instant {
         match self.busy.load(Ordering::SeqCst) {
             0 => self.since + Duration::from_millis(self.deadline.load(Ordering::SeqCst)),
@@ -398,15 +405,15 @@ impl Pace {
         }
     }
 
-    fn is_over(&self) -> bool {
+    fn is_expired(&self) -> bool {
         self.busy.load(Ordering::SeqCst) == 0 && self.due() <= Instant::now()
     }
 }
 
-/// A request being worked on.
-struct Busy(Arc<Pace>);
+/// A guard for an in-flight request. Dropping it restarts the idle timeout.
+struct RequestGuard(Arc<IdleTimer>);
 
-impl Drop for Busy {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         let deadline = millis(self.0.since.elapsed() + self.0.idle);
         self.0.deadline.store(deadline, Ordering::SeqCst);

@@ -1,13 +1,16 @@
-//! What ev-node's StoreService, P2PService and ConfigService answer (wire section 7.2).
+//! The methods of ev-node's `StoreService`, `P2PService` and `ConfigService`.
 //!
-//! ev-node's quirks are kept, since its clients know them: a missing block is an internal error,
-//! height zero is the newest block, the state leaves the last header hash out, DA heights
-//! are known once a block is included.
+//! ev-node's clients rely on its quirks, so they are preserved:
 //!
-//! A light node has headers: a block of it has no data.
+//! - A missing block is an internal error.
+//! - Height zero means the newest block.
+//! - The state omits the last header hash.
+//! - DA heights are reported only after a block is included.
 //!
-//! A block is served with its signature only. The newest block is the newest *signed* one: the
-//! signature of a block is recorded with the block after it, or soon after on its own.
+//! A light node stores only headers, so it returns blocks without data.
+//!
+//! Only signed blocks are served, so "newest block" means the newest signed block. A block's signature is
+//! recorded with the next block, or shortly afterwards in a separate log entry.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -34,30 +37,31 @@ use super::health::Condition;
 use super::index::Index;
 use super::view::{View, retrieve};
 
-/// For the engine's position; without it the state of the block before is answered.
+/// Timeout for querying the engine's position. On timeout, `GetState` returns the state after the previous
+/// block.
 const ENGINE_REPLIES_WITHIN: Duration = Duration::from_secs(1);
-/// For the peer-to-peer actor's view.
+/// Timeout for querying the p2p actor.
 const NETWORK_REPLIES_WITHIN: Duration = Duration::from_secs(2);
 
-/// What the services know.
+/// The chain data that the services read.
 #[derive(Clone, Debug)]
 pub struct Chain {
     pub store: Store,
     pub genesis: Arc<Genesis>,
-    /// The signer of the chain's headers; empty where the public key is not known.
+    /// The signer of the chain's headers. Its public key is empty if unknown.
     pub signer: Signer,
     /// DA namespace of headers.
     pub header_namespace: Namespace,
     /// DA namespace of data.
     pub data_namespace: Namespace,
-    /// Says how far the engine is, for the newest state root. A witness and a light node have none.
+    /// Reports the engine's height and latest state root. `None` on a witness or light node.
     pub engine_position: Option<Recipient<GetPosition>>,
 }
 
-/// One end of what peers can be given.
+/// The lookup result for the head or tail of a p2p store.
 type Entry = Result<Option<P2pStoreEntry>, ConnectError>;
 
-/// Answers calls.
+/// Implements the RPC methods.
 #[derive(Debug)]
 pub(super) struct Service {
     chain: Chain,
@@ -73,13 +77,13 @@ impl Service {
 
     fn view(&self) -> View {
         let reader = self.chain.store.reader();
-        // A node that follows learns the public key from the headers.
+        // A full or light node learns the public key from the headers.
         let learnt = if self.chain.signer.pub_key.is_empty() { reader.follow() } else { None };
         let learnt = learnt.map(|follow| follow.signer).filter(|signer| !signer.pub_key.is_empty());
         View { reader, signer: learnt.unwrap_or_else(|| self.chain.signer.clone()) }
     }
 
-    /// `GetBlock`.
+    /// Handles `GetBlock`.
     pub(super) fn block(&self, request: GetBlockRequest) -> Result<GetBlockResponse, ConnectError> {
         let view = self.view();
         let height = match request.identifier {
@@ -119,8 +123,10 @@ impl Service {
         found.ok_or_else(|| retrieve(format!("no block with hash {}", hex::encode(hash))))
     }
 
-    /// `GetState`: after the newest block if the engine has executed it, else after the one
-    /// before, whose root is in the newest block's header.
+    /// Handles `GetState`.
+    ///
+    /// Returns the state after the tip if the engine has executed the tip. Otherwise returns the state after
+    /// the previous block, whose root is in the tip's header.
     pub(super) fn state(
         &self,
         _: Empty,
@@ -151,11 +157,11 @@ impl Service {
         Ok(GetStateResponse::of(&state))
     }
 
-    /// How far the engine is, when it says so in time.
+    /// Returns the engine's position, or `None` if the engine fails or does not reply in time.
     pub(super) async fn engine_position(&self) -> Option<EnginePosition> {
-        let asked =
+        let reply =
             self.chain.engine_position.as_ref()?.send(GetPosition).timeout(ENGINE_REPLIES_WITHIN).await;
-        match asked {
+        match reply {
             Ok(Ok(position)) => Some(position),
             Ok(Err(error)) => {
                 debug!(%error, "cannot read the height of the engine");
@@ -168,7 +174,7 @@ impl Service {
         }
     }
 
-    /// `GetMetadata`.
+    /// Handles `GetMetadata`.
     pub(super) fn metadata(&self, request: GetMetadataRequest) -> Result<GetMetadataResponse, ConnectError> {
         let value = self.metadata_value(&request.key)?;
         let value = value.ok_or_else(|| no_metadata(&request.key))?;
@@ -190,7 +196,7 @@ impl Service {
         }
     }
 
-    /// `GetGenesisDaHeight`: known once the first block is included.
+    /// Handles `GetGenesisDaHeight`. The height is known once the first block is included.
     pub(super) fn genesis_da_height(&self, _: Empty) -> Result<GetGenesisDaHeightResponse, ConnectError> {
         let height = self.genesis_da(&self.view())?.ok_or_else(|| no_metadata("gdh"))?;
         Ok(GetGenesisDaHeightResponse { height })
@@ -201,8 +207,8 @@ impl Service {
         Ok(header.into_iter().chain(data).min().map(|height| height.0))
     }
 
-    /// `GetP2PStoreInfo`: the headers and data this node can give to peers. A light node has no store
-    /// of data, as in ev-node.
+    /// Handles `GetP2PStoreInfo`, which describes the headers and data that this node can serve to peers. A
+    /// light node has no data store, as in ev-node.
     pub(super) fn p2p_store_info(&self, _: Empty) -> Result<GetP2pStoreInfoResponse, ConnectError> {
         let view = self.view();
         let store = |label: &str, newest: Option<Height>, entry: &dyn Fn(Height) -> Entry| {
@@ -233,40 +239,41 @@ impl Service {
         let Some(net_info) = &self.net_info else {
             return Err(ConnectError::unavailable("p2p is disabled: p2p.listen_address is empty"));
         };
-        let asked = net_info.send(GetNetInfo).timeout(NETWORK_REPLIES_WITHIN).await;
-        asked.map_err(|error| ConnectError::unavailable(format!("no reply from the network: {error}")))
+        let reply = net_info.send(GetNetInfo).timeout(NETWORK_REPLIES_WITHIN).await;
+        reply.map_err(|error| ConnectError::unavailable(format!("no reply from the network: {error}")))
     }
 
-    /// `GetPeerInfo`.
+    /// Handles `GetPeerInfo`.
     pub(super) async fn peers(&self, _: Empty) -> Result<GetPeerInfoResponse, ConnectError> {
         let info = |peer: PeerView| {
-            // Go's text of such a pair.
+            // Matches Go's formatting of a peer ID with its addresses.
             let address = format!("{{{}: [{}]}}", peer.id, peer.addresses.join(" "));
             PeerInfo { id: peer.id.to_string(), address }
         };
         Ok(GetPeerInfoResponse { peers: self.network().await?.peers.into_iter().map(info).collect() })
     }
 
-    /// `GetNetInfo`. ev-node leaves the connected peers out.
+    /// Handles `GetNetInfo`. Unlike ev-node, it fills in the connected peers.
     pub(super) async fn net_info(&self, _: Empty) -> Result<GetNetInfoResponse, ConnectError> {
         let NetView { id, listen_addresses, peers, .. } = self.network().await?;
         let connected_peers = peers.into_iter().map(|peer| peer.id.to_string()).collect();
         Ok(GetNetInfoResponse { net_info: Some(NetInfo { id, listen_addresses, connected_peers }) })
     }
 
-    /// `GetNamespace`.
+    /// Handles `GetNamespace`.
     pub(super) fn namespace(&self, _: Empty) -> GetNamespaceResponse {
         GetNamespaceResponse::of(self.chain.header_namespace, self.chain.data_namespace)
     }
 
-    /// `Livez`: what `/health/live` says. ev-node has had no such service since v1.2, and its client on
-    /// crates.io still asks for it.
+    /// Handles `Livez`, the equivalent of `/health/live`.
+    ///
+    /// ev-node has not had this service since v1.2, but its client on crates.io still calls it.
     pub(super) async fn livez(&self, _: Empty) -> GetHealthResponse {
         let alive = self.condition.ask().await.is_some();
         GetHealthResponse::of(if alive { HealthStatus::Pass } else { HealthStatus::Fail })
     }
 
-    /// `GetSignerInfo`: the genesis' proposer.
+    /// Handles `GetSignerInfo`, which returns the proposer address from the genesis.
     pub(super) fn signer_info(&self, _: Empty) -> Result<GetSignerInfoResponse, ConnectError> {
         let address = self.chain.genesis.proposer_address.clone();
         if address.is_empty() {
@@ -285,7 +292,7 @@ fn newest(view: &View) -> Result<Height, ConnectError> {
 }
 
 fn no_metadata(key: &str) -> ConnectError {
-    // Errors travel in headers: what strangers send is not repeated at length.
+    // Truncate the client's key, because errors are sent in headers.
     let shown: String = key.chars().take(64).collect();
     ConnectError::not_found(format!("no metadata {shown:?}"))
 }
@@ -296,7 +303,7 @@ enum Part {
     Data,
 }
 
-/// Takes `rhb/<height>/h` and `rhb/<height>/d` apart.
+/// Parses a metadata key of the form `rhb/<height>/h` or `rhb/<height>/d`.
 fn inclusion_key(key: &str) -> Option<(Height, Part)> {
     let (height, part) = key.strip_prefix("rhb/")?.split_once('/')?;
     let part = match part {

@@ -1,4 +1,4 @@
-//! The HTTP side over real sockets on loopback.
+//! Tests of the HTTP server over loopback sockets.
 
 mod grpc;
 mod limits;

@@ -1,4 +1,4 @@
-//! The store as the services see it: what is signed, and what is included on DA.
+//! Read access to the store for the RPC services, including signatures and DA heights.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -11,10 +11,11 @@ use connectrpc::ConnectError;
 
 use super::index::Index;
 
-/// An unsigned tail is at most the last block and the one before; further down something is wrong.
+/// Maximum number of blocks below the tip to search for a signature. Normally at most the last two blocks are
+/// unsigned.
 const UNSIGNED_TAIL: u64 = 1024;
 
-/// The store during one call.
+/// A view of the store for the duration of one call.
 #[derive(Debug)]
 pub(super) struct View {
     pub(super) reader: Reader,
@@ -46,7 +47,7 @@ impl View {
         self.reader.signed_header(height, &self.signer).map_err(failed)
     }
 
-    /// The newest block whose signature is recorded here.
+    /// Returns the height of the newest block whose signature is in the store.
     pub(super) fn newest_signed(&self) -> Result<Option<Height>, ConnectError> {
         let tip = self.tip().height.0;
         for height in (tip.saturating_sub(UNSIGNED_TAIL).max(1)..=tip).rev().map(Height) {
@@ -57,8 +58,7 @@ impl View {
         Ok(None)
     }
 
-    /// By header hash at any height; by ev-node's hash of the signed header's bytes among the
-    /// newest blocks.
+    /// Finds a block by header hash at any height, or by ev-node's index hash among the most recent blocks.
     pub(super) fn height_of(&self, hash: Hash, index: &mut Index) -> Result<Option<Height>, ConnectError> {
         if let Some(height) = self.reader.height_of(&hash).map_err(failed)? {
             return Ok(Some(height));
@@ -70,8 +70,9 @@ impl View {
         })
     }
 
-    /// Where on DA the header and the data of a block are; nowhere before it is included. An
-    /// empty block's data is where its header is, as in ev-node.
+    /// Returns the DA heights of a block's header and data. Both are `None` until the block is included.
+    ///
+    /// For an empty block, the data height equals the header height, as in ev-node.
     pub(super) fn da_heights(
         &self,
         height: Height,
@@ -88,7 +89,7 @@ impl View {
     }
 }
 
-/// A store that fails may work again later; one that is damaged will not.
+/// Converts a store error. I/O errors and a full disk map to `unavailable`, because a retry may succeed.
 fn failed(error: StoreError) -> ConnectError {
     match error {
         StoreError::Io(_) | StoreError::Full(_) => ConnectError::unavailable(error.to_string()),
@@ -96,7 +97,7 @@ fn failed(error: StoreError) -> ConnectError {
     }
 }
 
-/// ev-node's answer for everything that is not found.
+/// Builds the error that ev-node returns for any missing block data.
 pub(super) fn retrieve(error: impl Display) -> ConnectError {
     ConnectError::internal(format!("failed to retrieve block data: {error}"))
 }

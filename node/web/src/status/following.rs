@@ -1,4 +1,6 @@
-//! The status board of a node that follows: it has an observer and a syncer to ask.
+//! The status board of a full or light node.
+//!
+//! It replies to `GetNodeStatus` by querying the observer, the syncer and the store.
 
 use std::time::Duration;
 
@@ -9,16 +11,16 @@ use baton_storage::Store;
 
 use super::ask;
 
-/// What the board says beside the answers.
+/// The board's timeout, and the settings that it includes in the status.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// For each actor's answer; they are asked at the same time.
+    /// Timeout for each actor's reply. The actors are queried concurrently.
     pub reply_within: Duration,
-    /// What is followed: `full`, `da`, `p2p` or `light`.
+    /// The node's sync mode, such as `full`, `da`, `p2p` or `light`.
     pub mode: &'static str,
-    /// Most blocks that a node that is ready lags behind.
+    /// Maximum lag in blocks at which the node is still ready.
     pub max_behind: u64,
-    /// Most seconds since the last block of a node that is ready; zero: not looked at.
+    /// Maximum age of the last block, in seconds, at which the node is still ready. Zero disables the check.
     pub readiness_window: u64,
 }
 
@@ -31,7 +33,7 @@ pub struct Board {
 }
 
 impl Board {
-    /// A board that asks these actors and reads this store.
+    /// Creates a board that queries the given actors and store.
     #[must_use]
     pub const fn new(
         config: Config,

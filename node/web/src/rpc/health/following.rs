@@ -1,4 +1,4 @@
-//! Health and condition of a node that follows a chain.
+//! Readiness and status of a node that follows the chain without being a cluster member.
 
 use std::time::Duration;
 
@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::reason::Unready;
 
-/// Why a node that follows is not ready; empty is ready: it executes, is near the newest header it
-/// has seen, and that is not old (features section 7.3).
+/// Returns the reasons why the node is not ready. The list is empty if it is ready.
+///
+/// The node is ready if it executes blocks, is close to the highest known header, and has a recent tip.
 pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) -> Vec<Unready> {
     let mut reasons = vec![];
     match &follow.observer {
@@ -45,7 +46,7 @@ pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) 
     reasons
 }
 
-/// The part of `/status` about following.
+/// Builds the `follow` section of `/status`.
 pub(super) fn status(follow: &FollowView) -> Value {
     json!({
         "mode": follow.mode,
@@ -69,7 +70,8 @@ pub(super) fn status(follow: &FollowView) -> Value {
     })
 }
 
-/// Why a sequencer that catches up does not produce; nothing of any other node.
+/// Returns the reasons why a sequencer in catch-up mode is not producing. The list is empty in all other
+/// modes.
 fn not_producing(follow: &FollowView, waits: &[String]) -> Vec<Unready> {
     match (follow.mode, waits) {
         ("catch-up", []) => vec![Unready::CatchingUp("looking for the newest block of the chain".to_owned())],
@@ -78,7 +80,7 @@ fn not_producing(follow: &FollowView, waits: &[String]) -> Vec<Unready> {
     }
 }
 
-/// How far the engine is; nothing where there is none.
+/// Returns the executed height, or `None` on a light node, which has no engine.
 pub(super) fn executed(follow: &FollowView) -> Option<u64> {
     let observer = follow.observer.as_ref().filter(|_| follow.mode != "light");
     observer.map(|observer| observer.executed.0)

@@ -1,21 +1,23 @@
-//! Why a node is not ready, and why clients must not take it for the leader. Their texts are in `/health/ready`,
-//! `/health/leader`, `/status` and the metric `evnode_node_unready`; `docs/http.md` lists them.
+//! The reasons why a node is not ready or must not be treated as the leader.
+//!
+//! Their texts appear in `/health/ready`, `/health/leader`, `/status` and the metric `evnode_node_unready`.
+//! `docs/http.md` lists them.
 
 use std::time::Duration;
 
 use baton_messages::cluster::LeaderHint;
 use baton_messages::types::{Height, Term};
 
-/// Reasons that begin with this hold until a quorum is in contact again.
+/// The prefix of reasons that persist until a quorum is reachable again.
 pub const NO_QUORUM: &str = "no quorum";
 
-/// Why a node is not ready.
+/// A reason why a node is not ready.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unready {
     /// The store failed.
     #[error("storage error: {0}")]
     Storage(String),
-    /// The chain has no block here.
+    /// The store has no blocks yet.
     #[error("no blocks yet")]
     NoBlocks,
     /// An actor is stuck.
@@ -24,50 +26,50 @@ pub enum Unready {
     /// No leader is known in this term.
     #[error("{NO_QUORUM}: no leader is known in term {0}")]
     NoLeader(Term),
-    /// The leader sends nothing any more; `None`: since this node started.
+    /// The leader has stopped sending heartbeats.
     #[error("{NO_QUORUM}: {}", last_heard(leader, *.ago))]
     LeaderSilent {
-        /// Its name.
+        /// The leader's name.
         leader: String,
-        /// Since when.
+        /// Time since the last heartbeat. `None` if none has arrived since this node started.
         ago: Option<Duration>,
     },
-    /// The node could not take over; the text names the part in trouble.
+    /// The node is not eligible. The text identifies the failing component.
     #[error("{0}")]
     Ineligible(String),
-    /// The leader makes no blocks.
+    /// This node is the leader, but production is paused.
     #[error("not producing: {0}")]
     Paused(String),
-    /// The leader may not make blocks yet.
+    /// This node is the leader, but has no grant yet.
     #[error("not producing: no grant yet for this term")]
     NoGrant,
-    /// The leader's newest block is too old. The text begins as ev-node's.
+    /// This node is the leader, and its newest block is too old. The text starts with ev-node's message.
     #[error(
         "aggregator not producing blocks at expected rate: the last one is {} old",
         humantime::format_duration(*.0)
     )]
     Late(Duration),
-    /// What the observer of a following node reports.
+    /// A problem reported by the observer of a full or light node.
     #[error("{0}")]
     Following(String),
-    /// A restored sequencer does not produce yet.
+    /// A restored sequencer is still catching up and does not produce yet.
     #[error("produces nothing yet: {0}")]
     CatchingUp(String),
-    /// The only source of blocks fails.
+    /// The DA layer, which is this node's only source of blocks, cannot be read.
     #[error("the DA layer cannot be read: {0}")]
     Da(String),
-    /// A following node lacks blocks.
+    /// A full or light node is missing too many blocks.
     #[error("{} blocks behind: {tip} of {highest}", highest.0.saturating_sub(tip.0))]
     Behind {
-        /// Its newest block.
+        /// Height of this node's newest block.
         tip: Height,
-        /// The newest block that is known.
+        /// Height of the newest known block.
         highest: Height,
     },
-    /// What is not read yet is not known as blocks either.
+    /// Too many DA blocks are unread. They may contain blocks that the node does not know about.
     #[error("{0} DA blocks are not read yet")]
     DaUnread(u64),
-    /// A following node gets no new blocks.
+    /// A full or light node has received no recent block.
     #[error("the last block is {} old", humantime::format_duration(*.0))]
     Old(Duration),
 }
@@ -81,10 +83,10 @@ fn last_heard(leader: &str, ago: Option<Duration>) -> String {
     }
 }
 
-/// Why clients must not take a node for the leader.
+/// A reason why clients must not treat a node as the leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotLeading {
-    /// A full or light node.
+    /// This node is a full or light node.
     #[error("this node follows the chain and is not a member of the cluster")]
     Follows,
     /// An actor is stuck.
@@ -93,13 +95,13 @@ pub enum NotLeading {
     /// No leader is known in this term.
     #[error("no leader is known in term {0}")]
     NoLeader(Term),
-    /// Another member leads.
+    /// Another member is the leader.
     #[error("{}", named(.0))]
     Other(LeaderHint),
-    /// It leads, and does not produce.
+    /// This node is the leader, but is not producing.
     #[error("this node leads term {term} and does not produce: {reason}")]
     Idle { term: Term, reason: String },
-    /// It leads, and the members may have another leader already.
+    /// No quorum acknowledges this leader, so the other members may have elected a new one.
     #[error("{NO_QUORUM} confirms this leader now")]
     NoQuorum,
 }

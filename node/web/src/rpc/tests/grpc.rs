@@ -1,4 +1,4 @@
-//! Another implementation of gRPC asks.
+//! Tests of the RPC services with tonic, an independent gRPC client.
 
 use std::net::SocketAddr;
 

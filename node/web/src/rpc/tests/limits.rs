@@ -1,4 +1,4 @@
-//! What a client can and cannot take from the listener.
+//! Tests of the listener's limits and timeouts.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use crate::rpc::serve::{BindError, Limits, Listener, Metrics};
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: node\r\n\r\n";
 const HALF_A_REQUEST: &[u8] = b"GET / HTTP/1.1\r\nx: ";
 
-/// Serves a router while `client` runs, then stops; returns what the client did.
+/// Serves `router` while `client` runs, then shuts down and returns the client's result.
 async fn with<T, F: Future<Output = T>>(
     limits: Limits,
     router: Router,
@@ -42,8 +42,8 @@ async fn connect(address: SocketAddr) -> TcpStream {
     TcpStream::connect(address).await.unwrap()
 }
 
-/// Everything the server says until it closes the connection, however it does so.
-async fn said(stream: &mut TcpStream) -> String {
+/// Reads until the server closes or resets the connection.
+async fn read_all(stream: &mut TcpStream) -> String {
     let mut all = Vec::new();
     let mut chunk = [0; 1024];
     while let Ok(count) = stream.read(&mut chunk).await
@@ -66,7 +66,7 @@ async fn excess_connections_get_503_until_a_slot_is_free() {
     let limits = Limits { connections: 1, ..Limits::default() };
     with(limits, greeting(), async |address| {
         let first = connect(address).await;
-        let refusal = said(&mut connect(address).await).await;
+        let refusal = read_all(&mut connect(address).await).await;
         assert!(refusal.starts_with("HTTP/1.1 503 "), "{refusal}");
         let (head, body) = refusal.split_once("\r\n\r\n").unwrap();
         assert!(head.contains(&format!("content-length: {}", body.len())) && !body.is_empty(), "{refusal}");
@@ -80,7 +80,7 @@ async fn excess_connections_get_503_until_a_slot_is_free() {
 async fn many_clients_may_come_at_once() {
     let most = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
     let clients = most.trim().parse::<usize>().unwrap().min(500);
-    // It is not even served yet.
+    // The listener never accepts, so all clients must fit into the accept queue.
     let listener = Listener::bind("127.0.0.1:0", Limits::default(), Metrics::default()).await.unwrap();
     let address = listener.local_addr();
     let mut waiting = vec![];
@@ -121,8 +121,8 @@ async fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
     with(limits, Router::new().route("/", get(slow)), async |address| {
         let mut stream = connect(address).await;
         stream.write_all(REQUEST).await.unwrap();
-        let said = said(&mut stream).await;
-        assert!(said.starts_with("HTTP/1.1 200 ") && said.ends_with("slow"), "{said}");
+        let response = read_all(&mut stream).await;
+        assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with("slow"), "{response}");
     })
     .await;
 }
@@ -164,7 +164,7 @@ async fn garbage_on_the_port_does_no_harm() {
             for bytes in garbage {
                 let mut stream = connect(address).await;
                 let _ = stream.write_all(bytes).await;
-                let answer = said(&mut stream).await;
+                let answer = read_all(&mut stream).await;
                 assert!(!answer.starts_with("HTTP/1.1 200"), "{bytes:?} was answered: {answer}");
                 assert!(answered(address).await, "after {:?}", &bytes[..bytes.len().min(40)]);
             }
@@ -184,14 +184,15 @@ async fn a_taken_port_is_named() {
     assert!(matches!(error, BindError::Refused { .. }), "{error}");
 }
 
-/// Asks on HTTP/2 with a window of nothing: whatever is answered stays unread here.
+/// Sends HTTP/2 requests with a flow-control window of zero, so that the server cannot send any response
+/// body.
 async fn ask_and_read_nothing(address: SocketAddr, streams: u32) -> TcpStream {
     let mut stream = connect(address).await;
     let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    // SETTINGS: INITIAL_WINDOW_SIZE is 0.
+    // SETTINGS frame with INITIAL_WINDOW_SIZE = 0.
     bytes.extend([0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0]);
     for number in 0..streams {
-        // HEADERS, ended: GET, http, /, and an authority.
+        // HEADERS frame with END_STREAM and END_HEADERS: method GET, scheme http, path /, and an authority.
         let block = [0x82, 0x86, 0x84, 0x01, 0x01, b'n'];
         bytes.extend([0, 0, 6, 1, 5]);
         bytes.extend((1 + 2 * number).to_be_bytes());
@@ -204,30 +205,30 @@ async fn ask_and_read_nothing(address: SocketAddr, streams: u32) -> TcpStream {
 #[tokio::test]
 async fn answers_that_strangers_leave_unread_become_nobody_elses_503() {
     const LARGE: usize = 1 << 20;
-    let asked = Arc::new(std::sync::atomic::AtomicUsize::new(0));
+    let requests = Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let large = {
-        let asked = asked.clone();
+        let requests = requests.clone();
         move || async move {
-            asked.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+            requests.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
             vec![b'x'; LARGE]
         }
     };
     let router = Router::new().route("/", get(large)).route("/health", get(async || "hello"));
     let limits = Limits { answers: 4 * LARGE, idle: Duration::from_millis(1500), ..Limits::default() };
     with(limits, router, async |address| {
-        let mut strangers = vec![];
+        let mut slow_clients = vec![];
         for _ in 0..6 {
-            strangers.push(ask_and_read_nothing(address, 3).await);
+            slow_clients.push(ask_and_read_nothing(address, 3).await);
         }
-        while asked.load(std::sync::atomic::Ordering::SeqCst) < 18 {
+        while requests.load(std::sync::atomic::Ordering::SeqCst) < 18 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         let health = reqwest::get(format!("http://{address}/health")).await.unwrap();
         assert_eq!(health.status(), 200, "{}", health.text().await.unwrap());
         let full = reqwest::get(format!("http://{address}/")).await.unwrap();
         assert_eq!(full.status(), 503, "large ones have an end");
-        // Further requests do not keep a connection that reads nothing.
-        let (mut reader, mut writer) = strangers.remove(0).into_split();
+        // A client that reads no responses loses its connection even if it keeps sending frames.
+        let (mut reader, mut writer) = slow_clients.remove(0).into_split();
         let asking = async {
             let ping = [0, 0, 8, 6, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8];
             while writer.write_all(&ping).await.is_ok() {

@@ -1,4 +1,4 @@
-//! A node made of a store in memory and actors that say what a test wants.
+//! A test node that consists of the HTTP server, an in-memory store and fake actors.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -28,23 +28,23 @@ use uuid::Uuid;
 use crate::metrics;
 use crate::rpc::{About, Chain, Condition, Limits, Metrics, Parts, Server};
 
-/// The time of the genesis; every block is a second after the one before.
+/// The genesis time in nanoseconds. Blocks are one second apart.
 pub(super) const START: u64 = 1_735_787_046_123_456_789;
-/// After the blocks of every test.
+/// The current time in tests, which is later than all blocks.
 pub(super) const NOW: u64 = START + 10_000_000_000;
 pub(super) const TERM: Term = Term(1);
 
-/// Says what it was told to say.
-struct Says {
+/// A fake status board and engine with preset replies.
+struct FakeActors {
     status: NodeStatus,
     position: EnginePosition,
 }
 
-impl Actor for Says {
+impl Actor for FakeActors {
     type Context = Context<Self>;
 }
 
-impl Handler<GetNodeStatus> for Says {
+impl Handler<GetNodeStatus> for FakeActors {
     type Result = MessageResult<GetNodeStatus>;
 
     fn handle(&mut self, _: GetNodeStatus, _: &mut Self::Context) -> Self::Result {
@@ -52,7 +52,7 @@ impl Handler<GetNodeStatus> for Says {
     }
 }
 
-impl Handler<GetPosition> for Says {
+impl Handler<GetPosition> for FakeActors {
     type Result = Result<EnginePosition, EngineError>;
 
     fn handle(&mut self, _: GetPosition, _: &mut Self::Context) -> Self::Result {
@@ -60,7 +60,7 @@ impl Handler<GetPosition> for Says {
     }
 }
 
-/// What a node of a test is made of.
+/// The configuration of a test node.
 pub(super) struct Setup {
     pub(super) store: Store,
     pub(super) status: NodeStatus,
@@ -68,7 +68,7 @@ pub(super) struct Setup {
     pub(super) limits: Limits,
 }
 
-/// A node that answers.
+/// A running test node.
 pub(super) struct Node {
     pub(super) address: SocketAddr,
     pub(super) metrics: metrics::Metrics,
@@ -94,7 +94,7 @@ pub(super) fn genesis() -> Genesis {
     }
 }
 
-/// Three blocks; only the second has a transaction.
+/// Returns three blocks. Only the second contains a transaction.
 pub(super) fn blocks() -> Vec<Arc<Block>> {
     let mut blocks: Vec<Arc<Block>> = Vec::new();
     for height in 1..=3_u64 {
@@ -123,7 +123,7 @@ pub(super) fn blocks() -> Vec<Arc<Block>> {
     blocks
 }
 
-/// The state root after a height.
+/// Returns the state root after the block at `height`.
 pub(super) fn root(height: u64) -> Bytes {
     Bytes::from(format!("root {height}"))
 }
@@ -133,7 +133,8 @@ pub(super) fn signature(block: &Block) -> HeaderSignature {
     HeaderSignature { height: block.height(), hash: block.hash(), signature }
 }
 
-/// The log that leads to the three blocks: the third is not signed, the first two are on DA.
+/// Returns a log that commits the three blocks. The first two are signed and included on DA, and the third is
+/// unsigned.
 pub(super) fn log() -> Vec<Command> {
     let blocks = blocks();
     let entry = |index: usize| {
@@ -164,7 +165,7 @@ pub(super) fn log() -> Vec<Command> {
 }
 
 impl Setup {
-    /// A node with the three blocks, or with an empty store.
+    /// Creates a setup whose store has applied `log`.
     pub(super) fn new(log: Vec<Command>) -> Self {
         let store = empty_store();
         apply(&store, log);
@@ -173,14 +174,14 @@ impl Setup {
         Self { store, status, position: EnginePosition::default(), limits: Limits::default() }
     }
 
-    /// The node answers while the test asks.
+    /// Serves the node while `test` runs.
     pub(super) async fn run<F: Future<Output = ()>>(self, test: impl FnOnce(Node) -> F) {
         let Self { store, status, position, limits } = self;
         LocalSet::new()
             .run_until(async {
-                let says = Says { status, position }.start();
+                let actors = FakeActors { status, position }.start();
                 let now = Arc::new(|| Timestamp(NOW));
-                let condition = Condition { node_status: says.clone().recipient(), now, stale_after: None };
+                let condition = Condition { node_status: actors.clone().recipient(), now, stale_after: None };
                 let counters = Metrics::default();
                 let mut registry = metrics::Builder::new("test-chain", "evnode");
                 counters.register(registry.registry());
@@ -191,7 +192,7 @@ impl Setup {
                     signer: signer(),
                     header_namespace: Namespace([1; 29]),
                     data_namespace: Namespace([2; 29]),
-                    engine_position: Some(says.recipient()),
+                    engine_position: Some(actors.recipient()),
                 };
                 let parts = Parts {
                     node: "n1".to_owned(),
@@ -222,7 +223,7 @@ impl Node {
         format!("http://{}{path}", self.address)
     }
 
-    /// Status and body of a request without a body.
+    /// Sends a request without a body, and returns the response's status and body.
     pub(super) async fn ask(&self, method: reqwest::Method, path: &str) -> (u16, String) {
         let response = self.http.request(method, self.url(path)).send().await.unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
@@ -232,7 +233,7 @@ impl Node {
         self.ask(reqwest::Method::GET, path).await
     }
 
-    /// A call with any body.
+    /// Calls an RPC method with a raw body.
     pub(super) async fn post(&self, method: &str, content_type: &str, body: Vec<u8>) -> (u16, Vec<u8>) {
         let path = self.url(&format!("/evnode.v1.{method}"));
         let request = self.http.post(path).header("content-type", content_type).body(body);
@@ -240,14 +241,14 @@ impl Node {
         (response.status().as_u16(), response.bytes().await.unwrap().to_vec())
     }
 
-    /// A call in Connect JSON.
+    /// Calls an RPC method using Connect JSON.
     pub(super) async fn json(&self, method: &str, request: Value) -> (u16, Value) {
         let (status, body) = self.post(method, "application/json", request.to_string().into_bytes()).await;
         (status, serde_json::from_slice(&body).unwrap_or_else(|_| json!(String::from_utf8_lossy(&body))))
     }
 }
 
-/// The hash under which ev-node's index has a block.
+/// Returns the hash by which ev-node indexes a block.
 pub(super) fn index_hash(block: &Block) -> Hash {
     let signed = baton_messages::chain::SignedHeader {
         header: block.header().clone(),
@@ -257,7 +258,7 @@ pub(super) fn index_hash(block: &Block) -> Hash {
     Hash::of(&signed.encode())
 }
 
-/// A store in memory without blocks.
+/// Creates an empty in-memory store.
 fn empty_store() -> Store {
     let options = OpenOptions {
         path: PathBuf::new(),
@@ -268,7 +269,7 @@ fn empty_store() -> Store {
     Store::create_in_memory(&Disk::new(), options, Uuid::from_u128(1)).unwrap()
 }
 
-/// Applies a log from its beginning; everything in it must be taken.
+/// Applies a log from its first index, and asserts that no entry is rejected.
 fn apply(store: &Store, log: Vec<Command>) {
     let entry = |(index, command)| Entry { log_id: log_id(TERM.0, index), payload: Payload::Normal(command) };
     let entries: Vec<_> = (1..).zip(log).map(entry).collect();

@@ -1,4 +1,4 @@
-//! The node's page, its explorer and ev-node's DA routes.
+//! Tests of the status page, the explorer and ev-node's DA routes.
 
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ async fn the_page_allows_its_own_script_and_nothing_else() {
             assert!(policy.starts_with("default-src 'none'; script-src 'sha256-"), "{policy}");
             assert!(!policy.contains("unsafe"), "{policy}");
             assert!(answer.text().await.unwrap().starts_with("<!doctype html>"));
-            // A browser keeps what follows the sign.
+            // `/da` redirects to `/#da`. Only a browser uses the fragment.
             assert_eq!(reqwest::get(node.url("/da")).await.unwrap().url().path(), "/");
         })
         .await;

@@ -1,4 +1,4 @@
-//! Health, condition and metrics.
+//! Tests of the health, status and metrics routes.
 
 use baton_messages::cluster::{ClusterView, LeaderHint};
 use baton_messages::raft::RaftView;
@@ -13,7 +13,7 @@ use super::node::{NOW, Setup, TERM, log};
 use crate::rpc::serve::Metrics;
 use crate::rpc::{Limits, Server};
 
-/// A node that leads and produces.
+/// Returns the setup of a leader that is producing blocks.
 fn leading() -> Setup {
     let mut setup = Setup::new(log());
     let itself = (MemberId(1), Member { name: "n1".to_owned(), ..Member::default() });
@@ -102,7 +102,7 @@ async fn only_the_leader_calls_itself_so_and_the_others_name_it() {
             );
             assert_eq!(header("baton-term"), "1");
             assert_eq!(answer.text().await.unwrap(), "NOT LEADER: n2 leads in term 1, rpc h2:7331\n");
-            // Whoever serves is ready, leader or not.
+            // A healthy follower is ready too.
             assert_eq!(node.get("/health/ready").await.0, 200);
         })
         .await;

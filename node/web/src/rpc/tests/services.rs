@@ -1,4 +1,4 @@
-//! ev-node's services over Connect, quirks included.
+//! Tests of ev-node's RPC services over Connect, including ev-node's quirks.
 
 use std::io::{Read, Write};
 use std::time::Duration;
@@ -22,7 +22,7 @@ fn base64(bytes: impl AsRef<[u8]>) -> Value {
     json!(STANDARD.encode(bytes))
 }
 
-/// The height in the answer to `GetBlock`.
+/// Returns the block height in a `GetBlock` response.
 fn height(answer: &Value) -> &Value {
     &answer["block"]["header"]["header"]["height"]
 }
@@ -67,7 +67,7 @@ async fn a_block_is_answered_as_ev_node_answers_it() {
         .await;
 }
 
-/// Only what has a size counts among the answers that clients leave unread.
+/// Only responses of known size count against the budget for unread responses.
 #[tokio::test]
 async fn an_answer_has_a_size() {
     Setup::new(log())
