@@ -30,7 +30,6 @@ use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::StoreError;
 use bytes::Bytes;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tracing::{debug, error};
@@ -122,28 +121,14 @@ impl Config {
     }
 }
 
-/// Metrics of the API.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Transactions accepted since the process started.
-    pub accepted: Counter,
-    /// Transactions rejected since the process started.
-    pub refused: Counter,
-    /// Requests rejected because of a concurrency limit.
-    pub overloaded: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `kv_http`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("kv_http");
-        registry.register("txs_accepted", "Transactions accepted over HTTP", self.accepted.clone());
-        registry.register("txs_refused", "Transactions refused over HTTP", self.refused.clone());
-        registry.register(
-            "overloaded",
-            "Requests refused because too many were in progress",
-            self.overloaded.clone(),
-        );
+baton_actors::metrics! {
+    /// Metrics of the API.
+    pub struct Metrics {
+        prefix "kv_http" {
+            pub accepted: Counter => "txs_accepted", "Transactions accepted over HTTP";
+            pub refused: Counter => "txs_refused", "Transactions refused over HTTP";
+            pub overloaded: Counter => "overloaded", "Requests refused because too many were in progress";
+        }
     }
 }
 

@@ -34,7 +34,6 @@ use axum::{Json, Router};
 use baton_messages::p2p::GetNetInfo;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
 use http_body_util::{BodyExt, Full};
-use prometheus_client::registry::Registry;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tower_http::timeout::TimeoutLayer;
@@ -52,11 +51,14 @@ use crate::metrics;
 /// Minimum response size in bytes for compression, as in ev-node. The client must request compression.
 const COMPRESS_FROM: usize = 1024;
 
-/// Metrics of the HTTP server.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    connections: serve::Metrics,
-    calls: connect::Metrics,
+baton_actors::metrics! {
+    /// Metrics of the HTTP server.
+    pub struct Metrics {
+        prefix "rpc" {
+            connections: serve::Metrics;
+            calls: connect::Metrics;
+        }
+    }
 }
 
 impl Metrics {
@@ -64,13 +66,6 @@ impl Metrics {
     #[must_use]
     pub fn connections(&self) -> serve::Metrics {
         self.connections.clone()
-    }
-
-    /// Registers the metrics with the prefix `rpc`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("rpc");
-        self.connections.register(registry);
-        self.calls.register(registry);
     }
 }
 

@@ -8,7 +8,6 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::{Registry, Unit};
 
 use crate::cluster::hello::Cause;
 
@@ -73,82 +72,40 @@ impl By {
     }
 }
 
-/// The metrics of the cluster transport.
-#[derive(Clone, Debug)]
-pub struct Metrics {
-    /// Open connections that have completed the handshake.
-    pub connections: Family<WayLabels, Gauge>,
-    /// Outbound calls, by outcome.
-    pub calls: Family<CallLabels, Counter>,
-    /// Inbound calls, by outcome: `answered`, `denied` or `expired`.
-    pub served: Family<CallLabels, Counter>,
-    /// Bytes sent and received, excluding TLS overhead.
-    pub bytes: Family<WayLabels, Counter>,
-    /// Calls in flight.
-    pub in_flight: Family<WayLabels, Gauge>,
-    /// Calls waiting for an in-flight slot.
-    pub waiting: Family<ClassLabel, Gauge>,
-    pub failed_dials: Family<ClassLabel, Counter>,
-    pub refused_handshakes: Family<RefusedLabels, Counter>,
-    /// Time from the start of a call to its reply.
-    pub round_trip: Family<ClassLabel, Histogram>,
-    /// Seconds until this node's certificate expires. Negative after expiry, and zero without TLS.
-    pub certificate_expiry: Gauge,
-    /// Certificate reloads, by outcome.
-    pub reloads: Family<ReloadLabels, Counter>,
-    /// Failed attempts to save the boot records.
-    pub unsaved_lives: Counter,
-}
-
-impl Default for Metrics {
-    fn default() -> Self {
-        let seconds = || Histogram::new(exponential_buckets(0.0001, 2.0, 17));
-        Self {
-            connections: Family::default(),
-            calls: Family::default(),
-            served: Family::default(),
-            bytes: Family::default(),
-            in_flight: Family::default(),
-            waiting: Family::default(),
-            failed_dials: Family::default(),
-            refused_handshakes: Family::default(),
-            round_trip: Family::new_with_constructor(seconds),
-            certificate_expiry: Gauge::default(),
-            reloads: Family::default(),
-            unsaved_lives: Counter::default(),
+baton_actors::metrics! {
+    /// The metrics of the cluster transport.
+    pub struct Metrics {
+        prefix "cluster" {
+            /// Counted after the handshake.
+            pub connections: Family<WayLabels, Gauge>
+                => "connections", "Open connections to and from members";
+            pub calls: Family<CallLabels, Counter> => "calls", "Calls to members, by outcome";
+            /// The outcome is `answered`, `denied` or `expired`.
+            pub served: Family<CallLabels, Counter> => "served", "Calls from members, by outcome";
+            /// Excludes TLS overhead.
+            pub bytes: Family<WayLabels, Counter> => "transport_bytes", "Bytes to and from members";
+            pub in_flight: Family<WayLabels, Gauge> => "in_flight", "Calls in flight";
+            pub waiting: Family<ClassLabel, Gauge> => "waiting", "Calls that wait for a free slot";
+            pub failed_dials: Family<ClassLabel, Counter> => "failed_dials", "Failed connection attempts";
+            pub refused_handshakes: Family<RefusedLabels, Counter>
+                => "refused_handshakes", "Refused handshakes, by side and cause";
+            pub reloads: Family<ReloadLabels, Counter>
+                => "certificate_reloads", "Reloads of the cluster certificates, by outcome";
+            pub unsaved_lives: Counter => "unsaved_lives", "Failed saves of config/lives.json";
+            pub round_trip: Family<ClassLabel, Histogram> = Family::new_with_constructor(latency)
+                => "round_trip" in Seconds, "Time from a call to its reply";
+            /// Negative after expiry, and zero without TLS.
+            pub certificate_expiry: Gauge
+                => "certificate_expiry" in Seconds, "Time until this node's cluster certificate expires";
         }
     }
 }
 
-impl Metrics {
-    /// Registers the metrics with the prefix `cluster`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("cluster");
-        registry.register("connections", "Open connections to and from members", self.connections.clone());
-        registry.register("calls", "Calls to members, by outcome", self.calls.clone());
-        registry.register("served", "Calls from members, by outcome", self.served.clone());
-        registry.register("transport_bytes", "Bytes to and from members", self.bytes.clone());
-        registry.register("in_flight", "Calls in flight", self.in_flight.clone());
-        registry.register("waiting", "Calls that wait for a free slot", self.waiting.clone());
-        registry.register("failed_dials", "Failed connection attempts", self.failed_dials.clone());
-        let refused = self.refused_handshakes.clone();
-        registry.register("refused_handshakes", "Refused handshakes, by side and cause", refused);
-        registry.register(
-            "certificate_reloads",
-            "Reloads of the cluster certificates, by outcome",
-            self.reloads.clone(),
-        );
-        registry.register("unsaved_lives", "Failed saves of config/lives.json", self.unsaved_lives.clone());
-        let round_trip = self.round_trip.clone();
-        registry.register_with_unit("round_trip", "Time from a call to its reply", Unit::Seconds, round_trip);
-        registry.register_with_unit(
-            "certificate_expiry",
-            "Time until this node's cluster certificate expires",
-            Unit::Seconds,
-            self.certificate_expiry.clone(),
-        );
-    }
+fn latency() -> Histogram {
+    Histogram::new(exponential_buckets(0.0001, 2.0, 17))
+}
 
+impl Metrics {
     pub(super) fn ended(&self, class: Class, outcome: &'static str) {
         self.calls.get_or_create(&CallLabels { class: class.name(), outcome }).inc();
     }

@@ -24,7 +24,6 @@ use libp2p::swarm::{ConnectionError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, identify};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -45,50 +44,21 @@ const MAX_ADDRESSES: usize = 16;
 /// Maximum length of a peer's agent string, in characters.
 const MAX_AGENT: usize = 64;
 
-/// The metrics of the network adapter.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Published messages that were sent to at least one peer.
-    pub published: Counter,
-    /// Published messages that could not be sent to any peer.
-    pub unpublished: Counter,
-    /// Gossip messages dropped because the actor was behind.
-    pub shed: Counter,
-    /// Bytes of gossip that the actor has not processed yet.
-    pub waiting_bytes: Gauge,
-    /// Bytes of replies that are being sent to peers.
-    pub answering_bytes: Gauge,
-    /// Replies dropped because the reply budget was exhausted.
-    pub unanswered: Counter,
-    /// Gossip messages and requests evicted before the actor responded to them.
-    pub forgotten: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `p2p`.
-    pub fn register(&self, registry: &mut Registry) {
-        let p2p = registry.sub_registry_with_prefix("p2p");
-        p2p.register("published_messages", "Messages sent to at least one peer", self.published.clone());
-        p2p.register("unpublished_messages", "Messages that no peer accepted", self.unpublished.clone());
-        p2p.register(
-            "shed_messages",
-            "Gossip messages dropped because this node was too slow",
-            self.shed.clone(),
-        );
-        let waiting = self.waiting_bytes.clone();
-        p2p.register("waiting_gossip_bytes", "Bytes of received gossip waiting to be processed", waiting);
-        let answering = self.answering_bytes.clone();
-        p2p.register("answering_bytes", "Bytes of replies being sent to peers", answering);
-        p2p.register(
-            "unanswered",
-            "Replies to peers dropped because too many were being sent",
-            self.unanswered.clone(),
-        );
-        p2p.register(
-            "forgotten",
-            "Messages and requests that expired before this node processed them",
-            self.forgotten.clone(),
-        );
+baton_actors::metrics! {
+    /// The metrics of the network adapter.
+    pub struct Metrics {
+        prefix "p2p" {
+            pub published: Counter => "published_messages", "Messages sent to at least one peer";
+            pub unpublished: Counter => "unpublished_messages", "Messages that no peer accepted";
+            pub shed: Counter => "shed_messages", "Gossip messages dropped because this node was too slow";
+            pub waiting_bytes: Gauge
+                => "waiting_gossip_bytes", "Bytes of received gossip waiting to be processed";
+            pub answering_bytes: Gauge => "answering_bytes", "Bytes of replies being sent to peers";
+            pub unanswered: Counter
+                => "unanswered", "Replies to peers dropped because too many were being sent";
+            pub forgotten: Counter
+                => "forgotten", "Messages and requests that expired before this node processed them";
+        }
     }
 }
 

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
 use rustix::fs::{Mode, OFlags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -45,28 +44,17 @@ impl Config {
     }
 }
 
-/// Metrics of the admin socket.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Mutating commands that succeeded.
-    pub done: Counter,
-    /// Commands that were rejected or failed.
-    pub refused: Counter,
-    /// Connections that were rejected.
-    pub turned_away: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics with the prefix `admin`.
-    pub fn register(&self, registry: &mut Registry) {
-        let registry = registry.sub_registry_with_prefix("admin");
-        registry.register("commands", "Operator commands carried out", self.done.clone());
-        registry.register("refused", "Operator commands refused", self.refused.clone());
-        registry.register(
-            "turned_away",
-            "Refused connections to the admin socket: another user, or too many connections",
-            self.turned_away.clone(),
-        );
+baton_actors::metrics! {
+    /// Metrics of the admin socket.
+    pub struct Metrics {
+        prefix "admin" {
+            /// Counts only mutating commands.
+            pub done: Counter => "commands", "Operator commands carried out";
+            /// Includes commands that failed.
+            pub refused: Counter => "refused", "Operator commands refused";
+            pub turned_away: Counter => "turned_away",
+                "Refused connections to the admin socket: another user, or too many connections";
+        }
     }
 }
 

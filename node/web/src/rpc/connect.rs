@@ -15,7 +15,6 @@ use connectrpc::{
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 use prost::Message;
 use prost::bytes::Bytes;
 use serde::Serialize;
@@ -61,10 +60,13 @@ fn named(path: &str) -> Option<(&'static str, Method)> {
     METHODS.into_iter().find(|(name, _)| *name == path)
 }
 
-/// Metrics of RPC calls.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    calls: Family<Call, Counter>,
+baton_actors::metrics! {
+    /// Metrics of RPC calls.
+    pub struct Metrics {
+        prefix "" {
+            calls: Family<Call, Counter> => "calls", "Replies to calls, by method and Connect code";
+        }
+    }
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -74,11 +76,6 @@ struct Call {
 }
 
 impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register("calls", "Replies to calls, by method and Connect code", self.calls.clone());
-    }
-
     fn count(&self, method: &str, code: &str) {
         let call = Call { method: method.to_owned(), code: code.to_owned() };
         self.calls.get_or_create(&call).inc();

@@ -21,7 +21,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -125,22 +124,13 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const FULL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\
     content-length: 21\r\n\r\ntoo many connections\n";
 
-/// Connection metrics of a listener.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    open: Gauge,
-    refused: Counter,
-}
-
-impl Metrics {
-    /// Registers the metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register("connections", "Open connections", self.open.clone());
-        registry.register(
-            "connections_refused",
-            "Connections refused because too many were open",
-            self.refused.clone(),
-        );
+baton_actors::metrics! {
+    /// Connection metrics of a listener.
+    pub struct Metrics {
+        prefix "" {
+            open: Gauge => "connections", "Open connections";
+            refused: Counter => "connections_refused", "Connections refused because too many were open";
+        }
     }
 }
 
