@@ -14,7 +14,9 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             documented(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "md") {
+        } else if path.extension().is_some_and(|extension| extension == "md") && !path.ends_with("metrics.md")
+        {
+            // The reference is skipped: it also lists labelled metrics that have no series in this test.
             let text = fs::read_to_string(&path).expect("text");
             let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
             let metric = |word: &&str| word.starts_with("evnode_") || word.starts_with("process_");
@@ -53,6 +55,11 @@ async fn what_is_scraped_is_valid_complete_and_plausible() {
 
     let mut families = scrape.families();
     families.extend(following.families());
+    let reference = include_str!("../../docs/metrics.md");
+    for family in &families {
+        let is_listed = |suffix: &&str| reference.contains(&format!("| `{family}{suffix}` |"));
+        assert!(["", "_total", "_info"].iter().any(is_listed), "docs/metrics.md lacks {family}");
+    }
     let mut names = BTreeSet::new();
     documented(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs"), &mut names);
     assert!(names.len() > 15, "{names:?}");

@@ -12,6 +12,7 @@ pub mod following;
 pub mod import;
 pub mod init;
 pub mod keys;
+pub mod metrics_reference;
 pub mod namespaces;
 pub mod place;
 pub mod recover;

@@ -193,6 +193,8 @@ pub enum ConfigCommand {
     Check(Box<NodeArgs>),
     /// Print the documentation of all settings, as in docs/config.md.
     Reference,
+    /// Print the documentation of all metrics, as in docs/metrics.md.
+    Metrics,
 }
 
 /// Arguments of `store`.

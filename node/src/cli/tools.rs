@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use baton_actors::signer::key_file::Kdf;
-use baton_core::{check, this_thread};
+use baton_core::{check, metrics_reference, this_thread};
 use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
@@ -29,6 +29,7 @@ use crate::{keys, store_tool};
 pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
     match command {
         ConfigCommand::Reference => print(&reference::page()),
+        ConfigCommand::Metrics => print(&metrics_reference::page()),
         ConfigCommand::Show(args) => {
             let root = home(args.home.as_deref())?;
             let file = config_file(&root);

@@ -62,10 +62,24 @@ impl Builder {
     #[must_use]
     pub fn build(mut self, condition: Condition, store: Store) -> Metrics {
         let snapshot = node::Snapshot::default();
-        let registry = self.registry();
-        registry.sub_registry_with_prefix("node").register_collector(Box::new(node::Node(snapshot.clone())));
-        registry.sub_registry_with_prefix("storage").register_collector(Box::new(storage::Storage(store)));
+        self.add_collectors(node::Node::new(snapshot.clone()), storage::Storage(Some(store)));
         Metrics { registry: Arc::new(self.registry), snapshot, condition }
+    }
+
+    /// Encodes the registry without a running node, for the metrics reference. The text includes every
+    /// metric of the status and the store, with placeholder values.
+    #[must_use]
+    pub fn describe(mut self) -> String {
+        self.add_collectors(node::Node::placeholder(), storage::Storage(None));
+        let mut text = String::new();
+        encode(&mut text, &self.registry).expect("writing to a string cannot fail");
+        text
+    }
+
+    fn add_collectors(&mut self, node: node::Node, storage: storage::Storage) {
+        let registry = self.registry();
+        registry.sub_registry_with_prefix("node").register_collector(Box::new(node));
+        registry.sub_registry_with_prefix("storage").register_collector(Box::new(storage));
     }
 }
 

@@ -26,14 +26,17 @@ impl Snapshot {
     }
 }
 
-/// Encodes a sequence of gauges, skipping those whose value is unknown.
-struct Gauges<'a>(DescriptorEncoder<'a>);
+/// Encodes a sequence of gauges. A gauge whose value is unknown is skipped, unless there is a fallback.
+struct Gauges<'a> {
+    encoder: DescriptorEncoder<'a>,
+    fallback: Option<u64>,
+}
 
 impl Gauges<'_> {
     fn put(&mut self, name: &str, help: &str, value: Option<u64>) -> fmt::Result {
-        match value {
+        match value.or(self.fallback) {
             Some(value) => {
-                self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
+                self.encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
             }
             None => Ok(()),
         }
@@ -54,7 +57,7 @@ impl Gauges<'_> {
 
     /// Encodes one series with the value 1 for each label value in `words`.
     fn put_labelled(&mut self, name: &str, help: &str, label: &str, words: &[String]) -> fmt::Result {
-        let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        let mut metric = self.encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for word in words {
             metric.encode_family(&[(label, super::escaped(word))])?.encode_gauge(&1_u64)?;
         }
@@ -74,12 +77,29 @@ fn without_numbers(reason: &str) -> String {
 
 /// A collector for the node's status.
 #[derive(Debug)]
-pub(super) struct Node(pub(super) Snapshot);
+pub(super) struct Node {
+    snapshot: Snapshot,
+    /// The value exported in place of an unknown one.
+    fallback: Option<u64>,
+}
+
+impl Node {
+    pub(super) fn new(snapshot: Snapshot) -> Self {
+        Self { snapshot, fallback: None }
+    }
+
+    /// Creates a collector that exports every gauge, for the metrics reference.
+    pub(super) fn placeholder() -> Self {
+        let snapshot = Snapshot::default();
+        snapshot.set(Some(Report::default()));
+        Self { snapshot, fallback: Some(0) }
+    }
+}
 
 impl Collector for Node {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
-        let mut gauges = Gauges(encoder);
-        let Some(Report { status, reasons }) = self.0.get() else {
+        let mut gauges = Gauges { encoder, fallback: self.fallback };
+        let Some(Report { status, reasons }) = self.snapshot.get() else {
             return gauges.ready(&Report::silent().reasons);
         };
         gauges.ready(&reasons)?;
@@ -156,10 +176,12 @@ impl Collector for Node {
             supervisor.map(|view| view.da_trouble.is_some().into()),
         )?;
 
-        if let Some(failover) = supervisor.and_then(|view| view.last_failover.as_ref()) {
+        let failover = supervisor.and_then(|view| view.last_failover.as_ref());
+        if let Some(took_ms) = failover.map(|failover| failover.took_ms).or(self.fallback) {
             let help = "Time without a leader at the last failover, up to the first block of the new one";
-            let metric = gauges.0.encode_descriptor("last_failover_seconds", help, None, MetricType::Gauge);
-            metric?.encode_gauge(&Duration::from_millis(failover.took_ms).as_secs_f64())?;
+            let metric =
+                gauges.encoder.encode_descriptor("last_failover_seconds", help, None, MetricType::Gauge);
+            metric?.encode_gauge(&Duration::from_millis(took_ms).as_secs_f64())?;
         }
 
         let queue = status.queue.as_ref();
@@ -209,7 +231,7 @@ mod tests {
     #[test]
     fn a_node_whose_actors_do_not_answer_is_not_ready() {
         let mut registry = Registry::default();
-        registry.register_collector(Box::new(Node(Snapshot::default())));
+        registry.register_collector(Box::new(Node::new(Snapshot::default())));
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
         assert!(text.contains("\nready 0\n"), "an alarm on a value needs one: {text}");

@@ -7,14 +7,13 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 
-/// A collector that reads the store's counters at each scrape.
+/// A collector that reads the store's counters at each scrape. Without a store, all values are zero.
 #[derive(Debug)]
-pub(super) struct Storage(pub(super) Store);
+pub(super) struct Storage(pub(super) Option<Store>);
 
 impl Collector for Storage {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let Self(store) = self;
-        let stats = store.stats();
+        let stats = self.0.as_ref().map(Store::stats).unwrap_or_default();
         let counters = [
             ("fsyncs", "Syncs of the write-ahead log", stats.fsyncs),
             ("batches", "Group commits: writes of several jobs at once", stats.batches),
