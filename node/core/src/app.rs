@@ -23,8 +23,8 @@ use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, Store};
 use bytes::Bytes;
 
-use crate::config::Settings;
 use crate::config::rules::roots;
+use crate::config::{Settings, table};
 use crate::engines;
 pub use crate::engines::names;
 use crate::exit::ExitError;
@@ -266,7 +266,7 @@ pub fn engine(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<Box<dyn Execution>, ExitError> {
-    let (kind, store) = (settings.text("engine.kind"), store.backend());
+    let (kind, store) = (settings.value(table::ENGINE_KIND), store.backend());
     claim(store.as_ref(), &kind)?;
     match find(&kind) {
         None => {
@@ -284,7 +284,7 @@ pub fn engine(
 ///
 /// Returns an error if [`App::make_tx`] fails.
 pub fn make_tx(files: &Home, settings: &Settings, bytes: usize) -> Result<Option<MakeTx>, ExitError> {
-    match find(&settings.text("engine.kind")) {
+    match find(&settings.value(table::ENGINE_KIND)) {
         None => Ok(Some(Box::new(move |height, number| {
             let tx = format!("key-{height}-{number}=value-{height}-{number}");
             Tx(Bytes::from(format!("{tx:.<bytes$}")))

@@ -433,10 +433,11 @@ impl Config {
         let needs = self.check_needs();
         let Some(path) = self.settings.empty_file() else { return needs };
         // If the home has a key, the file contained `node.aggregator: true` before it was emptied.
-        let lost_role = !self.settings.is_said("node.aggregator") && self.files.signer().exists();
+        let lost_role =
+            !self.settings.setting(table::NODE_AGGREGATOR).is_set() && self.files.signer().exists();
         let missing = match needs {
             Ok(()) if lost_role => ConfigError::NotSet {
-                key: "node.aggregator",
+                key: table::NODE_AGGREGATOR.name,
                 rule: "this home has a sequencer's key: restore the file, or set node.aggregator again",
             },
             Ok(()) => return Ok(()),
@@ -453,26 +454,32 @@ impl Config {
         if !self.node.aggregator {
             if self.da.address.is_empty() && self.p2p.peers.is_empty() {
                 return not_set(
-                    "da.address",
+                    table::DA_ADDRESS.name,
                     "a full node needs a DA node, or p2p.peers, to follow the chain",
                 );
             }
             if self.da.namespace.is_empty() && !self.da.address.is_empty() {
-                return not_set("da.namespace", "set it to the chain's value");
+                return not_set(table::DA_NAMESPACE.name, "set it to the chain's value");
             }
             return Ok(());
         }
         if self.da.address.is_empty() {
-            return not_set("da.address", "a node that produces blocks must post them to a DA node");
+            return not_set(
+                table::DA_ADDRESS.name,
+                "a node that produces blocks must post them to a DA node",
+            );
         }
         if self.da.namespace.is_empty() {
             return not_set(
-                "da.namespace",
+                table::DA_NAMESPACE.name,
                 "it has no default, because it must be the same on every node of the chain",
             );
         }
         if self.passphrase_file.is_none() {
-            return not_set("signer.passphrase_file", "a node that produces blocks must decrypt its key");
+            return not_set(
+                table::SIGNER_PASSPHRASE_FILE.name,
+                "a node that produces blocks must decrypt its key",
+            );
         }
         Ok(())
     }

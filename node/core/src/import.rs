@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 use crate::config::template::template;
 use crate::config::value::reachable;
-use crate::config::{Config, Env, Flags, Settings, config_file};
+use crate::config::{Config, Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::logging::{note, print};
@@ -188,7 +188,7 @@ impl OldHome {
             )));
         }
         genesis::check_proposer(&path, &genesis, &files.signer(), keys::address(&files)?)?;
-        let rpc = settings.text("rpc.address");
+        let rpc = settings.value(table::RPC_ADDRESS);
         Ok(Self { files, settings, genesis, genesis_bytes, rpc, databases })
     }
 }
@@ -196,8 +196,8 @@ impl OldHome {
 /// Refuses a member of an ev-node Raft cluster unless the operator overrides this, because the other members
 /// could keep producing.
 fn refuse_raft(settings: &Settings, flags: &Flags) -> Result<(), ExitError> {
-    let overridden = flags.0.get("raft.enable").is_some_and(|value| value == "false");
-    if settings.bool("raft.enable") && !overridden {
+    let overridden = flags.0.get(table::RAFT_ENABLE.name).is_some_and(|value| value == "false");
+    if settings.value(table::RAFT_ENABLE) && !overridden {
         return Err(ExitError::config(
             "raft.enable is true: this home is a member of an ev-node Raft cluster, but an import continues from one \
              sequencer. Add --raft.enable=false, and stop every machine of the old cluster for good before --finish",
@@ -208,7 +208,7 @@ fn refuse_raft(settings: &Settings, flags: &Flags) -> Result<(), ExitError> {
 
 /// Returns whether an Ethereum client executes the chain.
 fn is_evm(flags: &Flags) -> bool {
-    flags.0.get("engine.kind").is_some_and(|kind| kind == "engine-api")
+    flags.0.get(table::ENGINE_KIND.name).is_some_and(|kind| kind == "engine-api")
 }
 
 /// Lists the old node's databases. Refuses the database of an EVM chain unless `is_evm` is set.
@@ -234,18 +234,21 @@ fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
 fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<Config, ExitError> {
     let mut flags = args.node.flags.clone();
     let is_unset = |flags: &Flags, key: &str| !flags.0.contains_key(key);
-    flags.0.insert("node.aggregator", "false".to_owned());
+    flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
     // Use the new home's `config` directory, because the key is copied there and the guard is created next to
     // it.
-    if is_unset(&flags, "signer.signer_path") {
-        flags.0.insert("signer.signer_path", "config".to_owned());
+    if is_unset(&flags, table::SIGNER_SIGNER_PATH.name) {
+        flags.0.insert(table::SIGNER_SIGNER_PATH.name, "config".to_owned());
     }
-    if is_unset(&flags, "db_path") && Path::new(&old.settings.text("db_path")).is_absolute() {
-        flags.0.insert("db_path", "data".to_owned());
+    if is_unset(&flags, table::DB_PATH.name) && Path::new(&old.settings.value(table::DB_PATH)).is_absolute() {
+        flags.0.insert(table::DB_PATH.name, "data".to_owned());
     }
     // ev-node's key-value app has its own format of state roots.
-    if !is_evm(&flags) && is_unset(&flags, "engine.kv_roots") && !old.settings.is_said("engine.kv_roots") {
-        flags.0.insert("engine.kv_roots", "testapp".to_owned());
+    if !is_evm(&flags)
+        && is_unset(&flags, table::ENGINE_KV_ROOTS.name)
+        && !old.settings.setting(table::ENGINE_KV_ROOTS).is_set()
+    {
+        flags.0.insert(table::ENGINE_KV_ROOTS.name, "testapp".to_owned());
     }
     absolute_paths(&mut flags)?;
     let file = config_file(old.files.root());

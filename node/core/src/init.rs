@@ -31,7 +31,7 @@ use crate::config::celestia::celestia_config;
 use crate::config::settings::{Settings, Source};
 use crate::config::template::template;
 use crate::config::value::{Kind, Value};
-use crate::config::{Config, Env, Flags, config_file, text};
+use crate::config::{Config, Env, Flags, config_file, table, text};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::logging::{note, print};
@@ -53,7 +53,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
     let config = configure(&root, args)?;
     let files = &config.files;
-    let kind = config.settings.text("engine.kind");
+    let kind = config.settings.value(table::ENGINE_KIND);
     if kind != "evm" && (!args.fund.is_empty() || args.fund_dev_accounts || args.eth_chain_id.is_some()) {
         return Err(ExitError::usage(format!(
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
@@ -105,7 +105,8 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
         let unwritten = config.settings.iter().filter(|setting| {
             // The passphrase file may differ between runs, so it causes no warning.
-            let lasts = matches!(setting.source, Source::Flag(_)) && setting.key.name != "signer.passphrase_file";
+            let lasts = matches!(setting.source, Source::Flag(_))
+                && setting.key.name != table::SIGNER_PASSPHRASE_FILE.name;
             lasts && setting.value != file.get(setting.key.name).value
         });
         for setting in unwritten {
@@ -147,27 +148,27 @@ fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitEr
     let mut flags = flags.clone();
     let is_set =
         |flags: &Flags, key: &str, variable: &str| flags.0.contains_key(key) || env.0.contains_key(variable);
-    if !is_set(&flags, "node.aggregator", "BATON_NODE_AGGREGATOR") {
-        let light = flags.0.get("node.light").or_else(|| env.0.get("BATON_NODE_LIGHT"));
+    if !is_set(&flags, table::NODE_AGGREGATOR.name, "BATON_NODE_AGGREGATOR") {
+        let light = flags.0.get(table::NODE_LIGHT.name).or_else(|| env.0.get("BATON_NODE_LIGHT"));
         let produces = light.is_none_or(|value| !is_bool(value, true));
-        flags.0.insert("node.aggregator", produces.to_string());
+        flags.0.insert(table::NODE_AGGREGATOR.name, produces.to_string());
     }
     let implied = |flags: &Flags, key: &str| {
         flags.0.get(key).is_some_and(|value| !value.is_empty() && !is_bool(value, false))
     };
-    let implied = implied(&flags, "raft.join") || implied(&flags, "raft.witness");
-    if implied && !is_set(&flags, "raft.enable", "BATON_RAFT_ENABLE") {
-        flags.0.insert("raft.enable", "true".to_owned());
+    let implied = implied(&flags, table::RAFT_JOIN.name) || implied(&flags, table::RAFT_WITNESS.name);
+    if implied && !is_set(&flags, table::RAFT_ENABLE.name, "BATON_RAFT_ENABLE") {
+        flags.0.insert(table::RAFT_ENABLE.name, "true".to_owned());
     }
     // Only a new chain gets a random namespace. Members and full nodes must be given their chain's namespace.
-    let follows = flags.0.get("node.aggregator").or_else(|| env.0.get("BATON_NODE_AGGREGATOR"));
+    let follows = flags.0.get(table::NODE_AGGREGATOR.name).or_else(|| env.0.get("BATON_NODE_AGGREGATOR"));
     let follows = follows.is_some_and(|value| is_bool(value, false));
-    if !member && !follows && !is_set(&flags, "da.namespace", "BATON_DA_NAMESPACE") {
+    if !member && !follows && !is_set(&flags, table::DA_NAMESPACE.name, "BATON_DA_NAMESPACE") {
         let namespace = random_namespace();
         note(&format!(
             "da.namespace is not set: using {namespace}; it must be the same on every node and cannot change later"
         ));
-        flags.0.insert("da.namespace", namespace);
+        flags.0.insert(table::DA_NAMESPACE.name, namespace);
     }
     absolute_paths(&mut flags)?;
     Ok(flags)

@@ -9,7 +9,7 @@ use std::path::Path;
 use baton_messages::types::Height;
 use baton_storage::{Namespaces, Store};
 
-use crate::config::Settings;
+use crate::config::{Settings, table};
 use crate::exit::ExitError;
 
 /// A configured namespace differs from the namespace that holds the chain.
@@ -71,7 +71,12 @@ fn with_forced(role: Role, mut now: Namespaces, before: Option<&Namespaces>) -> 
 }
 
 /// Refuses a change of namespace if any block is already on DA.
-fn check_unchanged(before: &Namespaces, now: &Namespaces, on_da: Height, first: Height) -> Result<(), ExitError> {
+fn check_unchanged(
+    before: &Namespaces,
+    now: &Namespaces,
+    on_da: Height,
+    first: Height,
+) -> Result<(), ExitError> {
     let refusal = refusal(before, now, on_da).filter(|_| on_da >= first);
     refusal.map_or(Ok(()), |refusal| Err(ExitError::config(refusal)))
 }
@@ -79,9 +84,9 @@ fn check_unchanged(before: &Namespaces, now: &Namespaces, on_da: Height, first: 
 fn refusal(before: &Namespaces, now: &Namespaces, on_da: Height) -> Option<Moved> {
     let forced = |namespaces: &Namespaces| namespaces.forced.clone().unwrap_or_default();
     let settings = [
-        ("da.namespace", before.header.clone(), now.header.clone()),
-        ("da.data_namespace", before.data.clone(), now.data.clone()),
-        ("da.forced_inclusion_namespace", forced(before), forced(now)),
+        (table::DA_NAMESPACE.name, before.header.clone(), now.header.clone()),
+        (table::DA_DATA_NAMESPACE.name, before.data.clone(), now.data.clone()),
+        (table::DA_FORCED_INCLUSION_NAMESPACE.name, forced(before), forced(now)),
     ];
     // Enabling forced inclusion does not count as a change.
     let differs = |(_, before, now): &(&str, String, String)| before != now && !before.is_empty();
@@ -92,12 +97,11 @@ fn refusal(before: &Namespaces, now: &Namespaces, on_da: Height) -> Option<Moved
 /// Returns the namespaces in the settings.
 #[must_use]
 pub fn configured(settings: &Settings) -> Namespaces {
-    let set = |key| Some(settings.text(key)).filter(|text| !text.is_empty());
-    let header = settings.text("da.namespace");
+    let header = settings.value(table::DA_NAMESPACE);
     Namespaces {
-        data: set("da.data_namespace").unwrap_or_else(|| header.clone()),
+        data: settings.non_empty(table::DA_DATA_NAMESPACE).unwrap_or_else(|| header.clone()),
         header,
-        forced: set("da.forced_inclusion_namespace"),
+        forced: settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE),
     }
 }
 

@@ -8,7 +8,7 @@ use baton_messages::genesis::Genesis;
 use baton_storage::{Completion, OpenOptions, Store};
 use clap::Args;
 
-use crate::config::{Env, Flags, Settings, config_file, text};
+use crate::config::{Env, Flags, Settings, config_file, table, text};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::{genesis, keys};
@@ -176,7 +176,7 @@ pub fn open_options(files: &Home, genesis: &Genesis) -> OpenOptions {
 
 /// Makes the flags' paths to secret files absolute, so that they stay valid in another working directory.
 pub(crate) fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
-    for key in ["signer.passphrase_file", "evm.jwt_secret_file"] {
+    for key in [table::SIGNER_PASSPHRASE_FILE.name, table::EVM_JWT_SECRET_FILE.name] {
         if let Some(file) = flags.0.get_mut(key).filter(|file| !matches!(file.as_str(), "" | "-")) {
             let absolute = std::path::absolute(text::path(file))
                 .map_err(|error| ExitError::config(format!("{key} {file}: {error}")))?;

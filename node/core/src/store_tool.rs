@@ -21,6 +21,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use serde::Serialize;
 
 use crate::app::{self, MakeTx};
+use crate::config::table;
 use crate::exit::ExitError;
 use crate::keys;
 use crate::logging::print;
@@ -153,7 +154,7 @@ pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
         (Some(make_tx), _) => make_tx,
         (None, 0) => Box::new(|_, _| Tx(Bytes::new())),
         (None, _) => {
-            let kind = place.settings.text("engine.kind");
+            let kind = place.settings.value(table::ENGINE_KIND);
             return Err(ExitError::usage(format!(
                 "engine.kind {kind} cannot generate transactions: use --txs 0"
             )));

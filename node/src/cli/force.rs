@@ -12,8 +12,9 @@ use clap::Args;
 
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
-use crate::config::Settings;
+use crate::config::key::TypedKey;
 use crate::config::rules::submit_options;
+use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::logging::print;
 
@@ -41,15 +42,15 @@ pub struct ForceArgs {
 /// When a setting is missing or the DA node does not take them.
 pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
     let settings = StoppedNode::of(&args.node)?.settings;
-    let namespace = setting(&settings, "da.forced_inclusion_namespace")?;
+    let namespace = setting(&settings, table::DA_FORCED_INCLUSION_NAMESPACE)?;
     let blobs = blobs(&args, Namespace::of(&namespace))?;
     let layer = Celestia::new(config(&settings)?).map_err(ExitError::config)?;
     let posted = layer.submit(&blobs).await.map_err(refused)?;
     print(&told(&blobs, posted))
 }
 
-fn setting(settings: &Settings, key: &str) -> Result<String, ExitError> {
-    let text = settings.text(key);
+fn setting(settings: &Settings, key: TypedKey<String>) -> Result<String, ExitError> {
+    let text = settings.value(key);
     match text.is_empty() {
         true => Err(ExitError::config(format!("{key} is not set: set --{key} to the chain's value"))),
         false => Ok(text),
@@ -63,10 +64,8 @@ fn config(settings: &Settings) -> Result<celestia::Config, ExitError> {
         ExitError::config(format!("da.submit_options has an unknown option or a wrong value: {error}"))
     })?;
     Ok(celestia::Config {
-        address: setting(settings, "da.address")?,
-        auth_token: Some(settings.text("da.auth_token"))
-            .filter(|text| !text.is_empty())
-            .map(|text| AuthToken::new(&text)),
+        address: setting(settings, table::DA_ADDRESS)?,
+        auth_token: settings.non_empty(table::DA_AUTH_TOKEN).map(|text| AuthToken::new(&text)),
         request_timeout: WITHIN,
         submit_options,
         signing_addresses: vec![],

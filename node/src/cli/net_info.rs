@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
+use crate::config::table;
 use crate::config::value::reachable;
 use crate::exit::ExitError;
 use crate::logging::print;
@@ -59,7 +60,7 @@ struct ShownPeer<'a> {
 ///
 /// When the node does not answer or its network is off.
 pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
-    let address = StoppedNode::of(&args.node)?.settings.text("rpc.address");
+    let address = StoppedNode::of(&args.node)?.settings.value(table::RPC_ADDRESS);
     let base = format!("http://{}", reachable(&address));
     let info: GetNetInfoResponse = call(&base, "GetNetInfo").await?;
     let peers: GetPeerInfoResponse = call(&base, "GetPeerInfo").await?;

@@ -21,6 +21,7 @@ use crate::app;
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
 use crate::cli::running::{Running, ask, nonsense};
+use crate::config::table;
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 
@@ -139,7 +140,7 @@ pub async fn create(no_wait: bool, args: &NodeArgs) -> Result<(), ExitError> {
 /// `baton snapshot restore`.
 fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(args)?;
-    let kind = place.settings.text("engine.kind");
+    let kind = place.settings.value(table::ENGINE_KIND);
     if !app::keeps_state_in_store(&kind) {
         let message = format!("engine.kind {kind} keeps its state outside the store: restore it there");
         return Err(ExitError::config(message));
@@ -149,11 +150,11 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
         Folder::open(from).map_err(|error| ExitError::config(format!("{}: {error}", from.display())))?;
     expect_committed(&genesis, folder.offer())
         .map_err(|reason| ExitError::config(format!("{}: {reason}", from.display())))?;
-    let follows = !place.settings.bool("node.aggregator");
-    if follows && place.settings.bool("node.light") {
+    let follows = !place.settings.value(table::NODE_AGGREGATOR);
+    if follows && place.settings.value(table::NODE_LIGHT) {
         return Err(ExitError::config("a light node has no state to restore"));
     }
-    if follows && !place.settings.text("da.forced_inclusion_namespace").is_empty() {
+    if follows && !place.settings.value(table::DA_FORCED_INCLUSION_NAMESPACE).is_empty() {
         let message = "a full node that verifies forced inclusion needs every block: unset da.forced_inclusion_namespace";
         return Err(ExitError::config(message));
     }

@@ -2,7 +2,6 @@
 
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use baton_actors::signer::files::read_public;
@@ -16,8 +15,8 @@ use baton_messages::types::Tx;
 
 use super::{App, Opened, Serve, Site};
 use crate::clock::SystemClock;
-use crate::config::value::Value;
-use crate::config::{Settings, text};
+use crate::config::key::TypedKey;
+use crate::config::{Settings, table, text};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::import::record::Record;
@@ -34,9 +33,9 @@ const ADDRESS: &str = "127.0.0.1:8547";
 pub struct EngineApi;
 
 /// Parses a required setting. `what` describes the expected value in error messages.
-fn needed<T: FromStr>(settings: &Settings, key: &str, what: &str) -> Result<T, ExitError> {
-    let setting = settings.get(key);
-    match settings.text(key).trim() {
+fn needed<T: FromStr>(settings: &Settings, key: TypedKey<String>, what: &str) -> Result<T, ExitError> {
+    let setting = settings.setting(key);
+    match settings.value(key).trim() {
         "" => Err(ExitError::config(format!(
             "{key} is not set: with engine.kind engine-api, it must be {what}"
         ))),
@@ -45,15 +44,16 @@ fn needed<T: FromStr>(settings: &Settings, key: &str, what: &str) -> Result<T, E
 }
 
 fn secret(files: &Home, settings: &Settings) -> Result<Secret, ExitError> {
-    let key = "evm.jwt_secret_file";
-    let given = settings.text(key);
+    let key = table::EVM_JWT_SECRET_FILE;
+    let given = settings.value(key);
     if given.is_empty() {
         return Err(ExitError::config(format!(
             "{key} is not set: with engine.kind engine-api, it must be the file that the client gets as `--authrpc.jwtsecret`"
         )));
     }
     let path = files.root().join(text::path(&given));
-    let bytes = read_public(&path, MAX_SECRET_BYTES).map_err(|error| ExitError::config(format!("{key}: {error}")))?;
+    let bytes =
+        read_public(&path, MAX_SECRET_BYTES).map_err(|error| ExitError::config(format!("{key}: {error}")))?;
     Secret::read(&String::from_utf8_lossy(&bytes))
         .map_err(|rule| ExitError::config(format!("{key}: {}: {rule}", path.display())))
 }
@@ -64,24 +64,24 @@ fn secret(files: &Home, settings: &Settings) -> Result<Secret, ExitError> {
 ///
 /// Returns an error if a setting is missing or invalid.
 pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitError> {
-    let genesis: B256 =
-        needed(settings, "evm.genesis_hash", "the hash of the client's block 0: 32 bytes in hex with 0x")?;
-    let fee_recipient = match settings.text("evm.fee_recipient").trim() {
+    let genesis: B256 = needed(
+        settings,
+        table::EVM_GENESIS_HASH,
+        "the hash of the client's block 0: 32 bytes in hex with 0x",
+    )?;
+    let fee_recipient = match settings.value(table::EVM_FEE_RECIPIENT).trim() {
         "" => Address::ZERO,
-        _ => needed(settings, "evm.fee_recipient", "an address: 20 bytes in hex with 0x")?,
+        _ => needed(settings, table::EVM_FEE_RECIPIENT, "an address: 20 bytes in hex with 0x")?,
     };
-    let dialect: Dialect = settings.text("evm.dialect").parse().map_err(ExitError::config)?;
+    let dialect: Dialect = settings.value(table::EVM_DIALECT).parse().map_err(ExitError::config)?;
     // The engine actor already reports calls that exceed `engine.call_timeout`. Allow more time here, so that
     // a slow client can still finish a large block. A cancelled call would start from scratch on every retry.
-    let within = match settings.get("engine.call_timeout").value {
-        Value::Duration(within) => within.saturating_mul(3),
-        _ => Duration::from_secs(30),
-    };
-    let bytes = settings.number("block.max_bytes").max(settings.number("da.max_blob_bytes"));
+    let within = settings.value(table::ENGINE_CALL_TIMEOUT).saturating_mul(3);
+    let bytes = settings.value(table::BLOCK_MAX_BYTES).max(settings.value(table::DA_MAX_BLOB_BYTES));
     let clock = SystemClock(0);
     Ok(remote::Config {
-        eth_url: settings.text("evm.eth_url"),
-        engine_url: settings.text("evm.engine_url"),
+        eth_url: settings.value(table::EVM_ETH_URL),
+        engine_url: settings.value(table::EVM_ENGINE_URL),
         secret: secret(files, settings)?,
         genesis,
         fee_recipient,
@@ -99,9 +99,9 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
 ///
 /// Returns an error if the Ethereum client uses the same address.
 fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitError> {
-    let key = "eth.address";
-    let address = match settings.is_said(key) {
-        true => settings.text(key),
+    let key = table::ETH_ADDRESS;
+    let address = match settings.setting(key).is_set() {
+        true => settings.value(key),
         false => ADDRESS.to_owned(),
     };
     let host = eth_url.split("://").last().unwrap_or_default().split('/').next().unwrap_or_default();
@@ -111,7 +111,7 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
         return Err(ExitError::config(format!(
             "{} is also the Ethereum client's address (evm.eth_url): choose another one for wallets, so that the node queues \
              their transactions",
-            settings.get(key).said()
+            settings.setting(key).said()
         )));
     }
     Ok(Some(address).filter(|address| !address.is_empty()))
@@ -119,7 +119,7 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
 
 /// Builds the JSON-RPC gateway for wallets.
 fn serve(config: &remote::Config, settings: &Settings, shared: Shared, queued: Vec<Tx>) -> Serve {
-    let limits = Limits { origins: settings.list("eth.origins"), ..Limits::default() };
+    let limits = Limits { origins: settings.value(table::ETH_ORIGINS), ..Limits::default() };
     let client = Client::new(&config.eth_url, None, limits.within);
     let clock = Arc::clone(&config.clock);
     Box::new(move |intake| {

@@ -19,7 +19,7 @@ use baton_storage::Backend;
 
 use self::explorer::Accounts;
 use super::{Admit, App, MakeExplorer, MakeTx, Opened, Serve, Site};
-use crate::config::Settings;
+use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::InitArgs;
@@ -37,7 +37,7 @@ const MAX_FEE: u128 = 10_000_000_000;
 pub struct EvmApp;
 
 fn path(files: &Home, settings: &Settings) -> PathBuf {
-    match settings.text("eth.genesis").as_str() {
+    match settings.value(table::ETH_GENESIS).as_str() {
         "" => files.root().join("config/eth-genesis.json"),
         configured => files.root().join(configured),
     }
@@ -80,19 +80,19 @@ impl App for EvmApp {
         let senders = Senders::default().on_threads(threads);
         let mut shared = Shared::new(Arc::clone(&chain));
         shared.senders = senders;
-        let config = Config { keep_states: settings.number("eth.keep_states") };
+        let config = Config { keep_states: settings.value(table::ETH_KEEP_STATES) };
         let engine = Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| match error {
             OpenError::Store(error) => error.into(),
             error @ OpenError::OtherChain(_) => ExitError::config(format!("{}: {error}", path.display())),
         })?;
         let rpc = rpc::Config {
-            call_gas: settings.number("eth.call_gas"),
-            log_blocks: settings.number("eth.log_blocks"),
-            origins: settings.list("eth.origins"),
-            hosts: settings.list("eth.hosts"),
+            call_gas: settings.value(table::ETH_CALL_GAS),
+            log_blocks: settings.value(table::ETH_LOG_BLOCKS),
+            origins: settings.value(table::ETH_ORIGINS),
+            hosts: settings.value(table::ETH_HOSTS),
             ..rpc::Config::default()
         };
-        let members = settings.list("eth.forward").into_iter().map(|url| {
+        let members = settings.value(table::ETH_FORWARD).into_iter().map(|url| {
             let member: Box<dyn Member> = Box::new(member::Upstream::new(&url)?);
             Ok(member)
         });
@@ -104,7 +104,7 @@ impl App for EvmApp {
                 admission::admit_again(&shared, store.as_ref(), tx).map_err(|refused| refused.to_string())
             })
         };
-        let server = Some(settings.text("eth.address")).filter(|address| !address.is_empty());
+        let server = settings.non_empty(table::ETH_ADDRESS);
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
             Box::new(move |intake| {

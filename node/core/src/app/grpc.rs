@@ -11,7 +11,6 @@ mod standing;
 mod tests;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
@@ -19,8 +18,7 @@ use baton_messages::genesis::Genesis;
 use self::connection::Address;
 use self::execution::{Config, Remote};
 use super::{App, Opened, Site};
-use crate::config::Settings;
-use crate::config::value::Value;
+use crate::config::{Settings, table};
 use crate::exit::ExitError;
 
 /// The app for `engine.kind: grpc`.
@@ -36,7 +34,7 @@ pub const NAME: &str = baton_base::engines::GRPC;
 ///
 /// Returns a description of the expected format if the address is invalid.
 pub fn address(settings: &Settings) -> Result<Address, String> {
-    settings.text("engine.options").trim().parse().map_err(|rule| {
+    settings.value(table::ENGINE_OPTIONS).trim().parse().map_err(|rule| {
         format!(
             "must be the engine's address with engine.kind: grpc, like http://127.0.0.1:50051 or \
              unix:///run/engine.sock: {rule}"
@@ -47,11 +45,8 @@ pub fn address(settings: &Settings) -> Result<Address, String> {
 fn config(settings: &Settings, genesis: &Genesis) -> Result<Config, ExitError> {
     // The engine actor already reports calls that exceed `engine.call_timeout`. Allow more time here, so that
     // a slow engine can still finish a large block.
-    let within = match settings.get("engine.call_timeout").value {
-        Value::Duration(within) => within.saturating_mul(3),
-        _ => Duration::from_secs(30),
-    };
-    let bytes = settings.number("block.max_bytes").max(settings.number("da.max_blob_bytes"));
+    let within = settings.value(table::ENGINE_CALL_TIMEOUT).saturating_mul(3);
+    let bytes = settings.value(table::BLOCK_MAX_BYTES).max(settings.value(table::DA_MAX_BLOB_BYTES));
     Ok(Config {
         address: address(settings).map_err(|rule| ExitError::config(format!("engine.options {rule}")))?,
         within,

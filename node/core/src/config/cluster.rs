@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::settings::Settings;
-use crate::config::settings::contradiction;
+use crate::config::key::TypedKey;
+use crate::config::settings::{Settings, contradiction};
 use crate::config::text::bindable;
-use crate::config::{ConfigError, Source};
+use crate::config::{ConfigError, Source, table};
 
 /// The addresses through which this node and the other members connect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,17 +72,17 @@ pub enum EntryError {
 
 /// Returns whether the settings make this node a member of a multi-node cluster.
 pub(super) fn is_wanted(s: &Settings) -> bool {
-    s.bool("raft.enable") || s.bool("raft.witness") || !s.list("raft.join").is_empty()
+    s.value(table::RAFT_ENABLE) || s.value(table::RAFT_WITNESS) || !s.value(table::RAFT_JOIN).is_empty()
 }
 
 /// Builds the cluster settings, if clustering is enabled and a listen address is set. Call [`check`] first.
 pub(super) fn typed(s: &Settings) -> Option<Cluster> {
-    let listen = s.text("raft.raft_addr");
+    let listen = s.value(table::RAFT_RAFT_ADDR);
     if !is_wanted(s) || listen.is_empty() {
         return None;
     }
     let advertise = advertise(s);
-    let join = s.list("raft.join");
+    let join = s.value(table::RAFT_JOIN);
     let first = match peers(s) {
         Ok(_) if !join.is_empty() => First::Join(join),
         Ok(mut peers) if !peers.is_empty() => {
@@ -95,7 +95,7 @@ pub(super) fn typed(s: &Settings) -> Option<Cluster> {
         }
         Ok(_) | Err(_) => First::Alone,
     };
-    let dial = entries(s, "raft.dial").unwrap_or_default();
+    let dial = entries(s, table::RAFT_DIAL).unwrap_or_default();
     let dial = dial.into_iter().map(|Peer { name, address }| (name, address)).collect();
     Some(Cluster { listen: bindable(listen), advertise, first, dial })
 }
@@ -105,89 +105,87 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
     if !is_wanted(s) {
         return Ok(());
     }
-    for member in ["raft.enable", "raft.witness"] {
-        if s.bool(member) && !s.bool("node.aggregator") {
+    for member in [table::RAFT_ENABLE, table::RAFT_WITNESS] {
+        if s.value(member) && !s.value(table::NODE_AGGREGATOR) {
             let rule =
                 "cluster members produce blocks: set node.aggregator to true, or unset the other setting";
-            return Err(contradiction(s, member, "node.aggregator", rule));
+            return Err(contradiction(s, member, table::NODE_AGGREGATOR, rule));
         }
     }
-    let enable = s.get("raft.enable");
-    let implied_by = ["raft.join", "raft.witness"]
-        .into_iter()
-        .find(|key| s.get(key).value != s.get(key).key.default_value());
     // A generated file lists every setting, so `raft.enable: false` is only deliberate in a flag or the
     // environment.
-    let is_explicit = matches!(enable.source, Source::Flag(_) | Source::Env(_));
-    if let Some(key) = implied_by.filter(|_| is_explicit && !s.bool("raft.enable")) {
-        return Err(contradiction(
-            s,
-            key,
-            "raft.enable",
-            "the first makes this node a cluster member: unset one of them",
-        ));
+    let is_explicit = matches!(s.setting(table::RAFT_ENABLE).source, Source::Flag(_) | Source::Env(_));
+    if is_explicit && !s.value(table::RAFT_ENABLE) {
+        let rule = "the first makes this node a cluster member: unset one of them";
+        return Err(if s.value(table::RAFT_JOIN).is_empty() {
+            contradiction(s, table::RAFT_WITNESS, table::RAFT_ENABLE, rule)
+        } else {
+            contradiction(s, table::RAFT_JOIN, table::RAFT_ENABLE, rule)
+        });
     }
-    let others = ["raft.peers", "raft.join"].into_iter().filter(|key| !s.list(key).is_empty());
+    let others = [table::RAFT_PEERS, table::RAFT_JOIN].into_iter().filter(|key| !s.value(*key).is_empty());
     let others: Vec<_> = others.collect();
     if let [peers, join] = others[..] {
         let rule = "a node either forms a cluster with peers or joins an existing one: unset one of them";
         return Err(contradiction(s, peers, join, rule));
     }
-    if s.bool("raft.witness") && others.is_empty() {
+    if s.value(table::RAFT_WITNESS) && others.is_empty() {
         return Err(ConfigError::NotSet {
-            key: "raft.join",
+            key: table::RAFT_JOIN.name,
             rule: "a witness cannot produce blocks alone: set raft.join or raft.peers",
         });
     }
-    if s.text("raft.raft_addr").is_empty() {
+    if s.value(table::RAFT_RAFT_ADDR).is_empty() {
         if others.is_empty() {
             return Ok(());
         }
         return Err(ConfigError::NotSet {
-            key: "raft.raft_addr",
+            key: table::RAFT_RAFT_ADDR.name,
             rule: "a cluster member needs a listen address for the others, like 10.0.0.1:5001",
         });
     }
     check_name(s)?;
     check_advertised(s)?;
-    for address in s.list("raft.join") {
+    for address in s.value(table::RAFT_JOIN) {
         if !is_dialled(&address) {
-            return Err(bad(s, "raft.join", &format!("{address:?} must be host:port, like 10.0.0.1:5001")));
+            let rule = format!("{address:?} must be host:port, like 10.0.0.1:5001");
+            return Err(s.setting(table::RAFT_JOIN).bad_value(&rule));
         }
     }
-    entries(s, "raft.dial").map_err(|rule| bad(s, "raft.dial", &rule.to_string()))?;
-    let peers = peers(s).map_err(|rule| bad(s, "raft.peers", &rule.to_string()))?;
+    entries(s, table::RAFT_DIAL).map_err(|rule| s.setting(table::RAFT_DIAL).bad_value(&rule.to_string()))?;
+    let peers = peers(s).map_err(|rule| s.setting(table::RAFT_PEERS).bad_value(&rule.to_string()))?;
     check_own_entry(s, &peers)
 }
 
 /// Checks the node's name, which identifies the member and appears in its certificate.
 fn check_name(s: &Settings) -> Result<(), ConfigError> {
-    if s.text("raft.node_id").is_empty() && has_others(s) {
+    if s.value(table::RAFT_NODE_ID).is_empty() && has_others(s) {
         return Err(ConfigError::NotSet {
-            key: "raft.node_id",
+            key: table::RAFT_NODE_ID.name,
             rule: "every cluster member needs a unique name, like node1",
         });
     }
-    if is_name(&s.node_id()) { Ok(()) } else { Err(bad(s, "raft.node_id", NAME)) }
+    if is_name(&s.node_id()) { Ok(()) } else { Err(s.setting(table::RAFT_NODE_ID).bad_value(NAME)) }
 }
 
 fn has_others(s: &Settings) -> bool {
-    !s.list("raft.peers").is_empty() || !s.list("raft.join").is_empty()
+    !s.value(table::RAFT_PEERS).is_empty() || !s.value(table::RAFT_JOIN).is_empty()
 }
 
 fn check_advertised(s: &Settings) -> Result<(), ConfigError> {
     if is_dialled(&advertise(s)) {
         return Ok(());
     }
-    if s.text("raft.advertise").is_empty() {
+    if s.value(table::RAFT_ADVERTISE).is_empty() {
         return Err(contradiction(
             s,
-            "raft.raft_addr",
-            "raft.advertise",
+            table::RAFT_RAFT_ADDR,
+            table::RAFT_ADVERTISE,
             "members cannot dial a wildcard or port 0: set raft.advertise to the address that they can dial",
         ));
     }
-    Err(bad(s, "raft.advertise", "must be a host:port that other members can dial, not a wildcard"))
+    let rule = "must be a host:port that other members can dial, not a wildcard";
+    Err(s.setting(table::RAFT_ADVERTISE).bad_value(rule))
 }
 
 /// Checks that this node's entry in `peers`, if there is one, has both its name and its advertised address.
@@ -199,38 +197,38 @@ fn check_own_entry(s: &Settings, peers: &[Peer]) -> Result<(), ConfigError> {
                 "the list has {} for this node, which advertises {address}: correct one of them",
                 peer.address
             );
-            return Err(contradiction(s, "raft.peers", address_key(s), &rule));
+            return Err(contradiction(s, table::RAFT_PEERS, address_key(s), &rule));
         }
         if peer.address == address && !peer.name.eq_ignore_ascii_case(&name) {
             let rule =
                 format!("the list has this node's address under the name {}: use the same name", peer.name);
-            return Err(contradiction(s, "raft.peers", "raft.node_id", &rule));
+            return Err(contradiction(s, table::RAFT_PEERS, table::RAFT_NODE_ID, &rule));
         }
     }
     Ok(())
 }
 
-fn address_key(s: &Settings) -> &'static str {
-    if s.text("raft.advertise").is_empty() { "raft.raft_addr" } else { "raft.advertise" }
+fn address_key(s: &Settings) -> TypedKey<String> {
+    if s.value(table::RAFT_ADVERTISE).is_empty() { table::RAFT_RAFT_ADDR } else { table::RAFT_ADVERTISE }
 }
 
 /// Returns the address that the other members dial.
 fn advertise(s: &Settings) -> String {
-    let configured = s.text("raft.advertise");
-    if configured.is_empty() { bindable(s.text("raft.raft_addr")) } else { configured }
+    let configured = s.value(table::RAFT_ADVERTISE);
+    if configured.is_empty() { bindable(s.value(table::RAFT_RAFT_ADDR)) } else { configured }
 }
 
 /// Parses the initial members in `raft.peers`, without adding this node.
 fn peers(s: &Settings) -> Result<Vec<Peer>, EntryError> {
-    if !s.bool("raft.enable") && !s.bool("raft.witness") {
+    if !s.value(table::RAFT_ENABLE) && !s.value(table::RAFT_WITNESS) {
         return Ok(vec![]);
     }
-    entries(s, "raft.peers")
+    entries(s, table::RAFT_PEERS)
 }
 
 /// Parses a list of `name@host:port` entries, whose names and addresses must be unique.
-fn entries(s: &Settings, key: &str) -> Result<Vec<Peer>, EntryError> {
-    let peers = s.list(key).iter().map(|entry| peer(entry)).collect::<Result<Vec<_>, _>>()?;
+fn entries(s: &Settings, key: TypedKey<Vec<String>>) -> Result<Vec<Peer>, EntryError> {
+    let peers = s.value(key).iter().map(|entry| peer(entry)).collect::<Result<Vec<_>, _>>()?;
     let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
     for peer in &peers {
         if !names.insert(peer.name.to_ascii_lowercase()) {
@@ -297,8 +295,8 @@ pub(crate) fn is_loopback(address: &str) -> bool {
 /// The setting `key` takes precedence. The default is `bound`, with a wildcard host replaced by this node's
 /// advertised Raft host. The result is empty if the server listens on loopback but the cluster spans several
 /// machines.
-pub(super) fn advertised(s: &Settings, key: &str, bound: &str) -> String {
-    let configured = s.text(key);
+pub(super) fn advertised(s: &Settings, key: TypedKey<String>, bound: &str) -> String {
+    let configured = s.value(key);
     if !configured.is_empty() {
         return configured;
     }
@@ -311,16 +309,6 @@ pub(super) fn advertised(s: &Settings, key: &str, bound: &str) -> String {
     match host(&advertise(s)).filter(|_| is_wildcard(bound) && is_dialled(&advertise(s))) {
         Some(host) => format!("{host}:{port}"),
         None => bound.to_owned(),
-    }
-}
-
-fn bad(s: &Settings, key: &str, rule: &str) -> ConfigError {
-    let setting = s.get(key);
-    ConfigError::BadValue {
-        key: setting.key.name.to_owned(),
-        value: setting.shown(),
-        rule: rule.to_owned(),
-        from: setting.source.clone(),
     }
 }
 

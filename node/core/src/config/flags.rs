@@ -5,20 +5,20 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use crate::config::key::Key;
 use crate::config::settings::Flags;
-use crate::config::table::KEYS;
+use crate::config::table::{self, KEYS};
 use crate::config::value::Kind;
 
 /// Additional flag aliases, as pairs of key and alias.
 const SHORT: [(&str, &str); 8] = [
-    ("kv.listen", "kv-endpoint"),
-    ("raft.join", "join"),
-    ("raft.witness", "witness"),
+    (table::KV_LISTEN.name, "kv-endpoint"),
+    (table::RAFT_JOIN.name, "join"),
+    (table::RAFT_WITNESS.name, "witness"),
     // The spellings used by ev-node's EVM app.
-    ("evm.eth_url", "evm.eth-url"),
-    ("evm.engine_url", "evm.engine-url"),
-    ("evm.jwt_secret_file", "evm.jwt-secret-file"),
-    ("evm.genesis_hash", "evm.genesis-hash"),
-    ("evm.fee_recipient", "evm.fee-recipient"),
+    (table::EVM_ETH_URL.name, "evm.eth-url"),
+    (table::EVM_ENGINE_URL.name, "evm.engine-url"),
+    (table::EVM_JWT_SECRET_FILE.name, "evm.jwt-secret-file"),
+    (table::EVM_GENESIS_HASH.name, "evm.genesis-hash"),
+    (table::EVM_FEE_RECIPIENT.name, "evm.fee-recipient"),
 ];
 
 impl Args for Flags {

@@ -1,5 +1,8 @@
 //! The definition of one setting: its name, type, default and validation rule.
 
+use std::fmt;
+use std::marker::PhantomData;
+
 use crate::config::text;
 use crate::config::value::{Kind, Rule, Value};
 
@@ -29,6 +32,38 @@ impl Treatment {
             Self::Ignored(_) => "ignored with a warning",
             Self::Unsupported(..) => "refused as not supported yet",
         }
+    }
+}
+
+/// The key of a setting whose value has the type `T`.
+///
+/// The only instances are the constants in [`crate::config::table`], so a misspelt key or a wrong type is a
+/// compile error.
+#[derive(Debug)]
+pub struct TypedKey<T> {
+    /// The path in the YAML file, such as `node.block_time`.
+    pub name: &'static str,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<T> TypedKey<T> {
+    pub(super) const fn new(name: &'static str) -> Self {
+        Self { name, value: PhantomData }
+    }
+}
+
+// Deriving these would require `T: Copy`.
+impl<T> Copy for TypedKey<T> {}
+
+impl<T> Clone for TypedKey<T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<T> fmt::Display for TypedKey<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
     }
 }
 
@@ -111,8 +146,8 @@ impl Key {
     }
 
     /// Applies the treatment only while the key `other` is `true`.
-    pub(super) const fn when(mut self, other: &'static str) -> Self {
-        self.when = Some(other);
+    pub(super) const fn when(mut self, other: TypedKey<bool>) -> Self {
+        self.when = Some(other.name);
         self
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Later ev-node releases dropped these keys but still accept files that contain them. Baton does the same.
 
+use crate::config::table;
+
 /// A legacy key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Old {
@@ -35,10 +37,10 @@ impl Old {
 /// All legacy keys.
 pub const OLD: &[Old] = &[
     Old::gone("chain_id", "rollkit-test", "the genesis names the chain"),
-    Old::called("node.lazy_aggregator", "node.lazy_mode"),
-    Old::called("node.lazy_block_time", "node.lazy_block_interval"),
-    Old::called("node.max_pending_blocks", "node.max_pending_headers_and_data"),
-    Old::called("node.max_pending_headers", "node.max_pending_headers_and_data"),
+    Old::called("node.lazy_aggregator", table::NODE_LAZY_MODE.name),
+    Old::called("node.lazy_block_time", table::NODE_LAZY_BLOCK_INTERVAL.name),
+    Old::called("node.max_pending_blocks", table::NODE_MAX_PENDING_HEADERS_AND_DATA.name),
+    Old::called("node.max_pending_headers", table::NODE_MAX_PENDING_HEADERS_AND_DATA.name),
     Old::gone("node.trusted_hash", "", "a full node checks every header from the genesis on"),
     Old::gone(
         "da.gas_price",
@@ -46,7 +48,7 @@ pub const OLD: &[Old] = &[
         "the DA node estimates the price; `da.submit_options: '{\"gas_price\":0.02}'` sets one",
     ),
     Old::gone("da.gas_multiplier", "0", "the DA node estimates prices"),
-    Old::called("da.header_namespace", "da.namespace"),
+    Old::called("da.header_namespace", table::DA_NAMESPACE.name),
     Old::gone("da.retrieve_batch_size", "100", "DA is read at full speed"),
 ];
 
@@ -59,7 +61,6 @@ pub fn find(name: &str) -> Option<&'static Old> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::table;
 
     #[test]
     fn an_old_key_is_none_of_todays_and_leads_to_one() {

@@ -9,12 +9,13 @@ use zeroize::Zeroizing;
 
 use crate::cluster::security::{SecurityError, TlsSettings};
 use crate::config::cluster::{self, advertised};
-use crate::config::key::Treatment;
+use crate::config::key::{Treatment, TypedKey};
 use crate::config::settings::{Setting, Settings, contradiction};
 use crate::config::text::bindable;
+use crate::config::value::Value;
 use crate::config::{
     Audit, Config, ConfigError, Da, Engine, EngineKind, Kv, Metrics, Node, P2p, Queue, Raft, Rpc, Secret,
-    SnapshotSettings, Warning, text,
+    SnapshotSettings, Warning, table, text,
 };
 use crate::engines;
 
@@ -42,18 +43,14 @@ pub(super) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warn
 
 /// Checks that `engine.kind` names a known app, and that the app accepts `engine.options`.
 fn check_app(settings: &Settings) -> Result<(), ConfigError> {
-    let refuse = |key: &str, rule: String| {
-        let setting = settings.get(key);
-        let (key, value) = (setting.key.name.to_owned(), setting.shown());
-        Err(ConfigError::BadValue { key, value, rule, from: setting.source.clone() })
-    };
-    let (kind, names) = (settings.text("engine.kind"), engines::names());
+    let (kind, names) = (settings.value(table::ENGINE_KIND), engines::names());
     if !names.contains(&kind.as_str()) {
-        return refuse("engine.kind", format!("must be one of {}", names.join(", ")));
+        let rule = format!("must be one of {}", names.join(", "));
+        return Err(settings.setting(table::ENGINE_KIND).bad_value(&rule));
     }
-    let has_engine = !settings.bool("raft.witness") && !settings.bool("node.light");
+    let has_engine = !settings.value(table::RAFT_WITNESS) && !settings.value(table::NODE_LIGHT);
     match engines::find(&kind).filter(|_| has_engine).map(|engine| (engine.check)(settings)) {
-        Some(Err(rule)) => refuse("engine.options", rule),
+        Some(Err(rule)) => Err(settings.setting(table::ENGINE_OPTIONS).bad_value(&rule)),
         Some(Ok(())) | None => Ok(()),
     }
 }
@@ -63,7 +60,7 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
     let mut warnings = settings.warnings().to_vec();
     for setting in settings.iter() {
         let key = setting.key;
-        if key.when.is_some_and(|other| !settings.bool(other)) {
+        if key.when.is_some_and(|other| settings.get(other).value != Value::Bool(true)) {
             continue;
         }
         match key.treatment {
@@ -83,9 +80,10 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
             Treatment::Ignored(_) | Treatment::Own | Treatment::Same | Treatment::Translated(_) => {}
         }
     }
-    let own = ["raft.heartbeat_interval", "raft.election_timeout_min", "raft.election_timeout_max"];
-    let heartbeat_timeout = settings.get("raft.heartbeat_timeout");
-    let overridden = own.iter().all(|name| !settings.duration(name).is_zero());
+    let own =
+        [table::RAFT_HEARTBEAT_INTERVAL, table::RAFT_ELECTION_TIMEOUT_MIN, table::RAFT_ELECTION_TIMEOUT_MAX];
+    let heartbeat_timeout = settings.setting(table::RAFT_HEARTBEAT_TIMEOUT);
+    let overridden = own.into_iter().all(|key| !settings.value(key).is_zero());
     // Do not warn about the default value, because `baton init` writes it into `evnode.yaml`.
     if overridden && heartbeat_timeout.value != heartbeat_timeout.key.default_value() {
         warnings.push(warning(heartbeat_timeout, "the other three Raft times are set"));
@@ -99,93 +97,92 @@ fn warning(setting: &Setting, why: &str) -> Warning {
 
 fn typed(home: &Path, settings: Settings) -> Config {
     let s = &settings;
-    let optional = |name: &str| Some(s.text(name)).filter(|text| !text.is_empty());
-    let namespace = s.text("da.namespace");
-    let max_block_bytes = s.size("block.max_bytes");
-    let max_queue_bytes = s.size("queue.max_bytes");
-    let rpc = bindable(s.text("rpc.address"));
-    let without_engine = s.bool("raft.witness") || s.bool("node.light");
-    let kv = optional("kv.listen").filter(|_| !without_engine).map(bindable);
+    let namespace = s.value(table::DA_NAMESPACE);
+    let max_block_bytes = s.size(table::BLOCK_MAX_BYTES);
+    let max_queue_bytes = s.size(table::QUEUE_MAX_BYTES);
+    let rpc = bindable(s.value(table::RPC_ADDRESS));
+    let without_engine = s.value(table::RAFT_WITNESS) || s.value(table::NODE_LIGHT);
+    let kv = s.non_empty(table::KV_LISTEN).filter(|_| !without_engine).map(bindable);
     Config {
         files: s.files(home),
         node: Node {
-            aggregator: s.bool("node.aggregator"),
-            light: s.bool("node.light"),
-            catch_up: Some(s.duration("node.catchup_timeout")).filter(|timeout| !timeout.is_zero()),
-            keep_blocks: Some(s.number("node.keep_blocks")).filter(|blocks| *blocks > 0),
-            readiness_max_behind: s.number("node.readiness_max_blocks_behind"),
-            readiness_window: s.number("node.readiness_window_seconds"),
-            reads_da: !s.text("da.address").is_empty(),
-            asks_peers: !s.list("p2p.peers").is_empty(),
-            block_time: s.duration("node.block_time"),
+            aggregator: s.value(table::NODE_AGGREGATOR),
+            light: s.value(table::NODE_LIGHT),
+            catch_up: Some(s.value(table::NODE_CATCHUP_TIMEOUT)).filter(|timeout| !timeout.is_zero()),
+            keep_blocks: Some(s.value(table::NODE_KEEP_BLOCKS)).filter(|blocks| *blocks > 0),
+            readiness_max_behind: s.value(table::NODE_READINESS_MAX_BLOCKS_BEHIND),
+            readiness_window: s.value(table::NODE_READINESS_WINDOW_SECONDS),
+            reads_da: !s.value(table::DA_ADDRESS).is_empty(),
+            asks_peers: !s.value(table::P2P_PEERS).is_empty(),
+            block_time: s.value(table::NODE_BLOCK_TIME),
             max_pending: backlog(s),
-            lazy_mode: s.bool("node.lazy_mode"),
-            lazy_block_interval: s.duration("node.lazy_block_interval"),
-            scrape_interval: s.duration("node.scrape_interval"),
-            max_clock_drift: Some(s.duration("node.max_clock_drift"))
+            lazy_mode: s.value(table::NODE_LAZY_MODE),
+            lazy_block_interval: s.value(table::NODE_LAZY_BLOCK_INTERVAL),
+            scrape_interval: s.value(table::NODE_SCRAPE_INTERVAL),
+            max_clock_drift: Some(s.value(table::NODE_MAX_CLOCK_DRIFT))
                 .filter(|drift| !drift.is_zero())
                 .unwrap_or(Duration::MAX),
         },
         da: Da {
-            start_height: s.number("da.start_height"),
-            address: s.text("da.address"),
-            auth_token: optional("da.auth_token").map(|text| Secret(Zeroizing::new(text))),
+            start_height: s.value(table::DA_START_HEIGHT),
+            address: s.value(table::DA_ADDRESS),
+            auth_token: s.non_empty(table::DA_AUTH_TOKEN).map(|text| Secret(Zeroizing::new(text))),
             submit_options: submit_options(s),
-            signing_addresses: s.list("da.signing_addresses"),
-            submits_per_account: s.size("da.submits_per_account"),
+            signing_addresses: s.value(table::DA_SIGNING_ADDRESSES),
+            submits_per_account: s.size(table::DA_SUBMITS_PER_ACCOUNT),
             batching: batching(s),
-            forced_namespace: optional("da.forced_inclusion_namespace"),
-            data_namespace: optional("da.data_namespace").unwrap_or_else(|| namespace.clone()),
+            forced_namespace: s.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE),
+            data_namespace: s.non_empty(table::DA_DATA_NAMESPACE).unwrap_or_else(|| namespace.clone()),
             namespace,
-            block_time: s.duration("da.block_time"),
-            pool_blocks: or(s.number("da.mempool_ttl"), POOL_BLOCKS),
-            request_timeout: s.duration("da.request_timeout"),
-            max_blob_bytes: s.size("da.max_blob_bytes"),
-            max_response_bytes: s.size("da.max_response_bytes"),
+            block_time: s.value(table::DA_BLOCK_TIME),
+            pool_blocks: or(s.value(table::DA_MEMPOOL_TTL), POOL_BLOCKS),
+            request_timeout: s.value(table::DA_REQUEST_TIMEOUT),
+            max_blob_bytes: s.size(table::DA_MAX_BLOB_BYTES),
+            max_response_bytes: s.size(table::DA_MAX_RESPONSE_BYTES),
         },
         p2p: P2p {
-            listen_address: s.text("p2p.listen_address"),
-            peers: s.list("p2p.peers"),
-            blocked_peers: s.list("p2p.blocked_peers"),
-            allowed_peers: s.list("p2p.allowed_peers"),
-            disable_connection_gater: s.bool("p2p.disable_connection_gater"),
+            listen_address: s.value(table::P2P_LISTEN_ADDRESS),
+            peers: s.value(table::P2P_PEERS),
+            blocked_peers: s.value(table::P2P_BLOCKED_PEERS),
+            allowed_peers: s.value(table::P2P_ALLOWED_PEERS),
+            disable_connection_gater: s.value(table::P2P_DISABLE_CONNECTION_GATER),
         },
-        rpc: Rpc { advertise: advertised(s, "rpc.advertise", &rpc), address: rpc },
+        rpc: Rpc { advertise: advertised(s, table::RPC_ADVERTISE, &rpc), address: rpc },
         kv: Kv {
-            advertise: kv.as_ref().map(|kv| advertised(s, "kv.advertise", kv)).unwrap_or_default(),
+            advertise: kv.as_ref().map(|kv| advertised(s, table::KV_ADVERTISE, kv)).unwrap_or_default(),
             listen: kv,
         },
         engine: Engine {
-            kind: engines::find(&s.text("engine.kind"))
+            kind: engines::find(&s.value(table::ENGINE_KIND))
                 .map_or(EngineKind::Kv, |known| EngineKind::App(known.name)),
             kv_roots: roots(s),
-            kv_pool: s.bool("engine.kv_pool"),
-            call_timeout: s.duration("engine.call_timeout"),
+            kv_pool: s.value(table::ENGINE_KV_POOL),
+            call_timeout: s.value(table::ENGINE_CALL_TIMEOUT),
         },
         queue: Queue {
-            max_txs: s.size("queue.max_txs"),
+            max_txs: s.size(table::QUEUE_MAX_TXS),
             max_bytes: max_queue_bytes,
             // A transaction and its framing must fit into one block.
             max_tx_bytes: max_block_bytes.saturating_sub(TX_FRAME).min(max_queue_bytes),
-            max_waiting: s.size("queue.max_waiting"),
+            max_waiting: s.size(table::QUEUE_MAX_WAITING),
         },
-        replay_window: s.number("sequencer.replay_window"),
+        replay_window: s.value(table::SEQUENCER_REPLAY_WINDOW),
         max_block_bytes,
         audit: Audit {
-            max_bytes: s.number("audit.max_bytes"),
-            keep: u32::try_from(s.number("audit.keep")).unwrap_or(u32::MAX),
+            max_bytes: s.value(table::AUDIT_MAX_BYTES),
+            keep: u32::try_from(s.value(table::AUDIT_KEEP)).unwrap_or(u32::MAX),
         },
-        min_free_disk: s.number("disk.min_free"),
+        min_free_disk: s.value(table::DISK_MIN_FREE),
         snapshot: SnapshotSettings {
-            interval: s.number("snapshot.interval"),
-            keep: usize::try_from(s.number("snapshot.keep")).unwrap_or(usize::MAX),
-            join_blocks: s.number("snapshot.join_blocks"),
+            interval: s.value(table::SNAPSHOT_INTERVAL),
+            keep: s.size(table::SNAPSHOT_KEEP),
+            join_blocks: s.value(table::SNAPSHOT_JOIN_BLOCKS),
         },
-        metrics: s.bool("instrumentation.prometheus").then(|| Metrics {
-            address: bindable(s.text("instrumentation.prometheus_listen_addr")),
-            max_connections: s.size("instrumentation.max_open_connections"),
+        metrics: s.value(table::INSTRUMENTATION_PROMETHEUS).then(|| Metrics {
+            address: bindable(s.value(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR)),
+            max_connections: s.size(table::INSTRUMENTATION_MAX_OPEN_CONNECTIONS),
         }),
-        metrics_namespace: s.text("instrumentation.namespace"),
+        metrics_namespace: s.value(table::INSTRUMENTATION_NAMESPACE),
         log: s.log(),
         passphrase_file: s.passphrase_file(),
         raft: raft(s, home),
@@ -195,7 +192,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
 
 /// Returns the state root format of the key-value engine, from the validated `engine.kv_roots`.
 pub(crate) fn roots(s: &Settings) -> Roots {
-    match s.text("engine.kv_roots").as_str() {
+    match s.value(table::ENGINE_KV_ROOTS).as_str() {
         "testapp" => Roots::Testapp,
         _ => Roots::Tree,
     }
@@ -206,7 +203,7 @@ pub(crate) fn roots(s: &Settings) -> Roots {
 /// celestia-node ignores `gas_price` unless `is_gas_price_set` is true. That flag is added if the options
 /// contain a positive price but not the flag.
 pub fn submit_options(s: &Settings) -> String {
-    let configured = s.text("da.submit_options");
+    let configured = s.value(table::DA_SUBMIT_OPTIONS);
     let Ok(options) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&configured) else {
         return configured;
     };
@@ -222,49 +219,49 @@ pub fn submit_options(s: &Settings) -> String {
 }
 
 fn batching(s: &Settings) -> Batching {
-    let share = match s.fraction("da.batch_size_threshold") {
+    let share = match s.value(table::DA_BATCH_SIZE_THRESHOLD) {
         // In ev-node, zero selects the default.
         share if share <= 0.0 => 0.8,
         share => share,
     };
-    let delay = s.duration("da.batch_max_delay");
+    let delay = s.value(table::DA_BATCH_MAX_DELAY);
     #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     // Rounding errors are harmless in this threshold.
-    let enough_bytes = (s.size("da.max_blob_bytes") as f64 * share) as usize;
+    let enough_bytes = (s.size(table::DA_MAX_BLOB_BYTES) as f64 * share) as usize;
     Batching {
-        strategy: match s.text("da.batching_strategy").as_str() {
+        strategy: match s.value(table::DA_BATCHING_STRATEGY).as_str() {
             "size" => Strategy::Size,
             "time" => Strategy::Time,
             "adaptive" => Strategy::Adaptive,
             _ => Strategy::Immediate,
         },
         enough_bytes,
-        max_delay: if delay.is_zero() { s.duration("da.block_time") } else { delay },
-        min_items: s.size("da.batch_min_items").max(1),
+        max_delay: if delay.is_zero() { s.value(table::DA_BLOCK_TIME) } else { delay },
+        min_items: s.size(table::DA_BATCH_MIN_ITEMS).max(1),
         most_waiting: (backlog(s) / 2).max(1),
     }
 }
 
 /// Returns the number of blocks that may wait for DA inclusion before production pauses.
 fn backlog(s: &Settings) -> u64 {
-    or(s.number("node.max_pending_headers_and_data"), DEFAULT_BACKLOG)
+    or(s.value(table::NODE_MAX_PENDING_HEADERS_AND_DATA), DEFAULT_BACKLOG)
 }
 
 fn raft(s: &Settings, home: &Path) -> Raft {
-    let heartbeat_timeout = s.duration("raft.heartbeat_timeout");
-    let or_share = |name: &str, fifths: u32| {
-        let own = s.duration(name);
+    let heartbeat_timeout = s.value(table::RAFT_HEARTBEAT_TIMEOUT);
+    let or_share = |key: TypedKey<Duration>, fifths: u32| {
+        let own = s.value(key);
         if own.is_zero() { heartbeat_timeout * fifths / 5 } else { own }
     };
     Raft {
         node_id: s.node_id(),
         cluster: cluster::typed(s),
-        witness: s.bool("raft.witness"),
-        heartbeat_interval: or_share("raft.heartbeat_interval", 1),
-        election_timeout_min: or_share("raft.election_timeout_min", 3),
-        election_timeout_max: or_share("raft.election_timeout_max", 5),
-        snapshot_threshold: or(s.number("raft.snapshot_threshold"), 8192),
-        trailing_logs: or(s.number("raft.trailing_logs"), 10_240),
+        witness: s.value(table::RAFT_WITNESS),
+        heartbeat_interval: or_share(table::RAFT_HEARTBEAT_INTERVAL, 1),
+        election_timeout_min: or_share(table::RAFT_ELECTION_TIMEOUT_MIN, 3),
+        election_timeout_max: or_share(table::RAFT_ELECTION_TIMEOUT_MAX, 5),
+        snapshot_threshold: or(s.value(table::RAFT_SNAPSHOT_THRESHOLD), 8192),
+        trailing_logs: or(s.value(table::RAFT_TRAILING_LOGS), 10_240),
         tls: tls(s, home),
     }
 }
@@ -272,12 +269,12 @@ fn raft(s: &Settings, home: &Path) -> Raft {
 fn tls(s: &Settings, home: &Path) -> TlsSettings {
     let user = std::env::home_dir();
     let path = |text: String| home.join(text::path_in(home, &text, user.as_deref()));
-    let file = |name: &str| Some(s.text(name)).filter(|text| !text.is_empty()).map(path);
+    let file = |key: TypedKey<String>| s.non_empty(key).map(path);
     TlsSettings {
-        ca: file("raft.tls.ca"),
-        cert: file("raft.tls.cert"),
-        key: file("raft.tls.key"),
-        insecure_loopback: s.bool("raft.tls.insecure_loopback"),
+        ca: file(table::RAFT_TLS_CA),
+        cert: file(table::RAFT_TLS_CERT),
+        key: file(table::RAFT_TLS_KEY),
+        insecure_loopback: s.value(table::RAFT_TLS_INSECURE_LOOPBACK),
     }
 }
 
@@ -290,42 +287,47 @@ fn check(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     if config.node.lazy_mode && config.node.lazy_block_interval <= config.node.block_time {
         let rule = "in lazy mode, the interval must be longer than the block time";
-        return Err(contradiction(s, "node.lazy_block_interval", "node.block_time", rule));
+        return Err(contradiction(s, table::NODE_LAZY_BLOCK_INTERVAL, table::NODE_BLOCK_TIME, rule));
     }
     if config.node.aggregator && config.node.light {
         let rule = "a light node cannot produce blocks";
-        return Err(contradiction(s, "node.light", "node.aggregator", rule));
+        return Err(contradiction(s, table::NODE_LIGHT, table::NODE_AGGREGATOR, rule));
     }
-    if !config.node.aggregator && !s.duration("node.catchup_timeout").is_zero() {
+    if !config.node.aggregator && !s.value(table::NODE_CATCHUP_TIMEOUT).is_zero() {
         let rule = "node.catchup_timeout is only for nodes that produce blocks";
-        return Err(contradiction(s, "node.catchup_timeout", "node.aggregator", rule));
+        return Err(contradiction(s, table::NODE_CATCHUP_TIMEOUT, table::NODE_AGGREGATOR, rule));
     }
     if config.da.batching.strategy != Strategy::Immediate
         && config.da.batching.min_items as u64 > config.da.batching.most_waiting
     {
         let rule = "a batch is posted when half of that backlog waits: lower the first, or raise the second";
-        return Err(contradiction(s, "da.batch_min_items", "node.max_pending_headers_and_data", rule));
+        return Err(contradiction(
+            s,
+            table::DA_BATCH_MIN_ITEMS,
+            table::NODE_MAX_PENDING_HEADERS_AND_DATA,
+            rule,
+        ));
     }
-    for other in ["da.namespace", "da.data_namespace"] {
-        if config.da.forced_namespace.as_ref().is_some_and(|forced| *forced == s.text(other)) {
+    for other in [table::DA_NAMESPACE, table::DA_DATA_NAMESPACE] {
+        if config.da.forced_namespace.as_ref().is_some_and(|forced| *forced == s.value(other)) {
             let rule = "forced transactions need their own namespace, because anyone can post there";
-            return Err(contradiction(s, "da.forced_inclusion_namespace", other, rule));
+            return Err(contradiction(s, table::DA_FORCED_INCLUSION_NAMESPACE, other, rule));
         }
     }
     check_raft(config)?;
     check_tls(config)?;
     if config.max_block_bytes.saturating_add(BLOB_OVERHEAD) > config.da.max_blob_bytes {
         let rule = "a block must fit into a blob, so it must be at least 64 KiB smaller";
-        return Err(contradiction(s, "block.max_bytes", "da.max_blob_bytes", rule));
+        return Err(contradiction(s, table::BLOCK_MAX_BYTES, table::DA_MAX_BLOB_BYTES, rule));
     }
-    if config.raft.cluster.is_some() && !s.duration("node.catchup_timeout").is_zero() {
+    if config.raft.cluster.is_some() && !s.value(table::NODE_CATCHUP_TIMEOUT).is_zero() {
         let rule = "a cluster member catches up from the cluster's log";
-        return Err(contradiction(s, "node.catchup_timeout", "raft.enable", rule));
+        return Err(contradiction(s, table::NODE_CATCHUP_TIMEOUT, table::RAFT_ENABLE, rule));
     }
     check_catch_up(config)?;
     if config.node.keep_blocks.is_some_and(|keep| keep < config.replay_window.saturating_mul(2)) {
         let rule = "a node reads the replay window at start: keep at least twice as many blocks";
-        return Err(contradiction(s, "node.keep_blocks", "sequencer.replay_window", rule));
+        return Err(contradiction(s, table::NODE_KEEP_BLOCKS, table::SEQUENCER_REPLAY_WINDOW, rule));
     }
     check_seconds(config)?;
     check_addresses(config)?;
@@ -340,11 +342,16 @@ fn check_catch_up(config: &Config) -> Result<(), ConfigError> {
     }
     if config.da.forced_namespace.is_some() {
         let rule = "the progress of forced inclusion cannot be restored from the chain: forced transactions would be included twice";
-        return Err(contradiction(s, "node.catchup_timeout", "da.forced_inclusion_namespace", rule));
+        return Err(contradiction(
+            s,
+            table::NODE_CATCHUP_TIMEOUT,
+            table::DA_FORCED_INCLUSION_NAMESPACE,
+            rule,
+        ));
     }
     if config.passphrase_file.as_deref() == Some(Path::new("-")) {
         let rule = "the node restarts itself once it has caught up, and cannot read stdin again";
-        return Err(contradiction(s, "node.catchup_timeout", "signer.passphrase_file", rule));
+        return Err(contradiction(s, table::NODE_CATCHUP_TIMEOUT, table::SIGNER_PASSPHRASE_FILE, rule));
     }
     Ok(())
 }
@@ -354,10 +361,10 @@ fn check_catch_up(config: &Config) -> Result<(), ConfigError> {
 fn check_seconds(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     let needs_seconds =
-        config.engine.kind == EngineKind::App("engine-api") && s.text("evm.dialect") == "testing";
+        config.engine.kind == EngineKind::App("engine-api") && s.value(table::EVM_DIALECT) == "testing";
     if config.node.aggregator && needs_seconds && config.node.block_time < Duration::from_secs(1) {
         let rule = "geth and reth accept at most one block per second; only ev-reth (evm.dialect: evolve) accepts more";
-        return Err(contradiction(s, "node.block_time", "evm.dialect", rule));
+        return Err(contradiction(s, table::NODE_BLOCK_TIME, table::EVM_DIALECT, rule));
     }
     Ok(())
 }
@@ -371,28 +378,38 @@ fn check_raft(config: &Config) -> Result<(), ConfigError> {
         let rule = format!(
             "the minimum election time-out ({min:?}) must be longer than the heartbeat interval ({interval:?})"
         );
-        return Err(contradiction(s, "raft.election_timeout_min", "raft.heartbeat_interval", &rule));
+        return Err(contradiction(
+            s,
+            table::RAFT_ELECTION_TIMEOUT_MIN,
+            table::RAFT_HEARTBEAT_INTERVAL,
+            &rule,
+        ));
     }
     if max <= min {
         let rule =
             format!("the maximum election time-out ({max:?}) must be longer than the minimum ({min:?})");
-        return Err(contradiction(s, "raft.election_timeout_max", "raft.election_timeout_min", &rule));
+        return Err(contradiction(
+            s,
+            table::RAFT_ELECTION_TIMEOUT_MAX,
+            table::RAFT_ELECTION_TIMEOUT_MIN,
+            &rule,
+        ));
     }
     if max <= interval * 3 {
         let rule = format!(
             "the maximum election time-out ({max:?}) must be longer than three heartbeat intervals ({interval:?})"
         );
-        return Err(contradiction(s, "raft.election_timeout_max", "raft.heartbeat_interval", &rule));
+        return Err(contradiction(
+            s,
+            table::RAFT_ELECTION_TIMEOUT_MAX,
+            table::RAFT_HEARTBEAT_INTERVAL,
+            &rule,
+        ));
     }
     // Raft's timers have a resolution of one millisecond.
     if interval < Duration::from_millis(1) {
-        let setting = s.get("raft.heartbeat_timeout");
-        return Err(ConfigError::BadValue {
-            key: setting.key.name.to_owned(),
-            value: setting.shown(),
-            rule: "results in a heartbeat interval below 1ms".to_owned(),
-            from: setting.source.clone(),
-        });
+        let rule = "results in a heartbeat interval below 1ms";
+        return Err(s.setting(table::RAFT_HEARTBEAT_TIMEOUT).bad_value(rule));
     }
     Ok(())
 }
@@ -405,7 +422,7 @@ fn check_tls(config: &Config) -> Result<(), ConfigError> {
             rule: "raft.tls.ca, raft.tls.cert and raft.tls.key must be set together",
         }),
         Err(error) => {
-            let (flag, ca) = ("raft.tls.insecure_loopback", "raft.tls.ca");
+            let (flag, ca) = (table::RAFT_TLS_INSECURE_LOOPBACK, table::RAFT_TLS_CA);
             Err(contradiction(&config.settings, flag, ca, &error.to_string()))
         }
     }
@@ -418,11 +435,11 @@ fn check_security(config: &Config) -> Result<(), ConfigError> {
     match config.raft.tls.choose(cluster.addresses()) {
         Ok(_) => Ok(()),
         Err(error @ SecurityError::NotLoopback(_)) => {
-            let (flag, address) = ("raft.tls.insecure_loopback", "raft.raft_addr");
+            let (flag, address) = (table::RAFT_TLS_INSECURE_LOOPBACK, table::RAFT_RAFT_ADDR);
             Err(contradiction(&config.settings, flag, address, &error.to_string()))
         }
         Err(_) => Err(ConfigError::NotSet {
-            key: "raft.tls.ca",
+            key: table::RAFT_TLS_CA.name,
             rule: "a cluster needs certificates: create them with `baton tls ca` and `baton tls node`, and set raft.tls.ca, \
                    raft.tls.cert and raft.tls.key; raft.tls.insecure_loopback allows plaintext between loopback addresses",
         }),
@@ -432,25 +449,27 @@ fn check_security(config: &Config) -> Result<(), ConfigError> {
 fn check_addresses(config: &Config) -> Result<(), ConfigError> {
     let metrics = config.metrics.as_ref().map(|metrics| metrics.address.as_str());
     let cluster = config.raft.cluster.as_ref().map(|cluster| cluster.listen.as_str());
-    let eth = config.settings.text("eth.address");
+    let eth = config.settings.value(table::ETH_ADDRESS);
     let serves_eth = match config.engine.kind {
         EngineKind::App("evm") => !eth.is_empty(),
-        EngineKind::App("engine-api") => config.settings.is_said("eth.address") && !eth.is_empty(),
+        EngineKind::App("engine-api") => {
+            config.settings.setting(table::ETH_ADDRESS).is_set() && !eth.is_empty()
+        }
         EngineKind::Kv | EngineKind::App(_) => false,
     };
     let all = [
-        ("rpc.address", Some(config.rpc.address.as_str())),
-        ("kv.listen", config.kv.listen.as_deref()),
-        ("eth.address", Some(eth.as_str()).filter(|_| serves_eth)),
-        ("instrumentation.prometheus_listen_addr", metrics),
-        ("raft.raft_addr", cluster),
+        (table::RPC_ADDRESS, Some(config.rpc.address.as_str())),
+        (table::KV_LISTEN, config.kv.listen.as_deref()),
+        (table::ETH_ADDRESS, Some(eth.as_str()).filter(|_| serves_eth)),
+        (table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR, metrics),
+        (table::RAFT_RAFT_ADDR, cluster),
     ];
     for (index, (key, address)) in all.iter().enumerate() {
         for (other, other_address) in &all[..index] {
             let same = address.is_some() && address == other_address;
             if same && !address.is_some_and(|address| address.ends_with(":0")) {
                 let rule = "two servers cannot listen on the same address";
-                return Err(contradiction(&config.settings, key, other, rule));
+                return Err(contradiction(&config.settings, *key, *other, rule));
             }
         }
     }

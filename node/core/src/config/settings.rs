@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use baton_actors::da::credentials;
 
-use crate::config::key::Key;
-use crate::config::table::{KEYS, find, is_section};
-use crate::config::value::{Rule, Value};
+use crate::config::key::{Key, TypedKey};
+use crate::config::table::{self, KEYS, find, is_section};
+use crate::config::value::{FromValue, Rule, Value};
 use crate::config::{ConfigError, Log, Said, Warning, text};
 use crate::home::Home;
 
@@ -82,6 +81,28 @@ impl Setting {
     pub fn said(&self) -> Said {
         Said { key: self.key.name, value: self.shown(), source: self.source.clone() }
     }
+
+    /// Returns whether a flag, the environment or the file sets this key.
+    #[must_use]
+    pub fn is_set(&self) -> bool {
+        self.source != Source::Default
+    }
+
+    /// Returns the error for a value that violates `rule`.
+    pub(super) fn bad_value(&self, rule: &str) -> ConfigError {
+        ConfigError::BadValue {
+            key: self.key.name.to_owned(),
+            value: self.shown(),
+            rule: rule.to_owned(),
+            from: self.source.clone(),
+        }
+    }
+
+    /// Returns the value, and panics if it is not a `T`.
+    fn typed<T: FromValue>(&self) -> T {
+        let Key { name, kind, .. } = self.key;
+        T::from_value(self.value.clone()).unwrap_or_else(|| panic!("{name} has the type {}", kind.unit()))
+    }
 }
 
 impl fmt::Debug for Setting {
@@ -142,7 +163,7 @@ impl Settings {
     /// surrounding quotes and white space, unless it equals the key's current value.
     fn clean_name<'a>(&self, key: &Key, written: &'a str, source: &Source) -> Result<&'a str, String> {
         let is_from_file = matches!(source, Source::File { .. });
-        if key.rule != Rule::Name || is_from_file || self.text(key.name) == written {
+        if key.rule != Rule::Name || is_from_file || self.get(key.name).typed::<String>() == written {
             return Ok(written);
         }
         let tidy = text::tidy(written);
@@ -173,10 +194,26 @@ impl Settings {
         KEYS.iter().map(|key| self.get(key.name))
     }
 
-    /// Returns the setting with this name.
+    /// Returns the value of a setting.
     #[must_use]
-    pub fn get(&self, name: &str) -> &Setting {
-        self.values.get(name).unwrap_or_else(|| panic!("{name} is not in the table of settings"))
+    pub fn value<T: FromValue>(&self, key: TypedKey<T>) -> T {
+        self.setting(key).typed()
+    }
+
+    /// Returns the value of a text setting, or `None` if it is empty.
+    #[must_use]
+    pub fn non_empty(&self, key: TypedKey<String>) -> Option<String> {
+        Some(self.value(key)).filter(|text| !text.is_empty())
+    }
+
+    pub(super) fn size(&self, key: TypedKey<u64>) -> usize {
+        usize::try_from(self.value(key)).unwrap_or(usize::MAX)
+    }
+
+    /// Returns a setting with its source.
+    #[must_use]
+    pub fn setting<T>(&self, key: TypedKey<T>) -> &Setting {
+        self.get(key.name)
     }
 
     /// Returns the warnings about legacy ev-node keys in the file that no longer have an effect.
@@ -195,9 +232,9 @@ impl Settings {
     #[must_use]
     pub fn log(&self) -> Log {
         Log {
-            level: self.text("log.level"),
-            json: self.text("log.format") == "json",
-            filter: self.text("log.filter"),
+            level: self.value(table::LOG_LEVEL),
+            json: self.value(table::LOG_FORMAT) == "json",
+            filter: self.value(table::LOG_FILTER),
         }
     }
 
@@ -205,82 +242,67 @@ impl Settings {
     #[must_use]
     pub fn files(&self, home: &Path) -> Home {
         let user = std::env::home_dir();
-        let path = |key| text::path_in(home, &self.text(key), user.as_deref());
+        let path = |key: TypedKey<String>| text::path_in(home, &self.value(key), user.as_deref());
         Home::new(home)
-            .with_signer_path(path("signer.signer_path"))
-            .with_db_path(path("db_path"))
-            .with_audit_path(path("audit.path"))
-            .with_events_path(path("audit.events_path"))
+            .with_signer_path(path(table::SIGNER_SIGNER_PATH))
+            .with_db_path(path(table::DB_PATH))
+            .with_audit_path(path(table::AUDIT_PATH))
+            .with_events_path(path(table::AUDIT_EVENTS_PATH))
     }
 
     /// Returns the node's name in the cluster.
     #[must_use]
     pub fn node_id(&self) -> String {
-        Some(self.text("raft.node_id")).filter(|id| !id.is_empty()).unwrap_or_else(|| "baton".to_owned())
+        self.non_empty(table::RAFT_NODE_ID).unwrap_or_else(|| "baton".to_owned())
     }
 
     /// Returns the path of the passphrase file, if it is set.
     #[must_use]
     pub fn passphrase_file(&self) -> Option<PathBuf> {
-        let configured = text::path(&self.text("signer.passphrase_file"));
+        let configured = text::path(&self.value(table::SIGNER_PASSPHRASE_FILE));
         Some(configured).filter(|path| !path.as_os_str().is_empty())
     }
+}
 
-    /// Returns the value of a boolean setting.
+/// Lookups by a name that is known only at run time.
+///
+/// They panic on an unknown name, so check user input with [`find`] first. [`Settings::value`] and
+/// [`Settings::setting`] are checked at compile time.
+impl Settings {
+    /// Returns the setting with this name.
     #[must_use]
-    pub fn bool(&self, name: &str) -> bool {
-        matches!(self.get(name).value, Value::Bool(true))
+    pub fn get(&self, name: &str) -> &Setting {
+        self.values.get(name).unwrap_or_else(|| panic!("{name} is not in the table of settings"))
     }
 
     /// Returns whether a flag, the environment or the file sets this key.
     #[must_use]
     pub fn is_said(&self, name: &str) -> bool {
-        self.get(name).source != Source::Default
+        self.get(name).is_set()
     }
 
-    pub(super) fn duration(&self, name: &str) -> Duration {
-        match self.get(name).value {
-            Value::Duration(value) => value,
-            _ => unreachable!("{name} is a duration in the table"),
-        }
+    /// Returns whether the setting has the boolean value `true`.
+    #[must_use]
+    pub fn bool(&self, name: &str) -> bool {
+        matches!(self.get(name).value, Value::Bool(true))
     }
 
-    /// Returns the value of a numeric setting.
+    /// Returns the value of a numeric setting, and panics for any other type.
     #[must_use]
     pub fn number(&self, name: &str) -> u64 {
-        match self.get(name).value {
-            Value::Number(value) => value,
-            _ => unreachable!("{name} is a number in the table"),
-        }
+        self.get(name).typed()
     }
 
-    pub(super) fn size(&self, name: &str) -> usize {
-        usize::try_from(self.number(name)).unwrap_or(usize::MAX)
-    }
-
-    pub(super) fn fraction(&self, name: &str) -> f64 {
-        match self.get(name).value {
-            Value::Fraction(value) => value,
-            _ => unreachable!("{name} is a fraction in the table"),
-        }
-    }
-
-    /// Returns the value of a text setting.
+    /// Returns the value of a text setting, and panics for any other type.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
-        match &self.get(name).value {
-            Value::Text(value) => value.clone(),
-            _ => unreachable!("{name} is text in the table"),
-        }
+        self.get(name).typed()
     }
 
-    /// Returns the value of a list setting.
+    /// Returns the value of a list setting, and panics for any other type.
     #[must_use]
     pub fn list(&self, name: &str) -> Vec<String> {
-        match &self.get(name).value {
-            Value::List(value) => value.clone(),
-            _ => unreachable!("{name} is a list in the table"),
-        }
+        self.get(name).typed()
     }
 }
 
@@ -306,14 +328,30 @@ fn looks_like_a_key(name: &str) -> bool {
     !foreign && section.is_some_and(|section| is_section(&section))
 }
 
-pub(super) fn contradiction(settings: &Settings, key: &str, other: &str, rule: &str) -> ConfigError {
-    let said = |key| Box::new(settings.get(key).said());
-    ConfigError::Contradiction { one: said(key), other: said(other), rule: rule.to_owned() }
+/// Returns the error for two values whose combination violates `rule`.
+pub(super) fn contradiction<A, B>(
+    settings: &Settings,
+    one: TypedKey<A>,
+    other: TypedKey<B>,
+    rule: &str,
+) -> ConfigError {
+    let (one, other) = (settings.setting(one).said(), settings.setting(other).said());
+    ConfigError::Contradiction { one: Box::new(one), other: Box::new(other), rule: rule.to_owned() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn typed_keys_and_names_return_the_same_values() {
+        let flags = Flags([("p2p.peers", "a,b".to_owned())].into());
+        let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
+        assert_eq!(settings.value(table::P2P_PEERS), ["a", "b"]);
+        assert_eq!(settings.value(table::NODE_BLOCK_TIME).as_secs(), 1);
+        assert_eq!(settings.get("db_path").value, Value::Text(settings.value(table::DB_PATH)));
+        assert!(settings.setting(table::P2P_PEERS).is_set() && !settings.setting(table::DB_PATH).is_set());
+    }
 
     #[test]
     fn variables_of_an_orchestrator_are_left_alone() {

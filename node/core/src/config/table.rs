@@ -1,13 +1,12 @@
 //! The table of all settings: ev-node's keys, with how Baton handles each, and Baton's own keys.
 //!
-//! The file parser, the flags, the environment variables and the documentation are all derived from this
-//! table.
+//! The file parser, the flags, the environment variables, the documentation and the typed keys are all derived
+//! from this table. Code reads a setting through its typed key: `settings.value(table::NODE_BLOCK_TIME)`.
 
 use baton_messages::codec::MAX_BLOCK_BYTES;
 
-use crate::config::key::Key;
-use crate::config::value::Kind::{Bool, Bytes, Count, Duration, Fraction, List, Text};
-use crate::config::value::Rule;
+use crate::config::key::{Key, TypedKey};
+use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
 const NO_TRACING: &str = "spans are not exported yet";
@@ -15,247 +14,280 @@ const ONLY_FULL_NODES: &str = "for full nodes only";
 const NO_KMS: &str = "there is no KMS signer yet";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
-/// All keys, in the order of the documentation.
-pub const KEYS: &[Key] = &[
-    Key::same("db_path", Text, "data").rule(Rule::NotEmpty).doc("Store directory."),
-    Key::ignored("clear_cache", Bool, "false", "DA progress is in the log")
-        .doc("Forget at start what is known about DA inclusion."),
+/// Maps a [`Kind`] to the Rust type of its values.
+macro_rules! value_type {
+    (Bool) => { bool };
+    (Duration) => { std::time::Duration };
+    (Count) => { u64 };
+    (Bytes) => { u64 };
+    (Fraction) => { f64 };
+    (Text) => { String };
+    (List) => { Vec<String> };
+}
+
+/// Defines [`KEYS`] and one [`TypedKey`] constant per row.
+///
+/// A row has the form `CONSTANT = constructor(name, kind, default, ..).option(..);`, where the constructor and
+/// the options are functions of [`Key`].
+macro_rules! settings {
+    ($(
+        $constant:ident = $constructor:ident($name:literal, $kind:ident, $($argument:tt)*)
+        $(.$option:ident($($value:tt)*))*;
+    )*) => {
+        /// All keys, in the order of the documentation.
+        pub const KEYS: &[Key] =
+            &[$(Key::$constructor($name, Kind::$kind, $($argument)*)$(.$option($($value)*))*),*];
+
+        $(
+            #[doc = concat!("The key of `", $name, "`.")]
+            pub const $constant: TypedKey<value_type!($kind)> = TypedKey::new($name);
+        )*
+
+        #[cfg(test)]
+        const CONSTANT_NAMES: &[&str] = &[$(stringify!($constant)),*];
+    };
+}
+
+settings! {
+    DB_PATH = same("db_path", Text, "data").rule(Rule::NotEmpty).doc("Store directory.");
+    CLEAR_CACHE = ignored("clear_cache", Bool, "false", "DA progress is in the log")
+        .doc("Forget at start what is known about DA inclusion.");
     // node
-    Key::same("node.aggregator", Bool, "false")
-        .doc("Produce blocks; otherwise follow a chain. `baton init` sets `true`, except with `node.light`."),
-    Key::unsupported("node.promotable", Bool, "false", &["false"], "proposer rotation is not supported yet")
-        .doc("Produce once the chain names this full node as proposer."),
-    Key::unsupported("node.based_sequencer", Bool, "false", &["false"], "based sequencing is not supported yet")
-        .doc("Take transactions from DA only."),
-    Key::same("node.light", Bool, "false")
-        .doc("Follow headers only, from peers, DA or both: no engine, blocks or finality. Fixed for a home."),
-    Key::same("node.block_time", Duration, "1s").rule(Rule::Positive).doc("Time between two blocks."),
-    Key::translated(
+    NODE_AGGREGATOR = same("node.aggregator", Bool, "false")
+        .doc("Produce blocks; otherwise follow a chain. `baton init` sets `true`, except with `node.light`.");
+    NODE_PROMOTABLE = unsupported("node.promotable", Bool, "false", &["false"], "proposer rotation is not supported yet")
+        .doc("Produce once the chain names this full node as proposer.");
+    NODE_BASED_SEQUENCER = unsupported("node.based_sequencer", Bool, "false", &["false"], "based sequencing is not supported yet")
+        .doc("Take transactions from DA only.");
+    NODE_LIGHT = same("node.light", Bool, "false")
+        .doc("Follow headers only, from peers, DA or both: no engine, blocks or finality. Fixed for a home.");
+    NODE_BLOCK_TIME = same("node.block_time", Duration, "1s").rule(Rule::Positive).doc("Time between two blocks.");
+    NODE_MAX_PENDING_HEADERS_AND_DATA = translated(
         "node.max_pending_headers_and_data",
         Count,
         "0",
         "0 means no limit in ev-node",
     )
-    .doc("Maximum blocks waiting for DA; 0: 100000. Production pauses at the limit."),
-    Key::same("node.lazy_mode", Bool, "false").doc("Produce blocks only for transactions, or after `node.lazy_block_interval`."),
-    Key::same("node.lazy_block_interval", Duration, "60s")
+    .doc("Maximum blocks waiting for DA; 0: 100000. Production pauses at the limit.");
+    NODE_LAZY_MODE = same("node.lazy_mode", Bool, "false").doc("Produce blocks only for transactions, or after `node.lazy_block_interval`.");
+    NODE_LAZY_BLOCK_INTERVAL = same("node.lazy_block_interval", Duration, "60s")
         .rule(Rule::Positive)
-        .doc("Maximum time between two blocks in lazy mode."),
-    Key::same("node.scrape_interval", Duration, "1s")
+        .doc("Maximum time between two blocks in lazy mode.");
+    NODE_SCRAPE_INTERVAL = same("node.scrape_interval", Duration, "1s")
         .rule(Rule::Positive)
-        .doc("Interval for polling an engine's own transaction pool."),
-    Key::own("node.max_clock_drift", Duration, "5s")
-        .doc("Maximum forward clock jump, and difference from block times; `0s`: unlimited. Beyond it, block times advance at most at double speed, with a warning."),
-    Key::translated(
+        .doc("Interval for polling an engine's own transaction pool.");
+    NODE_MAX_CLOCK_DRIFT = own("node.max_clock_drift", Duration, "5s")
+        .doc("Maximum forward clock jump, and difference from block times; `0s`: unlimited. Beyond it, block times advance at most at double speed, with a warning.");
+    NODE_CATCHUP_TIMEOUT = translated(
         "node.catchup_timeout",
         Duration,
         "0s",
         "when it ends, the node logs an error and still produces nothing (`docs/guides/full-node.md`)",
     )
-    .doc("Above zero, a sequencer restored without its store follows the chain first, and produces once it has every block on DA and peers."),
-    Key::own("node.keep_blocks", Count, "0")
-        .doc("Last blocks to keep; 0: all. Older bodies, receipts and undo records are removed once on DA and below a complete snapshot; headers stay."),
-    Key::translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
-        .doc("Maximum age of a ready full node's last block; 0: unlimited."),
-    Key::translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)
-        .doc("Maximum lag of a ready full node."),
+    .doc("Above zero, a sequencer restored without its store follows the chain first, and produces once it has every block on DA and peers.");
+    NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
+        .doc("Last blocks to keep; 0: all. Older bodies, receipts and undo records are removed once on DA and below a complete snapshot; headers stay.");
+    NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
+        .doc("Maximum age of a ready full node's last block; 0: unlimited.");
+    NODE_READINESS_MAX_BLOCKS_BEHIND = translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)
+        .doc("Maximum lag of a ready full node.");
     // da
-    Key::same("da.address", Text, "").rule(Rule::Url).doc("JSON-RPC URL of the DA node. Required."),
-    Key::same("da.auth_token", Text, "").secret().doc("The DA node's bearer token. Prefer the environment to a flag."),
-    Key::same("da.submit_options", Text, "").rule(Rule::Json).doc("JSON options for submissions, as in celestia-node: `{\"gas_price\":0.02}`, `max_gas_price`, `gas`, `tx_priority`, `key_name`, `signer_address`, `fee_granter_address`."),
-    Key::same("da.signing_addresses", List, "")
-        .doc("DA accounts that pay in turn; refused ones pause. Empty: the DA node chooses."),
-    Key::own("da.submits_per_account", Count, "1")
+    DA_ADDRESS = same("da.address", Text, "").rule(Rule::Url).doc("JSON-RPC URL of the DA node. Required.");
+    DA_AUTH_TOKEN = same("da.auth_token", Text, "").secret().doc("The DA node's bearer token. Prefer the environment to a flag.");
+    DA_SUBMIT_OPTIONS = same("da.submit_options", Text, "").rule(Rule::Json).doc("JSON options for submissions, as in celestia-node: `{\"gas_price\":0.02}`, `max_gas_price`, `gas`, `tx_priority`, `key_name`, `signer_address`, `fee_granter_address`.");
+    DA_SIGNING_ADDRESSES = same("da.signing_addresses", List, "")
+        .doc("DA accounts that pay in turn; refused ones pause. Empty: the DA node chooses.");
+    DA_SUBMITS_PER_ACCOUNT = own("da.submits_per_account", Count, "1")
         .rule(Rule::Positive)
-        .doc("Concurrent submissions per signing address. Most DA nodes misorder more than one."),
-    Key::same("da.namespace", Text, "")
+        .doc("Concurrent submissions per signing address. Most DA nodes misorder more than one.");
+    DA_NAMESPACE = same("da.namespace", Text, "")
         .rule(Rule::Name)
-        .doc("Namespace of header blobs, same on every node. Required; `baton init` sets a random one."),
-    Key::same("da.data_namespace", Text, "")
-        .rule(Rule::Name).doc("Namespace of data blobs; empty: `da.namespace`."),
-    Key::same("da.forced_inclusion_namespace", Text, "")
+        .doc("Namespace of header blobs, same on every node. Required; `baton init` sets a random one.");
+    DA_DATA_NAMESPACE = same("da.data_namespace", Text, "")
+        .rule(Rule::Name).doc("Namespace of data blobs; empty: `da.namespace`.");
+    DA_FORCED_INCLUSION_NAMESPACE = same("da.forced_inclusion_namespace", Text, "")
         .rule(Rule::Name)
-        .doc("Namespace of transactions that the sequencer must include, same on every node; empty: off."),
-    Key::same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The log warns if the measured one differs."),
-    Key::translated("da.mempool_ttl", Count, "0", "unused in ev-node")
-        .doc("DA blocks to wait before repeating a submission of unknown outcome; 0: 36, as on Celestia. Use 1 with `baton da`, which has no pool."),
-    Key::ignored(
+        .doc("Namespace of transactions that the sequencer must include, same on every node; empty: off.");
+    DA_BLOCK_TIME = same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The log warns if the measured one differs.");
+    DA_MEMPOOL_TTL = translated("da.mempool_ttl", Count, "0", "unused in ev-node")
+        .doc("DA blocks to wait before repeating a submission of unknown outcome; 0: 36, as on Celestia. Use 1 with `baton da`, which has no pool.");
+    DA_MAX_SUBMIT_ATTEMPTS = ignored(
         "da.max_submit_attempts",
         Count,
         "30",
         "blobs are submitted until included, with limited back-off",
     )
-    .doc("Attempts per round."),
-    Key::same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Time-out of a DA call."),
-    Key::translated(
+    .doc("Attempts per round.");
+    DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Time-out of a DA call.");
+    DA_BATCHING_STRATEGY = translated(
         "da.batching_strategy",
         Text,
         "immediate",
         "default `immediate`, not `time`: blobs gather during submissions anyway. Every strategy posts at half of `node.max_pending_headers_and_data`",
     )
     .rule(Rule::OneOf(&["immediate", "size", "time", "adaptive"]))
-    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`)."),
-    Key::same("da.batch_size_threshold", Fraction, "0.8")
+    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`).");
+    DA_BATCH_SIZE_THRESHOLD = same("da.batch_size_threshold", Fraction, "0.8")
         .rule(Rule::Share)
-        .doc("Share of `da.max_blob_bytes` that `size` and `adaptive` wait for; 0: 0.8."),
-    Key::same("da.batch_max_delay", Duration, "0s")
-        .doc("Time that `time` and `adaptive` wait after a submission; 0: `da.block_time`. A new leader posts at once."),
-    Key::same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1."),
-    Key::translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
-        .doc("First DA height to read."),
-    Key::own("da.max_blob_bytes", Bytes, "5242880")
+        .doc("Share of `da.max_blob_bytes` that `size` and `adaptive` wait for; 0: 0.8.");
+    DA_BATCH_MAX_DELAY = same("da.batch_max_delay", Duration, "0s")
+        .doc("Time that `time` and `adaptive` wait after a submission; 0: `da.block_time`. A new leader posts at once.");
+    DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
+    DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
+        .doc("First DA height to read.");
+    DA_MAX_BLOB_BYTES = own("da.max_blob_bytes", Bytes, "5242880")
         .rule(Rule::AtLeast(131_072))
-        .doc("The DA layer's limit per blob and submission, same on every node. Forced transactions are skipped if they exceed it minus 1 KiB, or 48 MiB."),
-    Key::own("da.max_response_bytes", Bytes, "201326592")
+        .doc("The DA layer's limit per blob and submission, same on every node. Forced transactions are skipped if they exceed it minus 1 KiB, or 48 MiB.");
+    DA_MAX_RESPONSE_BYTES = own("da.max_response_bytes", Bytes, "201326592")
         .rule(Rule::AtLeast(1_048_576))
-        .doc("Maximum DA response: one namespace's blobs in a DA block, plus a third."),
+        .doc("Maximum DA response: one namespace's blobs in a DA block, plus a third.");
     // p2p
-    Key::same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers; empty: no P2P."),
-    Key::same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`."),
-    Key::same("p2p.blocked_peers", List, "").doc("Peers to refuse, like `p2p.peers`, if `p2p.disable_connection_gater` is `false`."),
-    Key::same("p2p.allowed_peers", List, "").doc("Exceptions to `p2p.blocked_peers`; other peers stay allowed."),
-    Key::same("p2p.disable_connection_gater", Bool, "true").doc("Ignore `p2p.blocked_peers`."),
+    P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers; empty: no P2P.");
+    P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");
+    P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, like `p2p.peers`, if `p2p.disable_connection_gater` is `false`.");
+    P2P_ALLOWED_PEERS = same("p2p.allowed_peers", List, "").doc("Exceptions to `p2p.blocked_peers`; other peers stay allowed.");
+    P2P_DISABLE_CONNECTION_GATER = same("p2p.disable_connection_gater", Bool, "true").doc("Ignore `p2p.blocked_peers`.");
     // rpc
-    Key::same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`."),
-    Key::own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`, with the host of `raft.advertise` for a wildcard."),
-    Key::translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
-        .doc("Serve `/da`."),
+    RPC_ADDRESS = same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`.");
+    RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`, with the host of `raft.advertise` for a wildcard.");
+    RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
+        .doc("Serve `/da`.");
     // kv
-    Key::own("kv.listen", Text, "127.0.0.1:9090")
+    KV_LISTEN = own("kv.listen", Text, "127.0.0.1:9090")
         .rule(Rule::ListenOrOff)
-        .doc("HTTP address of the key-value app; empty: off. Also `--kv-endpoint`."),
-    Key::own("kv.advertise", Text, "").rule(Rule::ListenOrOff).doc("Like `rpc.advertise`, for `kv.listen`."),
+        .doc("HTTP address of the key-value app; empty: off. Also `--kv-endpoint`.");
+    KV_ADVERTISE = own("kv.advertise", Text, "").rule(Rule::ListenOrOff).doc("Like `rpc.advertise`, for `kv.listen`.");
     // engine
-    Key::own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app."),
-    Key::own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged."),
-    Key::own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp."),
-    Key::own("engine.kv_pool", Bool, "false").doc("`kv` keeps posted transactions in memory, like ev-node's testapp; the leader queues them every `node.scrape_interval`. A stop loses them, followers refuse them. The limits of `queue` apply."),
-    Key::own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call. After it, the engine counts as down."),
+    ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app.");
+    ENGINE_OPTIONS = own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged.");
+    ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp.");
+    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("`kv` keeps posted transactions in memory, like ev-node's testapp; the leader queues them every `node.scrape_interval`. A stop loses them, followers refuse them. The limits of `queue` apply.");
+    ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call. After it, the engine counts as down.");
     // eth
-    Key::own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545."),
-    Key::own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`."),
-    Key::own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all."),
-    Key::own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`."),
-    Key::own("eth.forward", List, "").rule(Rule::HttpUrls).doc("Members' `eth.address` URLs, tried in turn, for a full node's signed transactions and `pending` nonces; empty: it refuses them. Members ignore this."),
-    Key::own("eth.keep_states", Count, "90000").doc("Last blocks whose states can be queried; 0: all. States that are not final are always kept."),
-    Key::own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call."),
-    Key::own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request."),
+    ETH_ADDRESS = own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545.");
+    ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`.");
+    ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
+    ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");
+    ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("Members' `eth.address` URLs, tried in turn, for a full node's signed transactions and `pending` nonces; empty: it refuses them. Members ignore this.");
+    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Last blocks whose states can be queried; 0: all. States that are not final are always kept.");
+    ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");
+    ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
     // evm
-    Key::own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`."),
-    Key::own("evm.engine_url", Text, "http://localhost:8551").rule(Rule::Url).doc("Engine API URL of the Ethereum client."),
-    Key::own("evm.jwt_secret_file", Text, "").doc("Secret file of the Engine API. Required with `engine-api`."),
-    Key::own("evm.genesis_hash", Text, "").doc("Hash of the client's block 0. Required with `engine-api`."),
-    Key::own("evm.fee_recipient", Text, "").doc("Account that receives fees, same on every node; empty: the zero address."),
-    Key::own("evm.dialect", Text, "evolve").rule(Rule::OneOf(&["evolve", "testing"])).doc("How the client gets transactions, same on every node: `evolve` (ev-reth) or `testing` (`testing_buildBlockV1` of geth, reth and others)."),
+    EVM_ETH_URL = own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`.");
+    EVM_ENGINE_URL = own("evm.engine_url", Text, "http://localhost:8551").rule(Rule::Url).doc("Engine API URL of the Ethereum client.");
+    EVM_JWT_SECRET_FILE = own("evm.jwt_secret_file", Text, "").doc("Secret file of the Engine API. Required with `engine-api`.");
+    EVM_GENESIS_HASH = own("evm.genesis_hash", Text, "").doc("Hash of the client's block 0. Required with `engine-api`.");
+    EVM_FEE_RECIPIENT = own("evm.fee_recipient", Text, "").doc("Account that receives fees, same on every node; empty: the zero address.");
+    EVM_DIALECT = own("evm.dialect", Text, "evolve").rule(Rule::OneOf(&["evolve", "testing"])).doc("How the client gets transactions, same on every node: `evolve` (ev-reth) or `testing` (`testing_buildBlockV1` of geth, reth and others).");
     // queue, sequencer, block
-    Key::own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429."),
-    Key::own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429."),
-    Key::own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome."),
-    Key::own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Blocks in which a repeated transaction is recognised; fewer if they hold over a million transactions."),
-    Key::own("block.max_bytes", Bytes, "4194304")
+    QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
+    QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
+    QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
+    SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Blocks in which a repeated transaction is recognised; fewer if they hold over a million transactions.");
+    BLOCK_MAX_BYTES = own("block.max_bytes", Bytes, "4194304")
         .rule(Rule::Between(1024, MAX_BLOCK_BYTES as u64))
-        .doc("Maximum bytes of transactions per block."),
+        .doc("Maximum bytes of transactions per block.");
     // disk
-    Key::own("disk.min_free", Bytes, "268435456").doc("Free disk space for the store below which production stops."),
+    DISK_MIN_FREE = own("disk.min_free", Bytes, "268435456").doc("Free disk space for the store below which production stops.");
     // snapshot
-    Key::own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots, from which new members and full nodes start; 0: only `baton snapshot create`. Complete once its block is final."),
-    Key::own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Maximum complete snapshots, in `snapshots` beside the store. Each is about as large as the state."),
-    Key::own("snapshot.join_blocks", Count, "2000").doc("Lag behind another node's snapshot at which to download it; 0: never. After its first minute, a full node with this many blocks downloads none, unless it removes old ones."),
+    SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots, from which new members and full nodes start; 0: only `baton snapshot create`. Complete once its block is final.");
+    SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Maximum complete snapshots, in `snapshots` beside the store. Each is about as large as the state.");
+    SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Lag behind another node's snapshot at which to download it; 0: never. After its first minute, a full node with this many blocks downloads none, unless it removes old ones.");
     // audit
-    Key::own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures."),
-    Key::own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections."),
-    Key::own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on."),
-    Key::own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Maximum renamed files per record."),
+    AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures.");
+    AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections.");
+    AUDIT_MAX_BYTES = own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on.");
+    AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Maximum renamed files per record.");
     // instrumentation
-    Key::translated(
+    INSTRUMENTATION_PROMETHEUS = translated(
         "instrumentation.prometheus",
         Bool,
         "false",
         "`rpc.address` always serves `/metrics`",
     )
-    .doc("Also serve metrics at `instrumentation.prometheus_listen_addr`."),
-    Key::same("instrumentation.prometheus_listen_addr", Text, ":26660").rule(Rule::Listen).doc("Listen address of metrics."),
-    Key::same("instrumentation.max_open_connections", Count, "3").rule(Rule::Positive).doc("Maximum connections to that address."),
-    Key::same("instrumentation.namespace", Text, "evnode").rule(Rule::MetricName).doc("Prefix of the metrics that ev-node also has."),
-    Key::ignored("instrumentation.pprof", Bool, "false", NO_GO).doc("Serve profiles."),
-    Key::ignored("instrumentation.pprof_listen_addr", Text, ":6060", NO_GO).doc("Address of profiles."),
-    Key::ignored("instrumentation.tracing", Bool, "false", NO_TRACING).doc("Export spans."),
-    Key::ignored("instrumentation.tracing_endpoint", Text, "localhost:4318", NO_TRACING).doc("Where spans go."),
-    Key::ignored("instrumentation.tracing_service_name", Text, "ev-node", NO_TRACING).doc("The service in spans."),
-    Key::ignored("instrumentation.tracing_sample_rate", Fraction, "0.1", NO_TRACING).rule(Rule::Share).doc("Share of spans."),
+    .doc("Also serve metrics at `instrumentation.prometheus_listen_addr`.");
+    INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR = same("instrumentation.prometheus_listen_addr", Text, ":26660").rule(Rule::Listen).doc("Listen address of metrics.");
+    INSTRUMENTATION_MAX_OPEN_CONNECTIONS = same("instrumentation.max_open_connections", Count, "3").rule(Rule::Positive).doc("Maximum connections to that address.");
+    INSTRUMENTATION_NAMESPACE = same("instrumentation.namespace", Text, "evnode").rule(Rule::MetricName).doc("Prefix of the metrics that ev-node also has.");
+    INSTRUMENTATION_PPROF = ignored("instrumentation.pprof", Bool, "false", NO_GO).doc("Serve profiles.");
+    INSTRUMENTATION_PPROF_LISTEN_ADDR = ignored("instrumentation.pprof_listen_addr", Text, ":6060", NO_GO).doc("Address of profiles.");
+    INSTRUMENTATION_TRACING = ignored("instrumentation.tracing", Bool, "false", NO_TRACING).doc("Export spans.");
+    INSTRUMENTATION_TRACING_ENDPOINT = ignored("instrumentation.tracing_endpoint", Text, "localhost:4318", NO_TRACING).doc("Where spans go.");
+    INSTRUMENTATION_TRACING_SERVICE_NAME = ignored("instrumentation.tracing_service_name", Text, "ev-node", NO_TRACING).doc("The service in spans.");
+    INSTRUMENTATION_TRACING_SAMPLE_RATE = ignored("instrumentation.tracing_sample_rate", Fraction, "0.1", NO_TRACING).rule(Rule::Share).doc("Share of spans.");
     // log
-    Key::translated("log.level", Text, "info", "`fatal` and `panic` mean `error`, `disabled` means `off`")
+    LOG_LEVEL = translated("log.level", Text, "info", "`fatal` and `panic` mean `error`, `disabled` means `off`")
         .rule(Rule::LogLevel)
-        .doc("What is logged to stderr."),
-    Key::same("log.format", Text, "text").rule(Rule::OneOf(&["text", "json"])).doc("Log format: `text` or `json`."),
-    Key::ignored("log.trace", Bool, "false", "ev-node's logger ignores it too").doc("Stack traces in logs."),
-    Key::own("log.filter", Text, "").rule(Rule::LogFilter).doc("Directives per module, added to `log.level`: `libp2p=warn,baton::rpc=debug`."),
+        .doc("What is logged to stderr.");
+    LOG_FORMAT = same("log.format", Text, "text").rule(Rule::OneOf(&["text", "json"])).doc("Log format: `text` or `json`.");
+    LOG_TRACE = ignored("log.trace", Bool, "false", "ev-node's logger ignores it too").doc("Stack traces in logs.");
+    LOG_FILTER = own("log.filter", Text, "").rule(Rule::LogFilter).doc("Directives per module, added to `log.level`: `libp2p=warn,baton::rpc=debug`.");
     // signer
-    Key::unsupported("signer.signer_type", Text, "file", &["file"], "there is no KMS signer yet").doc("`file` or `kms`."),
-    Key::same("signer.signer_path", Text, "config").rule(Rule::NotEmpty).doc("Directory of `signer.json` and the double-sign guard."),
-    Key::same("signer.passphrase_file", Text, "").doc("File with the passphrase of `signer.json`, readable by its owner only; `-`: stdin. Required."),
-    Key::ignored("signer.kms.provider", Text, "", NO_KMS).doc("`aws` or `gcp`."),
-    Key::ignored("signer.kms.aws.key_id", Text, "", NO_KMS).doc("AWS key."),
-    Key::ignored("signer.kms.aws.region", Text, "", NO_KMS).doc("AWS region."),
-    Key::ignored("signer.kms.aws.profile", Text, "", NO_KMS).doc("AWS profile."),
-    Key::ignored("signer.kms.aws.timeout", Duration, "10s", NO_KMS).doc("Longest time for one call."),
-    Key::ignored("signer.kms.aws.max_retries", Count, "3", NO_KMS).doc("Retries of one call."),
-    Key::ignored("signer.kms.gcp.key_name", Text, "", NO_KMS).doc("GCP key version."),
-    Key::ignored("signer.kms.gcp.credentials_file", Text, "", NO_KMS).doc("GCP credentials."),
-    Key::ignored("signer.kms.gcp.timeout", Duration, "10s", NO_KMS).doc("Longest time for one call."),
-    Key::ignored("signer.kms.gcp.max_retries", Count, "3", NO_KMS).doc("Retries of one call."),
+    SIGNER_SIGNER_TYPE = unsupported("signer.signer_type", Text, "file", &["file"], "there is no KMS signer yet").doc("`file` or `kms`.");
+    SIGNER_SIGNER_PATH = same("signer.signer_path", Text, "config").rule(Rule::NotEmpty).doc("Directory of `signer.json` and the double-sign guard.");
+    SIGNER_PASSPHRASE_FILE = same("signer.passphrase_file", Text, "").doc("File with the passphrase of `signer.json`, readable by its owner only; `-`: stdin. Required.");
+    SIGNER_KMS_PROVIDER = ignored("signer.kms.provider", Text, "", NO_KMS).doc("`aws` or `gcp`.");
+    SIGNER_KMS_AWS_KEY_ID = ignored("signer.kms.aws.key_id", Text, "", NO_KMS).doc("AWS key.");
+    SIGNER_KMS_AWS_REGION = ignored("signer.kms.aws.region", Text, "", NO_KMS).doc("AWS region.");
+    SIGNER_KMS_AWS_PROFILE = ignored("signer.kms.aws.profile", Text, "", NO_KMS).doc("AWS profile.");
+    SIGNER_KMS_AWS_TIMEOUT = ignored("signer.kms.aws.timeout", Duration, "10s", NO_KMS).doc("Longest time for one call.");
+    SIGNER_KMS_AWS_MAX_RETRIES = ignored("signer.kms.aws.max_retries", Count, "3", NO_KMS).doc("Retries of one call.");
+    SIGNER_KMS_GCP_KEY_NAME = ignored("signer.kms.gcp.key_name", Text, "", NO_KMS).doc("GCP key version.");
+    SIGNER_KMS_GCP_CREDENTIALS_FILE = ignored("signer.kms.gcp.credentials_file", Text, "", NO_KMS).doc("GCP credentials.");
+    SIGNER_KMS_GCP_TIMEOUT = ignored("signer.kms.gcp.timeout", Duration, "10s", NO_KMS).doc("Longest time for one call.");
+    SIGNER_KMS_GCP_MAX_RETRIES = ignored("signer.kms.gcp.max_retries", Count, "3", NO_KMS).doc("Retries of one call.");
     // raft
-    Key::translated("raft.enable", Bool, "false", "Raft always runs; `true` opens `raft.raft_addr` to other members")
-        .doc("Be a cluster member; implied by `raft.join` and `raft.witness`."),
-    Key::same("raft.node_id", Text, "")
-        .rule(Rule::Name).doc("Unique node name in the cluster and its certificate; empty: `baton`."),
-    Key::translated("raft.raft_addr", Text, "", "may be a wildcard (`0.0.0.0`, `[::]`, `:5001`) with `raft.advertise`")
+    RAFT_ENABLE = translated("raft.enable", Bool, "false", "Raft always runs; `true` opens `raft.raft_addr` to other members")
+        .doc("Be a cluster member; implied by `raft.join` and `raft.witness`.");
+    RAFT_NODE_ID = same("raft.node_id", Text, "")
+        .rule(Rule::Name).doc("Unique node name in the cluster and its certificate; empty: `baton`.");
+    RAFT_RAFT_ADDR = translated("raft.raft_addr", Text, "", "may be a wildcard (`0.0.0.0`, `[::]`, `:5001`) with `raft.advertise`")
         .rule(Rule::ListenOrOff)
-        .doc("Listen address for other members; without it, none can be added."),
-    Key::own("raft.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address that other members dial; empty: `raft.raft_addr`."),
-    Key::ignored("raft.raft_dir", Text, "", "the log is in the store, `db_path`").when("raft.enable").doc("Directory of Raft's files."),
-    Key::ignored("raft.bootstrap", Bool, "false", "`baton init` bootstraps").when("raft.enable").doc("Form a cluster."),
-    Key::translated(
+        .doc("Listen address for other members; without it, none can be added.");
+    RAFT_ADVERTISE = own("raft.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address that other members dial; empty: `raft.raft_addr`.");
+    RAFT_RAFT_DIR = ignored("raft.raft_dir", Text, "", "the log is in the store, `db_path`").when(RAFT_ENABLE).doc("Directory of Raft's files.");
+    RAFT_BOOTSTRAP = ignored("raft.bootstrap", Bool, "false", "`baton init` bootstraps").when(RAFT_ENABLE).doc("Form a cluster.");
+    RAFT_PEERS = translated(
         "raft.peers",
         List,
         "",
         "may include this node. Used only without a cluster: the node joins any peer's cluster, or forms one if all reply and none has one",
     )
-    .doc("First members, `id@host:port`. Ignored without `raft.enable`."),
-    Key::own("raft.dial", List, "").doc("Addresses to dial instead of the members' advertised ones: `id@host:port`."),
-    Key::own("raft.join", List, "").doc("Members of the cluster that a new node joins as a learner: `host:port`. Also `--join`."),
-    Key::own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`."),
-    Key::ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
-        .when("raft.enable")
-        .doc("Snapshots to keep."),
-    Key::ignored("raft.send_timeout", Duration, "200ms", "proposals do not wait in a queue")
-        .when("raft.enable")
-        .doc("Longest wait to queue a proposal."),
-    Key::translated(
+    .doc("First members, `id@host:port`. Ignored without `raft.enable`.");
+    RAFT_DIAL = own("raft.dial", List, "").doc("Addresses to dial instead of the members' advertised ones: `id@host:port`.");
+    RAFT_JOIN = own("raft.join", List, "").doc("Members of the cluster that a new node joins as a learner: `host:port`. Also `--join`.");
+    RAFT_WITNESS = own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`.");
+    RAFT_SNAP_COUNT = ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
+        .when(RAFT_ENABLE)
+        .doc("Snapshots to keep.");
+    RAFT_SEND_TIMEOUT = ignored("raft.send_timeout", Duration, "200ms", "proposals do not wait in a queue")
+        .when(RAFT_ENABLE)
+        .doc("Longest wait to queue a proposal.");
+    RAFT_HEARTBEAT_TIMEOUT = translated(
         "raft.heartbeat_timeout",
         Duration,
         "250ms",
         "default `250ms`, not `350ms`; also the base of the other Raft times",
     )
     .rule(Rule::Positive)
-    .doc("Time that a follower waits for the leader."),
-    Key::ignored("raft.leader_lease_timeout", Duration, "175ms", "the lease is `raft.election_timeout_max`").when("raft.enable").doc("How long a leader leads without a quorum."),
-    Key::ignored("raft.election_timeout", Duration, "1000ms", "candidates wait as long as followers").when("raft.enable").doc("How long a candidate waits for votes."),
-    Key::same("raft.snapshot_threshold", Count, "500").doc("Log entries between Raft snapshots; 0: 8192."),
-    Key::same("raft.trailing_logs", Count, "200").doc("Log entries kept after a Raft snapshot; 0: 10240."),
-    Key::own("raft.heartbeat_interval", Duration, "0s").doc("Time between heartbeats; 0: 1/5 of `raft.heartbeat_timeout`."),
-    Key::own("raft.election_timeout_min", Duration, "0s").doc("Minimum election time-out; 0: 3/5 of `raft.heartbeat_timeout`."),
-    Key::own("raft.election_timeout_max", Duration, "0s").doc("Maximum election time-out, and the leader's lease; 0: `raft.heartbeat_timeout`."),
+    .doc("Time that a follower waits for the leader.");
+    RAFT_LEADER_LEASE_TIMEOUT = ignored("raft.leader_lease_timeout", Duration, "175ms", "the lease is `raft.election_timeout_max`").when(RAFT_ENABLE).doc("How long a leader leads without a quorum.");
+    RAFT_ELECTION_TIMEOUT = ignored("raft.election_timeout", Duration, "1000ms", "candidates wait as long as followers").when(RAFT_ENABLE).doc("How long a candidate waits for votes.");
+    RAFT_SNAPSHOT_THRESHOLD = same("raft.snapshot_threshold", Count, "500").doc("Log entries between Raft snapshots; 0: 8192.");
+    RAFT_TRAILING_LOGS = same("raft.trailing_logs", Count, "200").doc("Log entries kept after a Raft snapshot; 0: 10240.");
+    RAFT_HEARTBEAT_INTERVAL = own("raft.heartbeat_interval", Duration, "0s").doc("Time between heartbeats; 0: 1/5 of `raft.heartbeat_timeout`.");
+    RAFT_ELECTION_TIMEOUT_MIN = own("raft.election_timeout_min", Duration, "0s").doc("Minimum election time-out; 0: 3/5 of `raft.heartbeat_timeout`.");
+    RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election time-out, and the leader's lease; 0: `raft.heartbeat_timeout`.");
     // raft.tls
-    Key::own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded."),
-    Key::own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name."),
-    Key::own("raft.tls.key", Text, "").doc("Private key of `raft.tls.cert`, readable by its owner only."),
-    Key::own("raft.tls.insecure_loopback", Bool, "false").doc("No TLS between members. Refused unless all cluster addresses are loopback."),
+    RAFT_TLS_CA = own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded.");
+    RAFT_TLS_CERT = own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name.");
+    RAFT_TLS_KEY = own("raft.tls.key", Text, "").doc("Private key of `raft.tls.cert`, readable by its owner only.");
+    RAFT_TLS_INSECURE_LOOPBACK = own("raft.tls.insecure_loopback", Bool, "false").doc("No TLS between members. Refused unless all cluster addresses are loopback.");
     // pruning
-    Key::unsupported("pruning.pruning_mode", Text, "disabled", &["disabled"], NO_PRUNING).doc("`disabled`, `all` or `metadata`."),
-    Key::ignored("pruning.pruning_keep_recent", Count, "100000", NO_PRUNING).doc("Blocks to keep."),
-    Key::ignored("pruning.pruning_interval", Duration, "15m", NO_PRUNING).doc("Time between two rounds."),
-];
+    PRUNING_PRUNING_MODE = unsupported("pruning.pruning_mode", Text, "disabled", &["disabled"], NO_PRUNING).doc("`disabled`, `all` or `metadata`.");
+    PRUNING_PRUNING_KEEP_RECENT = ignored("pruning.pruning_keep_recent", Count, "100000", NO_PRUNING).doc("Blocks to keep.");
+    PRUNING_PRUNING_INTERVAL = ignored("pruning.pruning_interval", Duration, "15m", NO_PRUNING).doc("Time between two rounds.");
+}
 
 /// Returns the key with this name.
 #[must_use]
@@ -281,7 +313,13 @@ mod tests {
         for key in KEYS {
             assert!(key.read(key.default).is_ok(), "{}", key.name);
             assert!(!key.doc.is_empty() && key.doc.ends_with('.'), "{}", key.name);
-            assert!(key.when.is_none_or(|other| find(other).is_some()), "{}", key.name);
+        }
+    }
+
+    #[test]
+    fn every_constant_is_named_after_its_key() {
+        for (constant, key) in CONSTANT_NAMES.iter().zip(KEYS) {
+            assert_eq!(format!("BATON_{constant}"), key.env());
         }
     }
 

@@ -100,6 +100,27 @@ impl fmt::Display for Value {
     }
 }
 
+/// The Rust type of one variant of [`Value`].
+pub trait FromValue: Sized {
+    /// Unwraps `value`, or returns `None` if it is another variant.
+    fn from_value(value: Value) -> Option<Self>;
+}
+
+macro_rules! from_value {
+    ($($variant:ident => $type:ty),*) => {$(
+        impl FromValue for $type {
+            fn from_value(value: Value) -> Option<Self> {
+                match value {
+                    Value::$variant(inner) => Some(inner),
+                    _ => None,
+                }
+            }
+        }
+    )*};
+}
+
+from_value!(Bool => bool, Duration => Duration, Number => u64, Fraction => f64, Text => String, List => Vec<String>);
+
 /// A constraint on a value, in addition to its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {

@@ -2,34 +2,34 @@
 
 use baton_messages::cluster::MemberSettings;
 
-use crate::config::Settings;
+use crate::config::{Settings, table};
 
 /// Settings that should be equal on all members. None of them is secret or specific to a machine.
 const EVERYWHERE: [&str; 5] = [
-    "raft.heartbeat_timeout",
-    "raft.heartbeat_interval",
-    "raft.election_timeout_min",
-    "raft.election_timeout_max",
-    "raft.snapshot_threshold",
+    table::RAFT_HEARTBEAT_TIMEOUT.name,
+    table::RAFT_HEARTBEAT_INTERVAL.name,
+    table::RAFT_ELECTION_TIMEOUT_MIN.name,
+    table::RAFT_ELECTION_TIMEOUT_MAX.name,
+    table::RAFT_SNAPSHOT_THRESHOLD.name,
 ];
 
 /// Settings that should be equal on all members that have an engine.
 const WITH_ENGINE: [&str; 15] = [
-    "engine.kind",
-    "engine.kv_roots",
-    "engine.kv_pool",
-    "sequencer.replay_window",
-    "block.max_bytes",
-    "node.block_time",
-    "node.lazy_mode",
-    "node.lazy_block_interval",
-    "node.max_pending_headers_and_data",
-    "da.namespace",
-    "da.data_namespace",
-    "da.forced_inclusion_namespace",
-    "da.block_time",
-    "da.batching_strategy",
-    "da.max_blob_bytes",
+    table::ENGINE_KIND.name,
+    table::ENGINE_KV_ROOTS.name,
+    table::ENGINE_KV_POOL.name,
+    table::SEQUENCER_REPLAY_WINDOW.name,
+    table::BLOCK_MAX_BYTES.name,
+    table::NODE_BLOCK_TIME.name,
+    table::NODE_LAZY_MODE.name,
+    table::NODE_LAZY_BLOCK_INTERVAL.name,
+    table::NODE_MAX_PENDING_HEADERS_AND_DATA.name,
+    table::DA_NAMESPACE.name,
+    table::DA_DATA_NAMESPACE.name,
+    table::DA_FORCED_INCLUSION_NAMESPACE.name,
+    table::DA_BLOCK_TIME.name,
+    table::DA_BATCHING_STRATEGY.name,
+    table::DA_MAX_BLOB_BYTES.name,
 ];
 
 /// Returns this node's values of the compared settings, and its version.

@@ -6,7 +6,7 @@ use baton_messages::genesis::Genesis;
 use baton_storage::Store;
 
 use crate::app::{self, Opened, Site};
-use crate::config::Config;
+use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::wiring::Make;
 
@@ -28,7 +28,7 @@ impl Engine {
     ///
     /// Returns an error if the store holds another engine's state, or the engine fails to open.
     pub(super) fn open(config: &Config, genesis: &Genesis, store: &Store) -> Result<Self, ExitError> {
-        let kind = config.settings.text("engine.kind");
+        let kind = config.settings.value(table::ENGINE_KIND);
         app::claim(store.backend().as_ref(), &kind)?;
         let Some(app) = app::find(&kind) else {
             let kv = Kv::open(store.backend(), kv_config(config))?;

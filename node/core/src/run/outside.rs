@@ -25,7 +25,7 @@ use super::execution::Engine;
 use super::ports::{Ports, Servers};
 use super::snapshots;
 use crate::app::{self, Intake, Opened};
-use crate::config::Config;
+use crate::config::{Config, table};
 use crate::disk::{self, DiskWatch};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -114,7 +114,7 @@ impl Resources {
         let network_metrics = p2p::Metrics::default();
         let (network, network_config) =
             open_network(&config, &genesis, &signer, network_metrics.clone()).await?;
-        let state_in_store = app::keeps_state_in_store(&config.settings.text("engine.kind"));
+        let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
         let snapshots = match state_in_store && has_engine && !catches_up {
             true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
             false => None,
@@ -160,7 +160,7 @@ impl Resources {
     pub(super) fn about(&self) -> rpc::About {
         let config = &self.config;
         rpc::About {
-            app: if has_engine(config) { config.settings.text("engine.kind") } else { String::new() },
+            app: if has_engine(config) { config.settings.value(table::ENGINE_KIND) } else { String::new() },
             block_time: config.node.block_time,
             lazy_interval: config.node.lazy_mode.then_some(config.node.lazy_block_interval),
             disk_free: self.disk_metrics.free.clone(),
