@@ -1,9 +1,14 @@
-//! Connects the actors of a cluster member. This is the only module that refers to all of them.
+//! Connects the actors of a node. This is the only module that refers to all of them.
+//!
+//! [`Wiring`] starts a cluster member, and [`crate::following::Following`] starts a full or light node. Seeded
+//! simulations depend on the order in which the actors are created and started.
 //!
 //! The contexts of the long-lived actors are created first and run later, so that each actor can be given the
 //! others' addresses. The fields of [`Wiring`] are public, so a test can replace any actor or external
 //! dependency before the node starts.
 
+mod full_node;
+mod member;
 mod ports;
 mod producers;
 mod replacing;
@@ -32,13 +37,12 @@ use baton_messages::supervisor::{
 use baton_storage::{Reader, Store};
 use prometheus_client::registry::Registry;
 
-pub(crate) use ports::port;
+use ports::port;
 pub use ports::{
     Between, ClusterPorts, DaPorts, EnginePorts, Hears, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
     SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
 };
 pub use producers::{checking_producer, finishing_producer, producer};
-pub(crate) use producers::{context, start_blocking};
 pub use replacing::{Links, OnStart};
 
 /// The configuration of each actor.

@@ -227,7 +227,7 @@ where
 {
 }
 
-pub(crate) fn port<A, M>(actor: &Addr<A>) -> Recipient<M>
+pub(super) fn port<A, M>(actor: &Addr<A>) -> Recipient<M>
 where
     A: Hears<M>,
     M: Message + Send + 'static,

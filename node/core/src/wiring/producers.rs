@@ -1,7 +1,6 @@
 //! Wires the producers: the DA submitter, the executor and the reaper. They are created anew for every grant.
 
-use actix::{Actor, Addr, Context, Recipient};
-use actix_rt::Arbiter;
+use actix::{Actor, Context, Recipient};
 use baton_actors::child;
 use baton_actors::da_submitter::{self, DaSubmitter};
 use baton_actors::executor::{self, Executor};
@@ -17,12 +16,8 @@ use baton_storage::Reader;
 
 use super::{
     DaPorts, EnginePorts, Hears, Metrics, P2pPorts, RaftPorts, SequencerPorts, Settings, SignerPorts,
-    SupervisorPorts, Threads,
+    SupervisorPorts,
 };
-
-/// Mailbox capacity of the long-lived actors. The actual limits on queued work are enforced by the actors'
-/// protocols.
-const MAILBOX: usize = 1024;
 
 /// The dependencies from which a node's producers are created for each grant.
 pub(super) struct Producers {
@@ -169,24 +164,4 @@ where
         let (actor, child) = child::spawn(name, |_| make(grant));
         child.finishing_by(actor.recipient())
     })
-}
-
-pub(crate) fn context<A: Actor<Context = Context<A>>>() -> Context<A> {
-    let mut context = Context::new();
-    context.set_mailbox_capacity(MAILBOX);
-    context
-}
-
-/// Starts an actor that may block, either on its own arbiter or on the current thread.
-pub(crate) fn start_blocking<A>(threads: Threads, make: impl FnOnce() -> A + Send + 'static) -> Addr<A>
-where
-    A: Actor<Context = Context<A>>,
-{
-    match threads {
-        Threads::Dedicated => A::start_in_arbiter(&Arbiter::new().handle(), |ctx| {
-            ctx.set_mailbox_capacity(MAILBOX);
-            make()
-        }),
-        Threads::Shared => make().start(),
-    }
 }

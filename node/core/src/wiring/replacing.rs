@@ -10,7 +10,8 @@ use baton_actors::{da_submitter, executor, reaper, sequencer, syncer};
 use baton_messages::engine::{BlockExecuted, EngineError, EngineHealthChanged, ExecuteBlock, Executed};
 use baton_messages::types::Hash;
 
-use super::{EnginePorts, P2pPorts, RaftPorts, Wiring, context};
+use super::start::context;
+use super::{EnginePorts, P2pPorts, RaftPorts, Wiring};
 
 /// The outgoing links of each replaceable actor.
 #[derive(Clone, Debug)]

@@ -1,0 +1,207 @@
+//! Starts the actors of a full or light node.
+
+use std::mem;
+
+use actix::{Addr, AsyncContext, Recipient};
+use baton_actors::checker::Checker;
+use baton_actors::da::Da;
+use baton_actors::da_retriever::{self, DaRetriever};
+use baton_actors::engine;
+use baton_actors::observer::{self, Observer};
+use baton_actors::p2p::{self, P2p};
+use baton_actors::peer_sync::{self, PeerSync};
+use baton_actors::syncer::{self, Syncer, follow, forced};
+use baton_messages::command::Lane;
+use baton_messages::follow::DaHint;
+use baton_messages::types::DaHeight;
+use baton_storage::{FollowError, Reader, StoreError};
+
+use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
+use super::{EnginePorts, PeerPorts, port};
+use crate::following::{Following, FullNode};
+
+/// The addresses of the actors that exist before the engine starts.
+struct Actors {
+    observer: Addr<Observer>,
+    syncer: Addr<Syncer>,
+    peer_sync: Addr<PeerSync>,
+    p2p: Option<Addr<P2p>>,
+    /// The ports of the peer-to-peer actor or of its replacement. Peer sync runs only if they exist.
+    peers: Option<PeerPorts>,
+    da: Option<Addr<Da>>,
+    /// The DA retriever's port for hints.
+    hint: Option<Recipient<DaHint>>,
+}
+
+impl Following {
+    /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store fails or belongs to a different kind of node.
+    pub async fn start(mut self) -> Result<FullNode, FollowError> {
+        let builder = Builder {
+            world: self.parts.world.clone(),
+            store: self.parts.store.clone(),
+            threads: self.parts.threads,
+            snapshots: self.parts.snapshots.clone(),
+        };
+        let observer_ctx = context::<Observer>();
+        let syncer_ctx = context::<Syncer>();
+        let peer_sync_ctx = context::<PeerSync>();
+        let (observer, syncer, peer_sync) =
+            (observer_ctx.address(), syncer_ctx.address(), peer_sync_ctx.address());
+        let p2p = self.start_p2p(&builder, &syncer, &peer_sync);
+        let peers = self.parts.peers.take().or_else(|| p2p.as_ref().map(PeerPorts::of));
+        let da = self.parts.da.take().map(|layer| start_da(layer, &self.settings.da, &self.metrics.da));
+        let retriever_ctx = da.is_some().then(context::<DaRetriever>);
+        let hint = retriever_ctx.as_ref().map(|ctx| port(&ctx.address()));
+        let actors = Actors { observer, syncer, peer_sync, p2p, peers, da, hint };
+
+        let mut following = self.begin_following(&actors).await?;
+        let (cursor, strict_from) = (following.cursor(), following.strict_from());
+        let engine = self.start_engine(&builder, &actors);
+        let reader = builder.store.reader();
+        let mut left_out = None;
+        if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
+            left_out = reader.held_by().map(|left_out| forced::said(&left_out));
+            following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
+        }
+
+        observer_ctx.run(self.observer(left_out));
+        syncer_ctx.run(self.syncer(&builder, &actors, &engine).following(following));
+        if let (Some(ctx), Some(da)) = (retriever_ctx, &actors.da) {
+            ctx.run(self.retriever(&actors, da, cursor)?.strict_from(strict_from));
+        }
+        if let Some(peers) = &actors.peers {
+            peer_sync_ctx.run(self.peer_sync(&actors, peers));
+        }
+        Ok(full_node(actors, engine, reader))
+    }
+
+    fn start_p2p(
+        &mut self,
+        builder: &Builder,
+        syncer: &Addr<Syncer>,
+        peer_sync: &Addr<PeerSync>,
+    ) -> Option<Addr<P2p>> {
+        let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
+        let links = p2p::Links { gossiped: Some(port(syncer)), peers: vec![port(peer_sync)], members: None };
+        Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
+    }
+
+    /// Prepares the store for following, and returns the syncer's state for it.
+    async fn begin_following(&mut self, actors: &Actors) -> Result<follow::Following, FollowError> {
+        let mut forks = mem::take(&mut self.forks);
+        forks.push(port(&actors.observer));
+        let links = follow::Links {
+            applied: mem::take(&mut self.applied),
+            forks,
+            hint: actors.hint.clone(),
+            report: actors.peers.as_ref().map(|peers| peers.report.clone()),
+        };
+        let (config, metrics) = (self.settings.follow.clone(), self.metrics.follow.clone());
+        follow::Following::begin(config, links, metrics, self.parts.world.clone(), self.parts.store.clone())
+            .await
+    }
+
+    fn start_engine(&mut self, builder: &Builder, actors: &Actors) -> StartedEngine {
+        let links = engine::Links {
+            executed: vec![port(&actors.observer)],
+            health: port(&actors.observer),
+            // Hints are of no use here: a full node receives a block long after the leader has built it.
+            hints: None,
+        };
+        let (config, metrics) = (self.settings.engine.clone(), self.metrics.engine.clone());
+        builder.start_engine(self.parts.execution.take(), config, links, metrics)
+    }
+
+    /// Creates the observer. `left_out` describes a recorded violation of forced inclusion.
+    fn observer(&self, left_out: Option<String>) -> Observer {
+        let evidence = self.parts.store.reader().evidence();
+        // Report the lowest fork, because no block becomes final from that height on.
+        let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
+        let fork = lowest.map(|evidence| follow::forks::said(evidence, self.settings.follow.headers_only));
+        Observer::new(observer::Links { integrity_stop: self.integrity_stop.clone() }, fork, left_out)
+    }
+
+    fn syncer(&self, builder: &Builder, actors: &Actors, engine: &StartedEngine) -> Syncer {
+        let Actors { observer, p2p, .. } = actors;
+        let downloads = self.settings.snapshots.filter(|_| self.settings.forced.is_none());
+        let snapshots = p2p.as_ref().and_then(|p2p| {
+            let source = builder.snapshot_source(downloads, engine, port(p2p), port(p2p))?;
+            Some(source.reporting(port(p2p)))
+        });
+        let followed = std::iter::once(port(observer)).chain(p2p.as_ref().map(port)).collect();
+        let links = syncer::Links {
+            snapshots,
+            pruning: builder.pruning(self.settings.keep_blocks, engine, false),
+            ..engine.syncer_links(followed, port(observer))
+        };
+        Syncer::new(self.settings.syncer.clone(), links, self.metrics.syncer.clone(), builder.store.reader())
+    }
+
+    /// Creates the DA retriever, which resumes at the stored position `cursor`.
+    fn retriever(&self, actors: &Actors, da: &Addr<Da>, cursor: DaHeight) -> Result<DaRetriever, StoreError> {
+        let first = self.settings.retriever.from;
+        let held = newest_on_da(&self.parts.store.reader())?;
+        let config = da_retriever::Config { from: first.max(cursor), ..self.settings.retriever.clone() };
+        let links = da_retriever::Links {
+            get: port(da),
+            head: port(da),
+            announced: port(da),
+            offer: port(&actors.syncer),
+            state: port(&actors.observer),
+        };
+        Ok(DaRetriever::new(config, links, self.metrics.retriever.clone()).held(first, held))
+    }
+
+    /// Starts the header checker, and creates the peer sync actor that uses it.
+    fn peer_sync(&self, actors: &Actors, peers: &PeerPorts) -> PeerSync {
+        let world = self.parts.world.clone();
+        let checker = start_blocking(self.parts.threads, move || Checker::new(world));
+        let links = peer_sync::Links {
+            head: peers.head.clone(),
+            headers: peers.headers.clone(),
+            data: (!self.settings.follow.headers_only).then(|| peers.data.clone()),
+            check: port(&checker),
+            offer: port(&actors.syncer),
+            report: peers.report.clone(),
+            hint: actors.hint.clone(),
+        };
+        let (config, metrics) = (self.settings.gatherer.clone(), self.metrics.gatherer.clone());
+        PeerSync::new(config, links, metrics, self.parts.store.reader())
+    }
+}
+
+fn forced_links(actors: &Actors, da: &Addr<Da>, engine: &EnginePorts) -> forced::Links {
+    forced::Links { get: port(da), filter: engine.filter.clone(), left_out: port(&actors.observer) }
+}
+
+/// Returns the DA height and the hash of the newest header that is included on DA.
+fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreError> {
+    let included = reader.da_progress().included;
+    Ok(reader.da_height(Lane::Header, included)?.zip(reader.hash(included)?))
+}
+
+fn full_node(actors: Actors, engine: StartedEngine, reader: Reader) -> FullNode {
+    let Actors { observer, syncer, peer_sync, p2p, peers, hint, .. } = actors;
+    FullNode {
+        engine: engine.ports,
+        observer: port(&observer),
+        sync: port(&syncer),
+        offer: port(&syncer),
+        gossiped: port(&syncer),
+        peers: peers.is_some().then(|| port(&peer_sync)),
+        net_info: p2p.as_ref().map(port),
+        heads: peers.map(|peers| peers.head),
+        waits: port(&observer),
+        hint,
+        disk: vec![port(&observer)],
+        shutdown: [Some(port(&syncer)), p2p.as_ref().map(port), engine.actor.as_ref().map(port)]
+            .into_iter()
+            .flatten()
+            .collect(),
+        reader,
+    }
+}

@@ -1,0 +1,331 @@
+//! Starts the actors of a cluster member.
+
+use std::mem;
+
+use actix::{Actor, Addr, AsyncContext};
+use baton_actors::engine;
+use baton_actors::executor;
+use baton_actors::inbox::{self, Inbox};
+use baton_actors::notary::{self, Notary};
+use baton_actors::p2p::{self, P2p};
+use baton_actors::raft::{self, Raft};
+use baton_actors::sequencer::{self, Sequencer};
+use baton_actors::signer::Signer;
+use baton_actors::supervisor::{self, Supervisor};
+use baton_actors::syncer::{self, Syncer, backfill};
+use baton_actors::timekeeper::Timekeeper;
+
+use super::producers::Producers;
+use super::replacing::report_executions;
+use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
+use super::{
+    Between, ClusterPorts, DaPorts, Links, Node, OnStart, P2pPorts, RaftPorts, SequencerEvents,
+    SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
+};
+use crate::witness::Absent;
+
+/// The addresses of a member's long-lived actors, or of their replacements.
+struct Actors {
+    raft: Addr<Raft>,
+    /// The ports of the Raft actor or of its replacement.
+    raft_ports: RaftPorts,
+    supervisor: SupervisorPorts,
+    sequencer: SequencerPorts,
+    sequencer_events: SequencerEvents,
+    syncer: SyncerPorts,
+    engine: StartedEngine,
+    signer: SignerPorts,
+    da: DaPorts,
+    timekeeper: Addr<Timekeeper>,
+    p2p: Option<Addr<P2p>>,
+    inbox: Option<executor::Inbox>,
+}
+
+impl Wiring {
+    /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
+    #[must_use]
+    pub fn start(mut self) -> Node {
+        let builder = Builder {
+            world: self.parts.world.clone(),
+            store: self.parts.store.clone(),
+            threads: self.parts.threads,
+            snapshots: self.parts.snapshots.clone(),
+        };
+        let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
+        let runs_syncer = self.syncer.is_none();
+        let reads_da = self.parts.da.is_some();
+
+        let sequencer_ctx = context::<Sequencer>();
+        let raft_ctx = context::<Raft>();
+        let syncer_ctx = context::<Syncer>();
+        let supervisor_ctx = context::<Supervisor>();
+        let actors = self.start_dependencies(
+            &builder,
+            reads_da,
+            &sequencer_ctx.address(),
+            raft_ctx.address(),
+            &syncer_ctx.address(),
+            &supervisor_ctx.address(),
+        );
+        let producers = self.producers(&actors);
+        supervisor_ctx.run(self.supervisor(&actors, &producers));
+        self.start_notary(&actors);
+
+        let links = self.links(&builder, &actors, &producers);
+        for OnStart(connect) in mem::take(&mut self.on_start) {
+            connect(&links);
+        }
+        if runs_sequencer {
+            sequencer_ctx.run(self.sequencer(links.sequencer));
+        }
+        if runs_syncer {
+            let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
+            syncer_ctx.run(Syncer::new(config, links.syncer, metrics, builder.store.reader()));
+        }
+        let node = self.node(&actors, &producers);
+        raft_ctx.run(self.into_raft(actors, reads_da));
+        node
+    }
+
+    /// Starts the actors that the sequencer, Raft, the syncer, the supervisor and the producers depend on.
+    fn start_dependencies(
+        &mut self,
+        builder: &Builder,
+        reads_da: bool,
+        sequencer: &Addr<Sequencer>,
+        raft: Addr<Raft>,
+        syncer: &Addr<Syncer>,
+        supervisor: &Addr<Supervisor>,
+    ) -> Actors {
+        let sequencer_events = self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
+        let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
+        let engine = self.start_engine(builder, &raft, &sequencer_events, &supervisor);
+        let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
+        let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
+            Some(layer) => DaPorts::of(&start_da(layer, &self.settings.da, &self.metrics.da)),
+            None => DaPorts::of(&Absent.start()),
+        });
+        let timekeeper = context::<Timekeeper>()
+            .run(Timekeeper::new(self.metrics.timekeeper.clone(), builder.world.clone()));
+        let p2p = self.start_p2p(builder, &raft);
+        let inbox = if reads_da { self.start_inbox(&da) } else { None };
+        Actors {
+            raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::of(&raft)),
+            raft,
+            supervisor,
+            sequencer: self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer)),
+            sequencer_events,
+            syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::of(syncer)),
+            engine,
+            signer,
+            da,
+            timekeeper,
+            p2p,
+            inbox,
+        }
+    }
+
+    fn start_engine(
+        &mut self,
+        builder: &Builder,
+        raft: &Addr<Raft>,
+        sequencer: &SequencerEvents,
+        supervisor: &SupervisorPorts,
+    ) -> StartedEngine {
+        let executed = vec![sequencer.executed.clone(), supervisor.executed.clone()];
+        if let Some(ports) = self.engine.take() {
+            return StartedEngine::substitute(report_executions(ports, executed));
+        }
+        let (config, metrics) = (self.settings.engine.clone(), self.metrics.engine.clone());
+        let links = engine::Links {
+            executed,
+            health: supervisor.engine_health.clone(),
+            hints: config.hints.then(|| port(raft)),
+        };
+        let mut started = builder.start_engine(self.parts.execution.take(), config, links, metrics);
+        started.ports.pool = started.actor.as_ref().map(port);
+        started
+    }
+
+    fn start_signer(&mut self) -> SignerPorts {
+        let Some(parts) = self.parts.signer.take() else { return SignerPorts::of(&Absent.start()) };
+        let (config, progress) = (self.settings.signer.clone(), self.parts.progress);
+        SignerPorts::of(&start_blocking(self.parts.threads, move || Signer::open(config, parts, &progress)))
+    }
+
+    fn start_p2p(&mut self, builder: &Builder, raft: &Addr<Raft>) -> Option<Addr<P2p>> {
+        let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
+        let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
+        // A member receives blocks only through the Raft log, so the p2p actor validates gossip against the
+        // store.
+        let links = p2p::Links { members: Some(port(raft)), ..p2p::Links::default() };
+        Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
+    }
+
+    /// Starts the inbox if the chain uses forced inclusion. Every member reads forced transactions ahead, so
+    /// that a new leader already has those that are due.
+    fn start_inbox(&self, da: &DaPorts) -> Option<executor::Inbox> {
+        let config = self.settings.inbox.clone()?;
+        let every = config.da_block_time;
+        let links = inbox::Links { get: da.get.clone(), head: da.head.clone() };
+        let (world, reader) = (self.parts.world.clone(), self.parts.store.reader());
+        let inbox = Inbox::new(config, links, self.metrics.inbox.clone(), world, reader);
+        let inbox = context::<Inbox>().run(inbox);
+        Some(executor::Inbox { next: port(&inbox), read: port(&inbox), every })
+    }
+
+    fn start_notary(&self, actors: &Actors) {
+        let links = notary::Links {
+            note_signed: actors.signer.note_signed.clone(),
+            integrity_stop: self.integrity_stop.clone(),
+        };
+        let identity = self.settings.da_submitter.signer.clone();
+        Notary::new(notary::Config::default(), links, self.parts.store.reader(), identity).start();
+    }
+
+    fn producers(&mut self, actors: &Actors) -> Producers {
+        Producers {
+            world: self.parts.world.clone(),
+            inbox: actors.inbox.clone(),
+            reader: self.parts.store.reader(),
+            engine: actors.engine.ports.clone(),
+            sequencer: actors.sequencer.clone(),
+            hold_txs: actors.sequencer_events.hold_txs.clone(),
+            raft: between(self.proposals.take(), actors.raft_ports.clone()),
+            signer: actors.signer.clone(),
+            da: actors.da.clone(),
+            p2p: self.p2p.take().or_else(|| actors.p2p.as_ref().map(P2pPorts::of)),
+            supervisor: actors.supervisor.clone(),
+            integrity_stop: self.integrity_stop.clone(),
+            report: (!self.da_reports.is_empty()).then(|| port(&actors.raft)),
+        }
+    }
+
+    fn supervisor(&mut self, actors: &Actors, producers: &Producers) -> Supervisor {
+        let replacements = [self.da_submitter.take(), self.executor.take(), self.reaper.take()];
+        let stages = producers.stages(replacements, &self.settings, &self.metrics);
+        let raft = &actors.raft;
+        let links = supervisor::Links {
+            integrity_stop: self.integrity_stop.clone(),
+            cluster: supervisor::ClusterLinks {
+                tell: port(raft),
+                campaign: port(raft),
+                stand: port(raft),
+                heartbeats: port(raft),
+                transfer: port(raft),
+                ask_da: port(raft),
+            },
+            signer_view: (!self.settings.supervisor.witness).then(|| actors.signer.view.clone()),
+            audit: mem::take(&mut self.leadership_audit),
+        };
+        let sources = supervisor::Sources::of(&self.parts.store);
+        Supervisor::new(
+            self.settings.supervisor.clone(),
+            links,
+            self.metrics.supervisor.clone(),
+            sources,
+            stages,
+        )
+    }
+
+    fn sequencer(&self, links: sequencer::Links) -> Sequencer {
+        let (config, metrics) = (self.settings.sequencer.clone(), self.metrics.sequencer.clone());
+        let store = &self.parts.store;
+        Sequencer::new(config, links, metrics, &self.parts.world, store.reader(), store.queue())
+    }
+
+    /// Returns the links of the replaceable actors.
+    fn links(&self, builder: &Builder, actors: &Actors, producers: &Producers) -> Links {
+        Links {
+            executor: producers.executor_links(),
+            da_submitter: producers.da_submitter_links(),
+            reaper: producers.reaper_links(),
+            sequencer: sequencer::Links { forward: Some(port(&actors.raft)) },
+            syncer: self.syncer_links(builder, actors),
+            engine_health: actors.supervisor.engine_health.clone(),
+            raft: RaftPorts::of(&actors.raft),
+            p2p: actors.p2p.as_ref().map(P2pPorts::of),
+        }
+    }
+
+    fn syncer_links(&self, builder: &Builder, actors: &Actors) -> syncer::Links {
+        let Actors { raft, supervisor, engine, .. } = actors;
+        let followed = [supervisor.followed.clone(), actors.sequencer_events.followed.clone()];
+        let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port)).collect();
+        syncer::Links {
+            source: Some(backfill::Source {
+                fetch: port(raft),
+                filler: builder.store.filler(),
+                signer: self.settings.da_submitter.signer.clone(),
+                sign_again: actors.signer.sign_again.clone(),
+            }),
+            snapshots: builder.snapshot_source(self.settings.snapshots, engine, port(raft), port(raft)),
+            pruning: builder.pruning(self.settings.keep_blocks, engine, true),
+            ..engine.syncer_links(followed, supervisor.execution_trouble.clone())
+        }
+    }
+
+    fn node(&self, actors: &Actors, producers: &Producers) -> Node {
+        let Actors { raft, supervisor, sequencer_events: sequencer, engine, .. } = actors;
+        Node {
+            raft: actors.raft_ports.clone(),
+            repost: port(raft),
+            cluster: ClusterPorts::of(raft),
+            pause: port(raft),
+            resume: port(raft),
+            sequencer: actors.sequencer.clone(),
+            post_each: sequencer.post_each.clone(),
+            which_wait: sequencer.which_wait.clone(),
+            engine: engine.ports.clone(),
+            state: engine.state.clone(),
+            signer: actors.signer.clone(),
+            da: actors.da.clone(),
+            p2p: producers.p2p.clone(),
+            // Hand off leadership first, then reply to waiting clients, then stop Raft.
+            shutdown: [supervisor.shutdown.clone(), sequencer.shutdown.clone(), port(raft)]
+                .into_iter()
+                .chain(actors.p2p.as_ref().map(port))
+                .chain(engine.actor.as_ref().map(port))
+                .collect(),
+            supervisor: supervisor.view.clone(),
+            hand_off: supervisor.hand_off.clone(),
+            prepare_stop: supervisor.prepare_stop.clone(),
+            disk: vec![sequencer.disk.clone(), supervisor.disk.clone()],
+            reader: self.parts.store.reader(),
+        }
+    }
+
+    fn into_raft(self, actors: Actors, reads_da: bool) -> Raft {
+        let Actors { supervisor, sequencer_events: sequencer, syncer, .. } = actors;
+        // The engine actor, if it exchanges built blocks (hints) with the engines of other members.
+        let hinted = actors.engine.actor.as_ref().filter(|_| self.settings.engine.hints);
+        let leadership = [supervisor.leadership, sequencer.leadership].into_iter();
+        let leadership = leadership.chain(actors.p2p.as_ref().map(port)).chain(hinted.map(port));
+        let links = raft::Links {
+            leadership: leadership.collect(),
+            term_applied: vec![syncer.term_applied, supervisor.term_applied],
+            lease: supervisor.lease,
+            applied: vec![sequencer.applied, syncer.applied, supervisor.applied, port(&actors.timekeeper)],
+            health: supervisor.raft_health,
+            told: self.told.unwrap_or(supervisor.told),
+            members: [vec![supervisor.members], self.members].concat(),
+            blocks: self.blocks,
+            forwarded: actors.sequencer.forwarded,
+            accepted: sequencer.count_accepted,
+            standing: vec![sequencer.standing, supervisor.standing],
+            da_head: reads_da.then_some(actors.da.head),
+            da_reports: self.da_reports,
+            hints: hinted.map(port),
+            snapshots: self.parts.snapshots.map(|plan| plan.snapshots),
+            integrity_stop: self.integrity_stop,
+        };
+        Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
+    }
+}
+
+fn between<T>(given: Option<Between<T>>, real: T) -> T {
+    match given {
+        Some(Between(between)) => between(real),
+        None => real,
+    }
+}
