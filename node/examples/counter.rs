@@ -1,7 +1,8 @@
-//! An app of your own in Baton's node: transactions are numbers, the state is their sum.
+//! An example of a custom app. Each transaction is a number, and the state is their sum.
 //!
-//! `cargo run --example counter -- devnet --engine counter --nodes 3`, then
-//! `curl --data 5 'http://127.0.0.1:27011/tx?wait=executed'` and `curl http://127.0.0.1:27021/sum`.
+//! 1. Start a cluster: `cargo run --example counter -- devnet --engine counter --nodes 3`
+//! 2. Add a number: `curl --data 5 'http://127.0.0.1:27011/tx?wait=executed'`
+//! 3. Read the sum: `curl http://127.0.0.1:27021/sum`
 
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ fn main() {
     baton::run_with(vec![Box::new(Counter)]);
 }
 
-/// The app, as `engine.kind` names it.
+/// The app, selected by setting `engine.kind` to `counter`.
 struct Counter;
 
 impl App for Counter {
@@ -42,7 +43,7 @@ impl App for Counter {
     }
 }
 
-/// What is stored for each height: the block that was executed, and the sum after it.
+/// The record stored for each height: the hash of the executed block and the resulting sum.
 #[derive(Clone, Copy, Default)]
 struct Record {
     height: u64,
@@ -74,7 +75,7 @@ impl Record {
     }
 }
 
-/// The last executed block.
+/// Returns the record of the last executed block.
 fn last(store: &dyn Backend) -> Result<Record, StoreError> {
     match store.get(Family::KvMeta, b"counter")? {
         Some(height) => {
@@ -84,7 +85,8 @@ fn last(store: &dyn Backend) -> Result<Record, StoreError> {
     }
 }
 
-/// The engine. Everything of a block is in one batch, so that a crash leaves a block executed or not.
+/// The app's engine. It writes each block in one atomic batch, so a crash cannot leave a block partly
+/// executed.
 struct Sums {
     store: Arc<dyn Backend>,
 }
@@ -134,7 +136,8 @@ impl Execution for Sums {
                     next.sum = next.sum.wrapping_add(number);
                     TxResult::Applied(next.sum.to_string().into())
                 }
-                // Every node must come to the same: a bad transaction is skipped, never an error.
+                // Skip an invalid transaction instead of failing, because every node must reach the same
+                // state.
                 None => TxResult::Skipped("not a number".to_owned()),
             });
         }

@@ -1,4 +1,6 @@
-//! The command line: one binary, every command. Data goes to stdout, everything else to stderr.
+//! Parses the command line and dispatches to the subcommands.
+//!
+//! Commands write data to stdout and all other output to stderr.
 
 pub mod args;
 pub mod cluster;
@@ -27,10 +29,11 @@ use crate::exit::{ExitCode, ExitError};
 use crate::logging::{self, note, print};
 use crate::{dev_da, devnet, import, init, load, recover, run, store_tool, tls_tool};
 
-/// Runs the process's command line; the last line on stderr names cause and remedy.
+/// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
+/// and the remedy.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse_from(std::env::args_os().map(meant)) {
+    let cli = match Cli::try_parse_from(std::env::args_os().map(expand_tilde)) {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),
     };
@@ -45,8 +48,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// An argument as it is meant: no shell replaces the `~` of `--home=~/x`.
-fn meant(argument: OsString) -> OsString {
+/// Expands the `~` in an argument like `--home=~/x`, which shells leave unexpanded.
+fn expand_tilde(argument: OsString) -> OsString {
     let flag = argument.to_str().filter(|text| text.starts_with("--")).and_then(|text| text.split_once('='));
     match flag.filter(|(_, value)| *value == "~" || value.starts_with("~/")) {
         Some((name, value)) => format!("{name}={}", text::path(value).display()).into(),
@@ -54,9 +57,10 @@ fn meant(argument: OsString) -> OsString {
     }
 }
 
-/// Help and version are no errors, whatever clap calls them.
+/// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors, but
+/// these exit cleanly.
 fn refuse(error: &clap::Error) -> ExitCode {
-    // Nobody reads any more: the code still tells.
+    // Ignore a closed output stream. The exit code still reports the result.
     let _ = error.print();
     if !error.use_stderr() {
         return ExitCode::Clean;
@@ -90,36 +94,36 @@ fn run(cli: Cli) -> Result<(), ExitError> {
         Command::Start(args) => run::run(start::prepare(&with_home(*args))?),
         Command::Handoff(mut args) => {
             args.node.home = args.node.home.or(before);
-            ask(cluster::hand_off(args))
+            run_client(cluster::hand_off(args))
         }
         Command::Stop(mut args) => {
             args.node.home = args.node.home.or(before);
-            ask(cluster::stop(args))
+            run_client(cluster::stop(args))
         }
         Command::Pause(mut args) => {
             args.node.home = args.node.home.or(before);
-            ask(cluster::pause(args))
+            run_client(cluster::pause(args))
         }
         Command::Resume(mut node) => {
             node.home = node.home.or(before);
-            ask(cluster::resume(node))
+            run_client(cluster::resume(node))
         }
         Command::LogLevel(mut args) => {
             args.node.home = args.node.home.or(before);
-            ask(cluster::log_level(args))
+            run_client(cluster::log_level(args))
         }
         Command::NetInfo(mut args) => {
             args.node = with_home(args.node);
-            ask(net_info::run(*args))
+            run_client(net_info::run(*args))
         }
         Command::Force(mut args) => {
             args.node = with_home(args.node);
-            ask(force::run(*args))
+            run_client(force::run(*args))
         }
-        Command::Cluster(args) => ask(cluster::cluster(args.command.with_home(before))),
+        Command::Cluster(args) => run_client(cluster::cluster(args.command.with_home(before))),
         Command::Da(DaArgs { command: Some(DaCommand::Repost { blocks, mut node }), .. }) => {
             node.home = node.home.or(before);
-            ask(da::repost(blocks, node))
+            run_client(da::repost(blocks, node))
         }
         Command::Da(DaArgs { command: Some(DaCommand::Move { yes, node }), .. }) => {
             da::move_chain(yes, &with_home(*node))
@@ -144,7 +148,7 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             }
         },
         Command::Snapshot(args) => match args.command.map_node(&with_home) {
-            SnapshotCommand::Create { no_wait, node } => ask(snapshot::create(no_wait, &node)),
+            SnapshotCommand::Create { no_wait, node } => run_client(snapshot::create(no_wait, &node)),
             command => snapshot::run(&command),
         },
         Command::Tls(args) => tls_tool::run(&args.command),
@@ -164,9 +168,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
     }
 }
 
-/// A home that is said before a command which takes none, or means another directory by it, would
-/// be ignored silently.
-fn refuse_home(said: bool, command: &Command) -> Result<(), ExitError> {
+/// Rejects `--home` before a subcommand that would silently ignore it.
+///
+/// These subcommands either have no home or use their own `--home` for a different directory.
+fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
     let name = match command {
         Command::Da(DaArgs { command: None, .. }) => "da",
         Command::Devnet(_) => "devnet",
@@ -194,7 +199,7 @@ fn refuse_home(said: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Rollback(_)
         | Command::UnsafeClean(_) => return Ok(()),
     };
-    match said {
+    match home_given {
         true => {
             Err(ExitError::usage(format!("`{name}` accepts no --home before it: see `baton {name} --help`")))
         }
@@ -202,7 +207,7 @@ fn refuse_home(said: bool, command: &Command) -> Result<(), ExitError> {
     }
 }
 
-/// Commands without a home log as the environment says.
+/// Starts logging from the `BATON_LOG_*` environment variables, for commands that have no home.
 fn log_from_env() -> Result<(), ExitError> {
     let env = Env::of_process();
     let about_logs = env.0.into_iter().filter(|(name, _)| name.starts_with("BATON_LOG_")).collect();
@@ -220,7 +225,7 @@ fn serve_da(args: DaArgs) -> Result<(), ExitError> {
     })
 }
 
-/// SIGTERM or SIGINT.
+/// Returns a future that completes on SIGTERM or SIGINT.
 fn stop_signal() -> Result<impl Future<Output = ()>, ExitError> {
     let failed = |error: io::Error| ExitError::other(format!("cannot listen for signals: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
@@ -234,8 +239,8 @@ fn stop_signal() -> Result<impl Future<Output = ()>, ExitError> {
     })
 }
 
-/// A question to a running node; it needs no more than this thread.
-fn ask(question: impl Future<Output = Result<(), ExitError>>) -> Result<(), ExitError> {
+/// Runs a client command on a single-threaded runtime.
+fn run_client(question: impl Future<Output = Result<(), ExitError>>) -> Result<(), ExitError> {
     let runtime = this_thread()?;
     runtime.block_on(question)
 }
@@ -290,11 +295,11 @@ mod tests {
     fn a_tilde_after_an_equals_sign_is_the_users_home() {
         let user = std::env::home_dir().unwrap();
         assert_eq!(
-            meant("--home=~/x".into()),
+            expand_tilde("--home=~/x".into()),
             OsString::from(format!("--home={}", user.join("x").display()))
         );
         for other in ["--home=x", "~/x", "--home", "--da.namespace=~x"] {
-            assert_eq!(meant(other.into()), other);
+            assert_eq!(expand_tilde(other.into()), other);
         }
     }
 

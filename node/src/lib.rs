@@ -1,8 +1,8 @@
-//! The command line, and one path to everything that a program with an app of its own needs.
+//! Baton's command line, and re-exports of everything needed to build a node with a custom app.
 
 pub mod cli;
 
-// The rooms below this one; their paths begin with `baton::`, too.
+// Re-export the modules of the node's subcrates under `baton::`.
 pub use baton_base::{body, exit, failpoints, genesis, home, logging, memory};
 pub use baton_core::{
     app, catch_up, config, disk, following, import, init, keys, namespaces, recover, run, start, store_tool,
@@ -12,11 +12,12 @@ pub use baton_devtools::{dev_da, devnet, load};
 pub use baton_transport::{cluster, p2p};
 pub use baton_web::{admin, explorer, kv_http, metrics, rpc, service, status};
 
-// Whoever writes an app needs no other crate of Baton's.
+// With these re-exports, an app needs to depend on this crate only.
 pub use {baton_actors as actors, baton_messages as messages, baton_storage as storage};
 
-/// Runs this process's command line with apps of your own beside those that are built in, and ends the process.
-/// To be called first thing in `main`.
+/// Runs the command line with custom apps in addition to the built-in ones, then exits the process.
+///
+/// Call this first in `main`.
 ///
 /// ```no_run
 /// use baton::app::{App, Opened, Site};

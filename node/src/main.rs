@@ -1,7 +1,9 @@
 //! The `baton` binary.
 
-/// A node makes and drops small buffers all the time: with libc's allocator that is a tenth of its processor time.
-/// It also replaces `malloc`, so that RocksDB reuses its buffers instead of mapping each anew.
+/// The global allocator. A node allocates many small buffers, which costs a tenth of its CPU time with libc's
+/// allocator.
+///
+/// mimalloc also replaces `malloc`, so that RocksDB reuses buffers instead of mapping new memory for each.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,6 @@
-//! The program and its parts from outside. One program: each links the whole node.
+//! Integration tests of the `baton` binary and library.
+//!
+//! They share one test binary, because each binary has to link the whole node.
 
 mod cli;
 mod config;

@@ -1,4 +1,4 @@
-//! The binary: what each command leaves behind, says, and ends with.
+//! Tests of the CLI: the files, output and exit code of each command.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -27,12 +27,12 @@ fn baton(args: &[&str]) -> Command {
     command
 }
 
-/// Runs a command; returns its code, stdout, and the last line of stderr.
+/// Runs a command and returns its exit code, stdout and the last line of stderr.
 fn run(args: &[&str]) -> (i32, String, String) {
-    told(&baton(args).output().unwrap())
+    parse_output(&baton(args).output().unwrap())
 }
 
-fn told(output: &Output) -> (i32, String, String) {
+fn parse_output(output: &Output) -> (i32, String, String) {
     let stderr = String::from_utf8(output.stderr.clone()).unwrap();
     assert!(!stderr.contains("panicked"), "{stderr}");
     let last = stderr.lines().last().unwrap_or_default().to_owned();
@@ -53,8 +53,8 @@ impl Node {
 
     fn made() -> Self {
         let node = Self::new();
-        let (code, _, said) = node.init(&[]);
-        assert_eq!(code, 0, "{said}");
+        let (code, _, message) = node.init(&[]);
+        assert_eq!(code, 0, "{message}");
         node
     }
 
@@ -113,9 +113,9 @@ fn help_and_version_exit_0_and_usage_errors_exit_64() {
     for args in
         [&[][..], &["jump"], &["start", "--speed"], &["rollback", "--height", "x"], &["da", "--listen", "x"]]
     {
-        let (code, stdout, said) = run(args);
+        let (code, stdout, message) = run(args);
         assert_eq!((code, &*stdout), (64, ""), "{args:?}");
-        assert!(said.starts_with("baton: "), "{said}");
+        assert!(message.starts_with("baton: "), "{message}");
     }
 }
 
@@ -124,9 +124,9 @@ fn force_names_what_it_needs_and_posts_nothing_without_it() {
     let node = Node::new();
     let home = node.home().root().display().to_string();
     let refused = |args: &[&str], code: i32, part: &str| {
-        let (ended, stdout, said) = run(&[&["force", "--home", &home], args].concat());
-        assert_eq!((ended, &*stdout), (code, ""), "{said}");
-        assert!(said.contains(part), "{said}");
+        let (ended, stdout, message) = run(&[&["force", "--home", &home], args].concat());
+        assert_eq!((ended, &*stdout), (code, ""), "{message}");
+        assert!(message.contains(part), "{message}");
     };
     let namespace = "--da.forced_inclusion_namespace=forced";
     refused(&["a=1", DA], 78, "da.forced_inclusion_namespace");
@@ -149,9 +149,9 @@ fn init_creates_a_private_home_and_refuses_to_run_twice() {
     let yaml = fs::read_to_string(home.config()).unwrap();
     let doc = table::find("node.block_time").unwrap().doc;
     assert!(yaml.contains(&format!("# {doc}\n  block_time: 250ms\n")), "{yaml}");
-    let (code, _, said) = node.init(&[]);
+    let (code, _, message) = node.init(&[]);
     assert_eq!(code, 78);
-    assert!(said.contains(&OpenError::AlreadyInitialised(home.store()).to_string()), "{said}");
+    assert!(message.contains(&OpenError::AlreadyInitialised(home.store()).to_string()), "{message}");
 }
 
 #[test]
@@ -169,12 +169,13 @@ fn an_init_that_was_cut_short_is_resumed() {
     assert!(home.node_key().exists() && home.store().exists());
 }
 
-/// Where on DA the chain begins stands in the genesis for ever, and a start reads the file.
+/// The genesis permanently records the chain's DA start height, so `init` must not write it while DA rejects
+/// requests. A later start reads the existing `evnode.yaml`, so `init` must report flags that differ from it.
 #[test]
 fn init_writes_no_genesis_without_da_and_reports_kept_settings() {
     let (node, da) = (Node::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let address = format!("--da.address=http://{}", da.local_addr().unwrap());
-    let (code, _, said) = std::thread::scope(|scope| {
+    let (code, _, message) = std::thread::scope(|scope| {
         scope.spawn(|| {
             let (mut stream, _) = da.accept().unwrap();
             let _ = stream.read(&mut [0; 4096]).unwrap();
@@ -183,15 +184,15 @@ fn init_writes_no_genesis_without_da_and_reports_kept_settings() {
         node.init(&[&address])
     });
     assert_eq!(code, 78);
-    assert!(said.contains("BATON_DA_AUTH_TOKEN") && said.contains("evnode.yaml"), "{said}");
+    assert!(message.contains("BATON_DA_AUTH_TOKEN") && message.contains("evnode.yaml"), "{message}");
     assert!(!node.home().genesis().exists());
     let passphrase = node.dir.path().join("passphrase").display().to_string();
     let home = node.home().root().display().to_string();
     let again = ["init", "--insecure-fast-kdf", "--signer.passphrase_file", &passphrase, "--home", &home, DA];
     let output = baton(&again).output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    let is_named = said.lines().any(|line| line.contains("da.address") && line.contains("evnode.yaml"));
-    assert!(output.status.success() && is_named, "{said}");
+    let message = String::from_utf8(output.stderr).unwrap();
+    let is_named = message.lines().any(|line| line.contains("da.address") && line.contains("evnode.yaml"));
+    assert!(output.status.success() && is_named, "{message}");
 }
 
 #[test]
@@ -199,12 +200,12 @@ fn init_keeps_a_genesis_and_refuses_one_of_another_key() {
     let node = Node::made();
     let home = node.home();
     fs::remove_dir_all(home.data()).unwrap();
-    let (code, _, said) = node.init(&["--chain_id", "other"]);
-    assert_eq!(code, 78, "{said}");
+    let (code, _, message) = node.init(&["--chain_id", "other"]);
+    assert_eq!(code, 78, "{message}");
     fs::write(home.genesis(), include_str!("data/genesis.json")).unwrap();
-    let (code, _, said) = node.init(&[]);
+    let (code, _, message) = node.init(&[]);
     assert_eq!(code, 78);
-    assert!(said.contains("proposer_address"), "{said}");
+    assert!(message.contains("proposer_address"), "{message}");
     assert!(!home.store().exists());
 }
 
@@ -223,55 +224,55 @@ fn an_ethereum_chain_begins_with_money_and_stays_one() {
         ([evm, &["--eth-chain-id", "0", "--fund", account]].concat(), "chainId"),
         (vec!["--fund", account], "--engine.kind evm"),
     ] {
-        let (code, _, said) = Node::new().init(&flags);
-        assert!(code == 64 && said.contains(expected), "{flags:?}: {code} {said}");
+        let (code, _, message) = Node::new().init(&flags);
+        assert!(code == 64 && message.contains(expected), "{flags:?}: {code} {message}");
     }
     let node = Node::new();
-    let (code, _, said) =
+    let (code, _, message) =
         node.init(&[evm, &["--eth-chain-id", "7", "--fund", &format!("{account}=1.5")]].concat());
-    assert_eq!(code, 0, "{said}");
+    assert_eq!(code, 0, "{message}");
     let genesis = fs::read_to_string(node.home().root().join("config/eth-genesis.json")).unwrap();
     let genesis: serde_json::Value = serde_json::from_str(&genesis).unwrap();
     assert_eq!(genesis["config"]["chainId"], 7);
     assert_eq!(genesis["alloc"][account]["balance"], "0x14d1120d7b160000");
-    let (code, _, said) = node.start(&["--engine.kind", "abacus"]);
-    assert!(code == 78 && said.contains("kv, evm"), "{code} {said}");
+    let (code, _, message) = node.start(&["--engine.kind", "abacus"]);
+    assert!(code == 78 && message.contains("kv, evm"), "{code} {message}");
     fs::remove_file(node.home().root().join("config/eth-genesis.json")).unwrap();
-    let (code, _, said) = node.start(evm);
-    assert!(code == 78 && said.contains("config/eth-genesis.json"), "{code} {said}");
+    let (code, _, message) = node.start(evm);
+    assert!(code == 78 && message.contains("config/eth-genesis.json"), "{code} {message}");
 }
 
 #[test]
 fn an_engine_in_another_process_needs_its_address() {
     let grpc = &["--engine.kind", "grpc"][..];
     for options in ["", "127.0.0.1:1", "https://a:1"] {
-        let (code, _, said) = Node::new().init(&[grpc, &["--engine.options", options]].concat());
+        let (code, _, message) = Node::new().init(&[grpc, &["--engine.options", options]].concat());
         let rule = options.parse::<Address>().unwrap_err();
-        assert!(code == 78 && said.contains(rule) && said.contains("engine.options"), "{code} {said}");
+        assert!(code == 78 && message.contains(rule) && message.contains("engine.options"), "{code} {message}");
     }
     let node = Node::new();
-    let (code, _, said) = node.init(&[grpc, &["--engine.options", "http://127.0.0.1:1"]].concat());
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = node.init(&[grpc, &["--engine.options", "http://127.0.0.1:1"]].concat());
+    assert_eq!(code, 0, "{message}");
     assert_eq!(node.run(&["config", "check", DA]).0, 0);
-    let (code, _, said) = node.run(&["config", "check", DA, "--engine.options", "engine:1"]);
-    assert!(code == 78 && said.contains("engine.options"), "{code} {said}");
-    // Nobody listens there.
-    let (code, stdout, said) = node.run(&["store", "inspect"]);
-    assert!(code == 0 && stdout.contains("chain"), "{code} {stdout} {said}");
-    let (code, _, said) = node.run(&["rollback"]);
-    assert!(code == 75 && said.contains("http://127.0.0.1:1"), "{code} {said}");
+    let (code, _, message) = node.run(&["config", "check", DA, "--engine.options", "engine:1"]);
+    assert!(code == 78 && message.contains("engine.options"), "{code} {message}");
+    // No engine is listening on the configured address.
+    let (code, stdout, message) = node.run(&["store", "inspect"]);
+    assert!(code == 0 && stdout.contains("chain"), "{code} {stdout} {message}");
+    let (code, _, message) = node.run(&["rollback"]);
+    assert!(code == 75 && message.contains("http://127.0.0.1:1"), "{code} {message}");
 }
 
 #[test]
 fn init_without_a_passphrase_makes_nothing() {
     let node = Node::new();
-    let (code, _, said) = node.run(&["init"]);
+    let (code, _, message) = node.run(&["init"]);
     assert_eq!(code, 78);
-    assert!(said.contains("signer.passphrase_file"), "{said}");
+    assert!(message.contains("signer.passphrase_file"), "{message}");
     assert!(!node.home().root().exists());
-    // A wrong path would stay in the configuration, and the next init would keep that.
-    let (code, _, said) = node.run(&["init", "--signer.passphrase_file", "/nowhere"]);
-    assert!(code != 0 && said.contains("/nowhere"), "{code} {said}");
+    // Otherwise the wrong path would be saved in the configuration, and the next `init` would keep it.
+    let (code, _, message) = node.run(&["init", "--signer.passphrase_file", "/nowhere"]);
+    assert!(code != 0 && message.contains("/nowhere"), "{code} {message}");
     assert!(!node.home().root().exists());
 }
 
@@ -280,9 +281,9 @@ fn a_start_refuses_with_78_and_opens_nothing() {
     let node = Node::made();
     let home = node.home();
     let refused = |args: &[&str], part: &str| {
-        let (code, _, said) = node.start(args);
-        assert_eq!(code, 78, "{said}");
-        assert!(said.contains(part), "{said}");
+        let (code, _, message) = node.start(args);
+        assert_eq!(code, 78, "{message}");
+        assert!(message.contains(part), "{message}");
     };
     refused(&["--node.block_time", "never"], "node.block_time");
     refused(&["--evnode.node.light"], "node.light");
@@ -318,7 +319,7 @@ fn config_show_names_every_source_and_hides_secrets() {
     let node = Node::made();
     let home = node.home().root().display().to_string();
     let mut command = baton(&["config", "show", "--home", &home, "--da.auth_token", "hunter2"]);
-    let (code, stdout, _) = told(&command.env("BATON_DA_BLOCK_TIME", "3s").output().unwrap());
+    let (code, stdout, _) = parse_output(&command.env("BATON_DA_BLOCK_TIME", "3s").output().unwrap());
     assert_eq!(code, 0);
     assert!(!stdout.contains("hunter2"));
     let line = |key: &str| stdout.lines().find(|line| line.starts_with(key)).unwrap();
@@ -334,24 +335,24 @@ fn config_show_names_every_source_and_hides_secrets() {
 #[test]
 fn config_check_finds_what_a_start_would_refuse() {
     let node = Node::made();
-    let (code, _, said) = node.run(&["config", "check"]);
+    let (code, _, message) = node.run(&["config", "check"]);
     assert_eq!(code, 78);
-    assert!(said.contains("da.address"), "{said}");
+    assert!(message.contains("da.address"), "{message}");
     let (code, stdout, _) = node.run(&["config", "check", DA]);
     assert_eq!(code, 0, "{stdout}");
-    // What is made before the store is opened is made here too.
+    // `config check` also validates the components that a start builds before it opens the store.
     for (flag, value, named) in [
         ("--p2p.peers", "/ip4/1.2.3.4/tcp/1", "p2p.peers"),
         ("--da.submit_options", r#"{"gas_price":"0.02"}"#, "da.submit_options"),
         ("--instrumentation.namespace", "my-chain", "instrumentation.namespace"),
     ] {
-        let (code, _, said) = node.run(&["config", "check", DA, flag, value]);
-        assert!(code == 78 && said.contains(named), "{code}: {said}");
+        let (code, _, message) = node.run(&["config", "check", DA, flag, value]);
+        assert!(code == 78 && message.contains(named), "{code}: {message}");
     }
     let home = node.home();
     let refused = |named: &str| {
-        let (code, _, said) = node.run(&["config", "check", DA]);
-        assert!(code == 78 && said.contains(named), "{code}: {said}");
+        let (code, _, message) = node.run(&["config", "check", DA]);
+        assert!(code == 78 && message.contains(named), "{code}: {message}");
     };
     let host = fs::read(home.node_key()).unwrap();
     fs::write(home.node_key(), "").unwrap();
@@ -362,15 +363,15 @@ fn config_check_finds_what_a_start_would_refuse() {
     fs::rename(home.data().join("elsewhere"), home.store()).unwrap();
     let settings = fs::read(home.config()).unwrap();
     fs::write(home.config(), "").unwrap();
-    let (code, _, said) = node.run(&["config", "check", DA, "--da.namespace", "n"]);
-    assert!(code == 78 && said.contains("evnode.yaml") && said.contains("node.aggregator"), "{said}");
+    let (code, _, message) = node.run(&["config", "check", DA, "--da.namespace", "n"]);
+    assert!(code == 78 && message.contains("evnode.yaml") && message.contains("node.aggregator"), "{message}");
     fs::write(home.config(), settings).unwrap();
     assert_eq!(node.run(&["config", "check", DA]).0, 0);
     fs::remove_file(home.signer()).unwrap();
     refused("signer.json");
 }
 
-/// The kubelet does this to a volume at each mount when the pod has an `fsGroup`.
+/// The kubelet makes a volume's files group-writable on every mount if the pod has an `fsGroup`.
 #[test]
 fn group_writable_secrets_are_accepted_and_made_private() {
     let node = Node::made();
@@ -408,8 +409,8 @@ fn a_tilde_that_no_shell_replaced_is_the_users_home() {
 #[test]
 fn a_generated_chain_is_whole_and_the_engine_can_be_taken_back() {
     let node = Node::made();
-    let (code, _, said) = node.run(&["store", "generate", "--blocks", "300", "--txs", "3"]);
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = node.run(&["store", "generate", "--blocks", "300", "--txs", "3"]);
+    assert_eq!(code, 0, "{message}");
     let (code, stdout, _) = node.run(&["store", "inspect"]);
     assert_eq!(code, 0);
     let view: serde_json::Value = serde_json::from_str(&stdout).unwrap();
@@ -425,14 +426,14 @@ fn a_generated_chain_is_whole_and_the_engine_can_be_taken_back() {
     let view: serde_json::Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!((&view["tip"]["height"], &view["engine_height"]), (&300.into(), &290.into()));
 
-    let (code, _, said) = node.run(&["rollback", "--height", "400"]);
-    assert_eq!(code, 1, "{said}");
-    let (code, _, said) = node.run(&["store", "generate", "--blocks", "1"]);
-    assert_eq!(code, 78, "{said}");
+    let (code, _, message) = node.run(&["rollback", "--height", "400"]);
+    assert_eq!(code, 1, "{message}");
+    let (code, _, message) = node.run(&["store", "generate", "--blocks", "1"]);
+    assert_eq!(code, 78, "{message}");
     verify(&node);
 }
 
-/// Every block follows from the one before and is signed by the chain's key.
+/// Asserts that every block extends its predecessor and is signed with the chain's key.
 fn verify(node: &Node) {
     let store = node.open_store();
     let reader = store.reader();
@@ -458,9 +459,9 @@ fn a_store_in_use_is_75_and_a_damaged_one_70() {
     let node = Node::made();
     let store = node.open_store();
     for args in [&["store", "inspect"][..], &["rollback"], &["unsafe-clean", "--yes"]] {
-        let (code, _, said) = node.run(args);
-        assert_eq!(code, 75, "{args:?}: {said}");
-        assert!(said.contains(&OpenError::InUse(node.home().store()).to_string()), "{said}");
+        let (code, _, message) = node.run(args);
+        assert_eq!(code, 75, "{args:?}: {message}");
+        assert!(message.contains(&OpenError::InUse(node.home().store()).to_string()), "{message}");
     }
     store.close();
     drop(store);
@@ -469,9 +470,9 @@ fn a_store_in_use_is_75_and_a_damaged_one_70() {
     let manifest = fs::read_dir(node.home().store()).unwrap().map(|entry| entry.unwrap().path());
     let manifest = manifest.into_iter().find(|path| path.to_string_lossy().contains("MANIFEST")).unwrap();
     fs::write(manifest, "garbage in place of what was there").unwrap();
-    let (code, _, said) = node.run(&["store", "inspect"]);
-    assert_eq!(code, 70, "{said}");
-    assert!(said.contains(&OpenError::Damaged(String::new()).to_string()), "{said}");
+    let (code, _, message) = node.run(&["store", "inspect"]);
+    assert_eq!(code, 70, "{message}");
+    assert!(message.contains(&OpenError::Damaged(String::new()).to_string()), "{message}");
 }
 
 #[test]
@@ -480,48 +481,48 @@ fn unsafe_clean_says_what_it_costs_and_never_removes_the_guard() {
     assert_eq!(node.run(&["store", "generate", "--blocks", "2"]).0, 0);
     let home = node.home();
     let guard = fs::read(home.guard()).unwrap();
-    let (code, _, said) = node.run(&["unsafe-clean"]);
+    let (code, _, message) = node.run(&["unsafe-clean"]);
     assert_eq!(code, 64);
-    assert!(said.contains("--yes"), "{said}");
+    assert!(message.contains("--yes"), "{message}");
     assert!(home.store().exists());
     assert_eq!(node.run(&["unsafe-clean", "--yes"]).0, 0);
     assert!(!home.store().exists());
     assert_eq!(fs::read(home.guard()).unwrap(), guard);
-    // The new store is empty, and the guard still knows better.
-    let (code, _, said) = node.init(&[]);
-    assert_eq!((code, said.contains("block 2")), (64, true), "{said}");
+    // The store is gone, but the guard still records that the key has signed blocks.
+    let (code, _, message) = node.init(&[]);
+    assert_eq!((code, message.contains("block 2")), (64, true), "{message}");
     let catch_up = ["--node.catchup_timeout", "2m", "--da.address", "http://127.0.0.1:1"];
-    let (code, _, said) = node.init(&catch_up);
-    assert_eq!(code, 0, "{said}");
-    // The setting is not in evnode.yaml, which was there before.
-    let (code, _, said) = node.run(&["start", "--da.address", "http://127.0.0.1:1"]);
-    assert_eq!((code, said.contains(&NoProducer::Restores.to_string())), (78, true), "{said}");
+    let (code, _, message) = node.init(&catch_up);
+    assert_eq!(code, 0, "{message}");
+    // `init` kept the existing `evnode.yaml`, so the catch-up setting was not saved.
+    let (code, _, message) = node.run(&["start", "--da.address", "http://127.0.0.1:1"]);
+    assert_eq!((code, message.contains(&NoProducer::Restores.to_string())), (78, true), "{message}");
     assert_eq!(fs::read(home.guard()).unwrap(), guard);
 }
 
 #[test]
 fn the_home_flag_overrides_the_environment_in_any_position() {
-    let (said, named) = (Node::made(), Node::made());
+    let (from_flag, named) = (Node::made(), Node::made());
     let home = |node: &Node| node.home().root().display().to_string();
-    let ask = |args: &[&str]| told(&baton(args).env("BATON_HOME", home(&named)).output().unwrap());
-    let (code, _, told) = ask(&["--home", &home(&said), "unsafe-clean", "--yes"]);
-    assert_eq!(code, 0, "{told}");
-    assert!(!said.home().store().exists() && named.home().store().exists());
-    assert_eq!(said.init(&[]).0, 0);
-    assert_eq!(ask(&["unsafe-clean", "--yes", "--home", &home(&said)]).0, 0);
-    assert!(!said.home().store().exists() && named.home().store().exists());
+    let ask = |args: &[&str]| parse_output(&baton(args).env("BATON_HOME", home(&named)).output().unwrap());
+    let (code, _, message) = ask(&["--home", &home(&from_flag), "unsafe-clean", "--yes"]);
+    assert_eq!(code, 0, "{message}");
+    assert!(!from_flag.home().store().exists() && named.home().store().exists());
+    assert_eq!(from_flag.init(&[]).0, 0);
+    assert_eq!(ask(&["unsafe-clean", "--yes", "--home", &home(&from_flag)]).0, 0);
+    assert!(!from_flag.home().store().exists() && named.home().store().exists());
     assert_eq!(ask(&["unsafe-clean", "--yes"]).0, 0);
     assert!(!named.home().store().exists());
     for command in [&["da"][..], &["devnet"], &["version"]] {
-        let (code, _, told) = run(&[&["--home", "/nowhere"], command].concat());
-        assert_eq!((code, told.contains("--home")), (64, true), "{command:?}: {told}");
+        let (code, _, message) = run(&[&["--home", "/nowhere"], command].concat());
+        assert_eq!((code, message.contains("--home")), (64, true), "{command:?}: {message}");
     }
-    let (code, _, told) = told_with_home("", &["keys", "show"]);
-    assert_eq!((code, told.contains("BATON_HOME")), (64, true), "{told}");
+    let (code, _, message) = run_with_home("", &["keys", "show"]);
+    assert_eq!((code, message.contains("BATON_HOME")), (64, true), "{message}");
 }
 
-fn told_with_home(home: &str, args: &[&str]) -> (i32, String, String) {
-    told(&baton(args).env("BATON_HOME", home).output().unwrap())
+fn run_with_home(home: &str, args: &[&str]) -> (i32, String, String) {
+    parse_output(&baton(args).env("BATON_HOME", home).output().unwrap())
 }
 
 #[test]
@@ -530,8 +531,8 @@ fn unsafe_clean_removes_nothing_if_the_store_lock_is_unreadable() {
     let lock = node.home().store().join("LOCK");
     let _ = fs::remove_file(&lock);
     fs::create_dir(&lock).unwrap();
-    let (code, _, said) = node.run(&["unsafe-clean", "--yes"]);
-    assert_eq!((code, said.contains("LOCK")), (1, true), "{said}");
+    let (code, _, message) = node.run(&["unsafe-clean", "--yes"]);
+    assert_eq!((code, message.contains("LOCK")), (1, true), "{message}");
     assert!(node.home().store().exists());
 }
 
@@ -548,23 +549,23 @@ fn a_certificate_for_another_node_fails_before_the_store_opens() {
     let (code, _, checked) = node.run(&[&["config", "check"], &args[..]].concat());
     assert_eq!((code, checked.contains("baton tls node n1")), (78, true), "{checked}");
     let store = node.open_store();
-    let (code, _, said) = node.start(&args);
+    let (code, _, message) = node.start(&args);
     assert_eq!(
-        (code, said.contains("baton tls node n1")),
+        (code, message.contains("baton tls node n1")),
         (78, true),
-        "not that the store is in use: {said}"
+        "not that the store is in use: {message}"
     );
     store.close();
-    let (code, _, said) = node.run(&[&["config", "check"], &args[..], &["--raft.node_id", "n2"]].concat());
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = node.run(&[&["config", "check"], &args[..], &["--raft.node_id", "n2"]].concat());
+    assert_eq!(code, 0, "{message}");
 }
 
 #[test]
 fn startup_fails_if_the_admin_socket_path_is_not_a_socket() {
     let node = Node::made();
     fs::write(node.home().admin_socket(), "somebody's file").unwrap();
-    let (code, _, said) = node.start(&[]);
-    assert_eq!((code, said.contains("admin.sock")), (78, true), "{said}");
+    let (code, _, message) = node.start(&[]);
+    assert_eq!((code, message.contains("admin.sock")), (78, true), "{message}");
 }
 
 #[test]
@@ -572,9 +573,9 @@ fn an_empty_data_directory_is_no_store() {
     let node = Node::made();
     fs::remove_dir_all(node.home().data()).unwrap();
     fs::create_dir_all(node.home().store()).unwrap();
-    let (code, _, said) = node.run(&["store", "inspect"]);
+    let (code, _, message) = node.run(&["store", "inspect"]);
     assert_eq!(code, 78);
-    assert!(said.contains("baton init"), "{said}");
+    assert!(message.contains("baton init"), "{message}");
 }
 
 #[test]
@@ -585,12 +586,12 @@ fn keys_can_be_shown_exported_and_imported_without_cli_secrets() {
     let (code, hex, _) = node.run(&["keys", "export"]);
     assert_eq!((code, hex.trim().len()), (0, 128));
     let file = node.write("key.hex", &hex).display().to_string();
-    let (code, _, said) = node.run(&["keys", "import", &file]);
-    assert_eq!(code, 78, "{said}");
+    let (code, _, message) = node.run(&["keys", "import", &file]);
+    assert_eq!(code, 78, "{message}");
     let (code, again, _) = node.run(&["keys", "import", &file, "--force"]);
     assert_eq!((code, again), (0, shown));
-    let (code, _, said) = node.run(&["keys", "guard-from-committed"]);
-    assert_eq!(code, 1, "{said}");
+    let (code, _, message) = node.run(&["keys", "guard-from-committed"]);
+    assert_eq!(code, 1, "{message}");
 }
 
 #[test]
@@ -598,16 +599,16 @@ fn a_reader_who_has_gone_is_no_failure() {
     let mut child =
         baton(&["config", "reference"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
-    let (code, _, said) = told(&child.wait_with_output().unwrap());
-    assert_eq!((code, &*said), (0, ""));
+    let (code, _, message) = parse_output(&child.wait_with_output().unwrap());
+    assert_eq!((code, &*message), (0, ""));
 }
 
 #[test]
 fn data_that_cannot_be_written_is_1() {
     let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    let (code, _, said) = told(&baton(&["config", "reference"]).stdout(full).output().unwrap());
-    assert_eq!(code, 1, "{said}");
-    assert!(said.starts_with("baton: ") && said.contains("stdout"), "{said}");
+    let (code, _, message) = parse_output(&baton(&["config", "reference"]).stdout(full).output().unwrap());
+    assert_eq!(code, 1, "{message}");
+    assert!(message.starts_with("baton: ") && message.contains("stdout"), "{message}");
 }
 
 #[test]
@@ -652,18 +653,18 @@ fn certificates_are_made_step_by_step_as_each_step_says() {
     assert!(made.contains(&format!("baton tls node NAME --ca {ca}")), "{made}");
     let (code, made, _) = run(&["tls", "node", "n1", "--ca", &ca, "--out", &node, "--address", "10.0.0.7"]);
     assert_eq!(code, 0);
-    for said in
+    for expected in
         ["node_id: n1", "ca: config/tls/ca.pem", "cert: config/tls/node.pem", "key: config/tls/node.key"]
     {
-        assert!(made.contains(said), "{made}");
+        assert!(made.contains(expected), "{made}");
     }
     let mode = fs::metadata(Path::new(&node).join("node.key")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    let (code, _, said) = run(&["tls", "node", "n1", "--ca", &ca, "--out", &node]);
+    let (code, _, message) = run(&["tls", "node", "n1", "--ca", &ca, "--out", &node]);
     let exists = TlsToolError::Exists(Path::new(&node).join("node.pem")).to_string();
-    assert_eq!((code, said.contains(&exists)), (64, true), "{said}");
-    let (code, _, said) = run(&["tls", "node", "n2", "--ca", &node, "--out", &path("n2")]);
-    assert_eq!((code, said.contains("baton tls ca")), (78, true), "{said}");
+    assert_eq!((code, message.contains(&exists)), (64, true), "{message}");
+    let (code, _, message) = run(&["tls", "node", "n2", "--ca", &node, "--out", &path("n2")]);
+    assert_eq!((code, message.contains("baton tls ca")), (78, true), "{message}");
 }
 
 #[test]

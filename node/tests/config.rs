@@ -1,4 +1,4 @@
-//! The configuration: ev-node's files as they are, precedence, and what is refused.
+//! Tests of the configuration: compatibility with ev-node's files, precedence and validation.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -49,7 +49,7 @@ impl Home {
         self.refused(flags).to_string()
     }
 
-    /// The two settings that contradict each other.
+    /// Returns the keys of the two conflicting settings.
     fn conflict(&self, flags: &[(&'static str, &str)]) -> [&'static str; 2] {
         match self.refused(flags) {
             ConfigError::Contradiction { one, other, .. } => [one.key, other.key],
@@ -58,12 +58,12 @@ impl Home {
     }
 }
 
-/// The rule that a value of a setting breaks.
+/// Returns the validation error for an invalid value of a setting.
 fn rule(key: &str, value: &str) -> String {
     find(key).unwrap().read(value).unwrap_err()
 }
 
-/// The setting that a start misses.
+/// Returns the key of the missing setting that prevents a start.
 fn missing(config: &Config) -> &'static str {
     let refused = match config.check_start() {
         Err(ConfigError::Empty { missing, .. }) => *missing,
@@ -172,7 +172,7 @@ fn unknown_keys_are_refused_wherever_they_are() {
     assert!(aggregator().load(&[], &[("BATON_DA_SERVICE_HOST", "10.0.0.1")]).is_ok());
 }
 
-/// The key that no setting has.
+/// Returns the key from an `UnknownKey` error.
 fn unknown(error: ConfigError) -> String {
     match error {
         ConfigError::UnknownKey { key, .. } => key,
@@ -386,7 +386,7 @@ fn election_times_follow_from_ev_nodes_and_keep_their_relations() {
     );
 }
 
-/// A lease that ends before the next heartbeat: the leader gives up although nothing is wrong.
+/// If the lease expired before the next heartbeat, a healthy leader would step down.
 #[test]
 fn hashicorp_raft_652_a_lease_must_exceed_three_heartbeats() {
     let flags = |lease| [("raft.heartbeat_interval", "50ms"), ("raft.election_timeout_min", "60ms"), lease];
@@ -500,7 +500,8 @@ fn a_file_means_the_same_however_it_was_saved() {
     }
 }
 
-/// `docker run --env-file` hands on the quotes of `NAME="value"`, a file from Windows a carriage return.
+/// `docker run --env-file` keeps the quotes in `NAME="value"`, and a file written on Windows adds a carriage
+/// return.
 #[test]
 fn what_stands_around_a_value_in_the_environment_is_none_of_it() {
     let load = |name: &str, value: &str| aggregator().load(&[], &[(name, value)]).unwrap().0;
@@ -517,7 +518,8 @@ fn what_stands_around_a_value_in_the_environment_is_none_of_it() {
     assert_eq!(path.as_deref(), Some(Path::new("/run/secrets/p")));
 }
 
-/// The chain's namespace is the hash of the name, so what a chain has always had must stay possible.
+/// The DA namespace is a hash of its name, so an existing chain whose name contains quotes must be able to
+/// keep them.
 #[test]
 fn a_name_with_quotes_that_the_file_has_stays() {
     let home = Home::with("da:\n  namespace: \"\\\"t\\\"\"\n");
@@ -558,7 +560,7 @@ fn credentials_in_addresses_are_in_no_error_and_no_listing() {
     assert!(!said.contains("hunter"), "{said}");
 }
 
-/// celestia-node reads the price only where that is set as well.
+/// celestia-node ignores `gas_price` unless `is_gas_price_set` is also true.
 #[test]
 fn a_gas_price_that_is_written_is_meant() {
     let sent = |said: &str| {

@@ -1,4 +1,4 @@
-//! The DA client against the dev DA layer, and against servers that misbehave.
+//! Tests of the DA client against the development DA server and against faulty servers.
 
 #![allow(clippy::unwrap_used, reason = "what is not as expected fails the test")]
 
@@ -27,7 +27,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, LocalSet};
 
-/// A running dev DA layer that makes blocks only when something is submitted.
+/// A running development DA server that creates blocks only when blobs are submitted.
 struct Running {
     address: SocketAddr,
     stop: oneshot::Sender<()>,
@@ -195,7 +195,7 @@ async fn the_actor_puts_blobs_on_the_dev_da_layer() {
     LocalSet::new().run_until(local).await;
 }
 
-/// Serves both ways of asking with one handler each; returns `host:port`.
+/// Starts a server with one handler for WebSocket upgrades and one for HTTP POST. Returns its `host:port`.
 async fn misbehaving<S, H, P>(mut on_socket: S, mut on_post: P) -> String
 where
     S: FnMut(WebSocketUpgrade, HeaderMap) -> H + Clone + Send + Sync + 'static,
@@ -307,7 +307,7 @@ async fn garbage_and_endless_answers_are_errors() {
     assert!(error.to_string().contains("100 bytes"), "{error}");
 }
 
-/// The futures of the client can be dropped at any time: nothing is lost but the answer.
+/// The client's futures are cancellation-safe: dropping one loses only its own response.
 #[tokio::test]
 async fn a_call_that_is_given_up_does_not_disturb_the_next() {
     let mut config = quiet();

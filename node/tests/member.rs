@@ -1,4 +1,4 @@
-//! `baton init --member`, and commands to a node that does not run.
+//! Tests of `baton init --member`, and of commands sent to a node that is not running.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -12,7 +12,7 @@ use baton::keys::Committed;
 use baton::start::NoProducer;
 use baton_messages::types::{Hash, Height, Tip};
 
-/// Runs the binary; returns its code, stdout, and all of stderr.
+/// Runs the binary and returns its exit code, stdout and stderr.
 fn run(args: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
     let output = command.args(args).env_clear().stdin(Stdio::null()).output().unwrap();
@@ -22,10 +22,10 @@ fn run(args: &[&str]) -> (i32, String, String) {
     (output.status.code().unwrap(), text(output.stdout), stderr)
 }
 
-/// A directory with a passphrase, and homes in it.
-struct Site(tempfile::TempDir);
+/// A temporary directory that holds a passphrase file and node homes.
+struct TestDir(tempfile::TempDir);
 
-impl Site {
+impl TestDir {
     fn new() -> Self {
         let site = Self(tempfile::tempdir().unwrap());
         fs::write(site.passphrase(), "secret\n").unwrap();
@@ -46,16 +46,16 @@ impl Site {
         run(&[&["init", "--insecure-fast-kdf", "--home", &home], more].concat())
     }
 
-    /// The first node of a chain.
+    /// Initialises the first node of a chain.
     fn first(&self) -> Home {
         let passphrase = self.passphrase().display().to_string();
-        let (code, _, said) =
+        let (code, _, message) =
             self.init("first", &["--signer.passphrase_file", &passphrase, "--chain_id", "one"]);
-        assert_eq!(code, 0, "{said}");
+        assert_eq!(code, 0, "{message}");
         self.home("first")
     }
 
-    /// A member of the first one's chain.
+    /// Initialises another member of the first node's chain.
     fn member(&self, name: &str, more: &[&str]) -> (i32, String, String) {
         let first = self.home("first");
         let (genesis, signer) = (show(&first.genesis()), show(&first.root().join("config")));
@@ -75,12 +75,12 @@ const JOIN: [&str; 5] =
 
 #[test]
 fn a_member_takes_genesis_and_key_and_never_the_guard() {
-    let site = Site::new();
+    let site = TestDir::new();
     let first = site.first();
     fs::write(first.guard(), b"what the first machine signed").unwrap();
-    let (code, _, said) = site.member("second", &JOIN);
-    assert_eq!(code, 0, "{said}");
-    assert!(said.contains(&show(&first.guard())), "{said}");
+    let (code, _, message) = site.member("second", &JOIN);
+    assert_eq!(code, 0, "{message}");
+    assert!(message.contains(&show(&first.guard())), "{message}");
     let second = site.home("second");
     assert_eq!(fs::read(second.genesis()).unwrap(), fs::read(first.genesis()).unwrap());
     assert_eq!(fs::read(second.signer()).unwrap(), fs::read(first.signer()).unwrap());
@@ -92,11 +92,11 @@ fn a_member_takes_genesis_and_key_and_never_the_guard() {
     assert!(yaml.contains(r#"join: ["127.0.0.1:5001"]"#) && yaml.contains(r#"node_id: "second""#), "{yaml}");
 }
 
-/// The guard is the best witness of what the key has signed: without it the restored node would sign again what
-/// neither DA nor a peer has.
+/// The guard is the most reliable record of the key's signatures. Without it, a restored node could
+/// double-sign blocks that reached neither DA nor a peer.
 #[test]
 fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
-    let site = Site::new();
+    let site = TestDir::new();
     let first = site.first();
     let chain = baton::genesis::load(&first.genesis()).unwrap();
     let tip = Tip { height: Height(7), hash: Hash::of(b"seven"), ..Tip::default() };
@@ -106,17 +106,18 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     let (genesis, config) = (show(&first.genesis()), show(&first.root().join("config")));
     let (passphrase, namespace) = (show(&site.passphrase()), ["--da.namespace", "ns"]);
     let key = ["--genesis", &genesis, "--signer-from", &config, "--signer.passphrase_file", &passphrase];
-    let (code, _, said) = site.init("new", &[&key[..], &namespace].concat());
-    assert_eq!(code, 64, "{said}");
-    assert!(said.contains("block 7") && said.contains("--node.catchup_timeout"), "{said}");
+    let (code, _, message) = site.init("new", &[&key[..], &namespace].concat());
+    assert_eq!(code, 64, "{message}");
+    assert!(message.contains("block 7") && message.contains("--node.catchup_timeout"), "{message}");
     assert!(!site.home("new").root().exists());
 
     let catch_up = ["--node.catchup_timeout", "2m", "--da.address", "http://127.0.0.1:1"];
-    let (code, _, said) = site.init("new", &[&key[..], &namespace, &catch_up].concat());
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = site.init("new", &[&key[..], &namespace, &catch_up].concat());
+    assert_eq!(code, 0, "{message}");
     assert_eq!(fs::read(site.home("new").guard()).unwrap(), fs::read(first.guard()).unwrap());
 
-    // Of two guards the later one stays, and nobody is told to remove it.
+    // If the new home already has a guard, `init` keeps it when it is ahead, and fails when it is behind or
+    // conflicts.
     let place = |name: &str, at: u64| {
         let tip = Tip { height: Height(at), hash: Hash::of(&at.to_be_bytes()), ..Tip::default() };
         let signed = Committed { tip, last_signed: Some((tip.height, tip.hash)) };
@@ -127,62 +128,62 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
         fs::read(home.guard()).unwrap()
     };
     let later = place("later", 9);
-    let (code, _, said) = site.init("later", &[&key[..], &namespace, &catch_up].concat());
-    assert!(code == 0 && said.contains("block 9") && said.contains("block 7"), "{said}");
+    let (code, _, message) = site.init("later", &[&key[..], &namespace, &catch_up].concat());
+    assert!(code == 0 && message.contains("block 9") && message.contains("block 7"), "{message}");
     assert_eq!(fs::read(site.home("later").guard()).unwrap(), later);
     place("earlier", 5);
-    let (code, _, said) = site.init("earlier", &[&key[..], &namespace, &catch_up].concat());
-    assert!(code == 78 && said.contains("block 5") && said.contains("block 7"), "{said}");
+    let (code, _, message) = site.init("earlier", &[&key[..], &namespace, &catch_up].concat());
+    assert!(code == 78 && message.contains("block 5") && message.contains("block 7"), "{message}");
     place("contradicting", 7);
-    let (code, _, said) = site.init("contradicting", &[&key[..], &namespace, &catch_up].concat());
-    assert!(code == 70 && said.contains("block 7"), "{said}");
+    let (code, _, message) = site.init("contradicting", &[&key[..], &namespace, &catch_up].concat());
+    assert!(code == 70 && message.contains("block 7"), "{message}");
 
-    // A backup holds no guard: nobody knows what the key has signed.
+    // A backup contains no guard, so the last signed height is unknown.
     fs::remove_file(first.guard()).unwrap();
-    let (code, _, said) = site.init("other", &[&key[..], &namespace].concat());
-    assert_eq!((code, said.contains("--new-chain")), (64, true), "{said}");
-    let (code, _, said) = site.init("other", &[&key[..], &namespace, &["--new-chain"]].concat());
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = site.init("other", &[&key[..], &namespace].concat());
+    assert_eq!((code, message.contains("--new-chain")), (64, true), "{message}");
+    let (code, _, message) = site.init("other", &[&key[..], &namespace, &["--new-chain"]].concat());
+    assert_eq!(code, 0, "{message}");
 }
 
 #[test]
 fn init_resumes_if_interrupted_but_not_after_a_lost_store() {
-    let site = Site::new();
+    let site = TestDir::new();
     let first = site.first();
     let again = || site.init("first", &["--signer.passphrase_file", &show(&site.passphrase())]);
     fs::remove_dir_all(first.store()).unwrap();
     fs::remove_file(first.guard()).unwrap();
-    let (code, _, said) = again();
-    assert_eq!((code, said.contains("--new-chain")), (64, true), "{said}");
-    // As it is left behind when it is killed before the guard is there; that of another key says nothing.
+    let (code, _, message) = again();
+    assert_eq!((code, message.contains("--new-chain")), (64, true), "{message}");
+    // Simulate an `init` that was killed before it wrote the guard. A marker for a different key is ignored.
     fs::write(first.beginning_mark(), Hash::of(b"another").to_string()).unwrap();
     assert_eq!(again().0, 64);
     fs::write(first.beginning_mark(), baton::keys::address(&first).unwrap().to_string()).unwrap();
-    let (code, _, said) = again();
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = again();
+    assert_eq!(code, 0, "{message}");
     assert!(first.guard().exists() && !first.beginning_mark().exists());
 }
 
 #[test]
 fn a_member_without_peers_does_not_form_a_cluster_alone() {
-    let site = Site::new();
+    let site = TestDir::new();
     site.first();
     assert_eq!(site.member("second", &[]).0, 0);
     let home = show(site.home("second").root());
-    let (code, _, said) = run(&["start", "--home", &home, "--da.address", "http://127.0.0.1:1"]);
-    assert_eq!(code, 78, "{said}");
-    assert!(said.contains(&NoProducer::Joins.to_string()), "{said}");
+    let (code, _, message) = run(&["start", "--home", &home, "--da.address", "http://127.0.0.1:1"]);
+    assert_eq!(code, 78, "{message}");
+    assert!(message.contains(&NoProducer::Joins.to_string()), "{message}");
 }
 
 #[test]
 fn what_a_member_lacks_is_named_and_nothing_is_made() {
-    let site = Site::new();
+    let site = TestDir::new();
     let first = site.first();
     let (genesis, config) = (show(&first.genesis()), show(&first.root().join("config")));
     let passphrase = show(&site.passphrase());
     let key = ["--signer.passphrase_file", &passphrase];
     let all = [&["--member", "--genesis", &genesis, "--signer-from", &config], &key[..]].concat();
-    for (args, said) in [
+    for (args, expected) in [
         ([&["--member"], &key[..]].concat(), "--genesis"),
         ([&["--member", "--genesis", &genesis], &key[..]].concat(), "--signer-from"),
         (all.clone(), "da.namespace"),
@@ -191,7 +192,7 @@ fn what_a_member_lacks_is_named_and_nothing_is_made() {
     ] {
         let (code, _, stderr) = site.init("none", &args);
         assert!(matches!(code, 64 | 78), "{args:?}: {stderr}");
-        assert!(stderr.contains(said), "{args:?}: {stderr}");
+        assert!(stderr.contains(expected), "{args:?}: {stderr}");
         assert!(!site.home("none").root().exists(), "{args:?}");
     }
     let nowhere = show(site.0.path());
@@ -203,33 +204,33 @@ fn what_a_member_lacks_is_named_and_nothing_is_made() {
 
 #[test]
 fn a_witness_has_no_key_and_no_guard() {
-    let site = Site::new();
+    let site = TestDir::new();
     let genesis = show(&site.first().genesis());
     let own = ["--member", "--genesis", &genesis, "--witness", "--raft.node_id", "w"];
-    let (code, _, said) = site.init("w", &[&own[..], &JOIN[..]].concat());
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = site.init("w", &[&own[..], &JOIN[..]].concat());
+    assert_eq!(code, 0, "{message}");
     let home = site.home("w");
     assert!(home.store().exists() && !home.signer().exists() && !home.guard().exists());
-    let (code, _, said) = run(&["config", "check", "--home", &show(home.root())]);
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = run(&["config", "check", "--home", &show(home.root())]);
+    assert_eq!(code, 0, "{message}");
 }
 
 #[test]
 fn config_check_refuses_a_member_without_a_cluster_like_start() {
-    let site = Site::new();
+    let site = TestDir::new();
     site.first();
     assert_eq!(site.member("second", &[]).0, 0);
     let home = show(site.home("second").root());
     let check = ["config", "check", "--home", &home, "--da.address", "http://127.0.0.1:1"];
-    let (code, _, said) = run(&check);
-    assert!(code == 78 && said.contains(&NoProducer::Joins.to_string()), "{code}: {said}");
-    let (code, _, said) = run(&[&check[..], &JOIN[..]].concat());
-    assert_eq!(code, 0, "{said}");
+    let (code, _, message) = run(&check);
+    assert!(code == 78 && message.contains(&NoProducer::Joins.to_string()), "{code}: {message}");
+    let (code, _, message) = run(&[&check[..], &JOIN[..]].concat());
+    assert_eq!(code, 0, "{message}");
 }
 
 #[test]
 fn commands_to_a_node_that_does_not_run_say_so_with_75() {
-    let site = Site::new();
+    let site = TestDir::new();
     let home = show(site.first().root());
     for command in [
         &["handoff"][..],
@@ -243,9 +244,9 @@ fn commands_to_a_node_that_does_not_run_say_so_with_75() {
         &["cluster", "remove", "b"],
         &["cluster", "replace", "b", "d"],
     ] {
-        let (code, stdout, said) = run(&[command, &["--home", &home]].concat());
-        assert_eq!((code, &*stdout), (75, ""), "{command:?}: {said}");
-        assert!(said.contains(&home), "{said}");
+        let (code, stdout, message) = run(&[command, &["--home", &home]].concat());
+        assert_eq!((code, &*stdout), (75, ""), "{command:?}: {message}");
+        assert!(message.contains(&home), "{message}");
     }
     assert_eq!(run(&["cluster", "add", "b", "--home", &home]).0, 64);
     assert_eq!(run(&["cluster", "promote", "--home", &home]).0, 64);

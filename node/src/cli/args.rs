@@ -1,4 +1,4 @@
-//! The command line.
+//! Definitions of the command-line arguments.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -245,7 +245,7 @@ pub struct CleanArgs {
 }
 
 impl KeysCommand {
-    /// Changes where it works.
+    /// Applies `change` to the subcommand's node arguments.
     #[must_use]
     pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
         let (Self::Show(node)
@@ -259,7 +259,7 @@ impl KeysCommand {
 }
 
 impl ConfigCommand {
-    /// Changes where it works.
+    /// Applies `change` to the subcommand's node arguments, if it has any.
     #[must_use]
     pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
         if let Self::Show(node) | Self::Check(node) = &mut self {

@@ -1,4 +1,4 @@
-//! Commands to a running node: hand-off, pause, log level, and the membership of its cluster.
+//! Commands for a running node: hand-off, stop, pause, log level, cluster status and membership changes.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::show;
 use crate::admin::status::differences;
-use crate::cli::running::{Running, ask, nonsense, reply};
+use crate::cli::running::{Running, ask, unexpected_reply, reply};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
@@ -143,7 +143,7 @@ pub struct How {
 }
 
 impl ClusterCommand {
-    /// Uses a home that was said before the command, unless one was said after it.
+    /// Uses the `--home` given before the subcommand, unless the subcommand has its own.
     #[must_use]
     pub fn with_home(mut self, before: Option<PathBuf>) -> Self {
         let node = match &mut self {
@@ -159,51 +159,51 @@ impl ClusterCommand {
     }
 }
 
-/// `baton handoff`.
+/// Runs `baton handoff`.
 ///
 /// # Errors
 ///
-/// When leadership stays where it is.
+/// Returns an error if the hand-off is rejected or fails, or if the node is unreachable.
 pub async fn hand_off(args: HandOffArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::HandOff { to: args.to }).await? {
         Answer::HandedOff { to, term } => print(&format!("{to} leads in term {term}\n")),
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-/// `baton stop`.
+/// Runs `baton stop`.
 ///
 /// # Errors
 ///
-/// When the others cannot do without the node, or it does not answer.
+/// Returns an error if the cluster needs this node to continue, or if the node is unreachable.
 pub async fn stop(args: StopArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::Stop { force: args.force }).await? {
         Answer::Stopping => print("stopped\n"),
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-/// `baton pause`.
+/// Runs `baton pause`.
 ///
 /// # Errors
 ///
-/// When no leader has put it into the log.
+/// Returns an error if the node is unreachable or cannot confirm that the pause was committed.
 pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::Pause { reason: args.reason }).await? {
         Answer::Paused => print("paused; `baton resume` on any member resumes block production\n"),
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-/// `baton resume`.
+/// Runs `baton resume`.
 ///
 /// # Errors
 ///
-/// When no leader has put it into the log.
+/// Returns an error if the node is unreachable or cannot confirm that the command was committed.
 pub async fn resume(node: Running) -> Result<(), ExitError> {
     match ask(&node, Command::Resume).await? {
         Answer::Resumed => print("resumed\n"),
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
@@ -220,50 +220,51 @@ pub struct LogLevelArgs {
     pub node: Running,
 }
 
-/// `baton log-level`.
+/// Runs `baton log-level`.
 ///
 /// # Errors
 ///
-/// When the level is none.
+/// Returns an error if the level is invalid or the node is unreachable.
 pub async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::LogLevel { to: args.to }).await? {
         Answer::LogLevel { now } => print(&format!("{now}\n")),
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-/// `baton cluster`.
+/// Runs `baton cluster`.
 ///
 /// # Errors
 ///
-/// When nothing was changed, or nobody knows.
+/// Returns an error if the node is unreachable, a wait times out, or a membership change is rejected or has
+/// an unknown outcome.
 pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
     let (change, how) = match command {
         ClusterCommand::Status { json, node } => return status(&node, json).await,
         ClusterCommand::Wait(args) => return wait(args).await,
-        ClusterCommand::Add { member, how } => (added(&member)?, how),
+        ClusterCommand::Add { member, how } => (parse_add(&member)?, how),
         ClusterCommand::Promote { names, how } => (Change::Promote { names }, how),
         ClusterCommand::Demote { name, how } => (Change::Demote { name }, how),
         ClusterCommand::Remove { name, how } => (Change::Remove { name }, how),
         ClusterCommand::Replace { old, new, how } => (Change::Replace { old, new }, how),
     };
     let How { version, force, dry_run, node } = how;
-    let stranger = match &change {
-        Change::Remove { name } => stranger(&node, name).await,
+    let notice = match &change {
+        Change::Remove { name } => not_a_member_message(&node, name).await,
         _ => None,
     };
     let done = done(&change);
     match ask(&node, Command::Change { change, version, force, dry_run }).await? {
-        Answer::Changed { version } => match stranger {
-            Some(stranger) => print(&format!("{stranger}\n")),
+        Answer::Changed { version } => match notice {
+            Some(notice) => print(&format!("{notice}\n")),
             None => print(&format!("{done}; config version {version}\n")),
         },
         Answer::WouldChange(planned) => print(&planned_page(&planned)),
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-/// What a change has done.
+/// Describes a completed membership change.
 fn done(change: &Change) -> String {
     match change {
         Change::Add { name, .. } => format!("{name} is a learner"),
@@ -275,7 +276,7 @@ fn done(change: &Change) -> String {
     }
 }
 
-/// The members before and after a change.
+/// Formats the result of a dry run: the members before and after the change.
 fn planned_page(planned: &PlannedChange) -> String {
     let PlannedChange { version, before, after } = planned;
     if before == after {
@@ -296,12 +297,13 @@ fn planned_page(planned: &PlannedChange) -> String {
     )
 }
 
-/// The answer when a member is to be removed that is none: it was done before, or the name is misspelt.
-async fn stranger(node: &Running, name: &str) -> Option<String> {
+/// Returns the message to print if the node to remove is not a member. It was either removed earlier or its
+/// name is misspelt.
+async fn not_a_member_message(node: &Running, name: &str) -> Option<String> {
     let Ok(Answer::Status(status)) = ask(node, Command::Status).await else { return None };
     let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
-    let is_stranger = !members.is_empty() && !members.contains(&name);
-    is_stranger
+    let is_unknown = !members.is_empty() && !members.contains(&name);
+    is_unknown
         .then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
 }
 
@@ -309,7 +311,7 @@ async fn status(node: &Running, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };
-    // A node of an older version does not know the question.
+    // Ignore failures, because older versions do not support this command.
     if let Ok(Answer::Settings(settings)) = reply(node, Command::Settings).await {
         status.differences = differences(&settings);
     }
@@ -321,7 +323,7 @@ async fn status(node: &Running, json: bool) -> Result<(), ExitError> {
     }
 }
 
-fn added(member: &str) -> Result<Change, ExitError> {
+fn parse_add(member: &str) -> Result<Change, ExitError> {
     match member.split_once('@') {
         Some((name, address)) if is_name(name) && is_dialled(address) => {
             Ok(Change::Add { name: name.to_owned(), address: address.to_owned() })
@@ -367,9 +369,9 @@ mod tests {
     #[test]
     fn a_member_to_add_has_a_name_and_an_address() {
         let wanted = Change::Add { name: "n4".to_owned(), address: "h4:5001".to_owned() };
-        assert_eq!(added("n4@h4:5001").unwrap(), wanted);
+        assert_eq!(parse_add("n4@h4:5001").unwrap(), wanted);
         for bad in ["n4", "n4@", "@h:1", "n4@h", "n4@0.0.0.0:1", "n 4@h:1"] {
-            assert_eq!(added(bad).unwrap_err().code, ExitCode::Usage, "{bad}");
+            assert_eq!(parse_add(bad).unwrap_err().code, ExitCode::Usage, "{bad}");
         }
     }
 }

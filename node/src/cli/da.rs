@@ -1,4 +1,4 @@
-//! `baton da repost` and `baton da move`: where on DA a chain is.
+//! `baton da repost` posts blocks to DA again, and `baton da move` moves a chain to other DA namespaces.
 
 use baton_storage::Namespaces;
 use clap::Subcommand;
@@ -7,7 +7,7 @@ use futures::executor::block_on;
 use crate::admin::protocol::{Answer, Command};
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
-use crate::cli::running::{Running, ask, nonsense};
+use crate::cli::running::{Running, ask, unexpected_reply};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::namespaces::configured;
@@ -44,25 +44,25 @@ fn heights(text: &str) -> Result<(u64, u64), String> {
     }
 }
 
-/// `baton da repost`.
+/// Runs `baton da repost`.
 ///
 /// # Errors
 ///
-/// When this node does not lead, or the blocks are not on DA yet.
+/// Returns an error if the node is not the leader, or if the blocks have not been included on DA yet.
 pub async fn repost((from, to): (u64, u64), node: Running) -> Result<(), ExitError> {
     match ask(&node, Command::Repost { from, to }).await? {
         Answer::Reposting { from, to } => {
             print(&format!("posting blocks {from} to {to} to DA again, before later ones\n"))
         }
-        other => Err(nonsense(&other)),
+        other => Err(unexpected_reply(&other)),
     }
 }
 
-/// `baton da move`.
+/// Runs `baton da move`.
 ///
 /// # Errors
 ///
-/// Without a confirmation, or when the store cannot be opened.
+/// Returns an error if `--yes` is missing, or if the store cannot be opened or written.
 pub fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(args)?;
     let to = configured(&place.settings);
@@ -77,17 +77,17 @@ pub fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
         note(&format!(
             "The chain will continue in {}. Change the settings and run this command on every member and every full node. The \
              sequencer will post all blocks there again, from the first one, and pay for them.",
-            said(&to)
+            describe_namespaces(&to)
         ));
         return Err(ExitError::usage("nothing was changed: run the command again with --yes"));
     }
     let moved = block_on(store.use_namespaces(&to));
     store.close();
     moved?;
-    print(&format!("the chain continues in {}\n", said(&to)))
+    print(&format!("the chain continues in {}\n", describe_namespaces(&to)))
 }
 
-fn said(namespaces: &Namespaces) -> String {
+fn describe_namespaces(namespaces: &Namespaces) -> String {
     let Namespaces { header, data, forced } = namespaces;
     let forced =
         forced.as_ref().map(|forced| format!(", forced transactions in {forced:?}")).unwrap_or_default();

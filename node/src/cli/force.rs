@@ -1,4 +1,4 @@
-//! `baton force`: transactions put on DA by their sender, where no sequencer can leave them out.
+//! `baton force` posts transactions directly to DA, which obliges the sequencer to include them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -34,18 +34,18 @@ pub struct ForceArgs {
     pub node: NodeArgs,
 }
 
-/// Posts the transactions, and prints the hash of each and where on DA they are.
+/// Posts the transactions, and prints the hash and DA height of each.
 ///
 /// # Errors
 ///
-/// When a setting is missing or the DA node does not take them.
+/// Returns an error if a required setting is missing or the submission to DA fails.
 pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
     let settings = StoppedNode::of(&args.node)?.settings;
     let namespace = setting(&settings, "da.forced_inclusion_namespace")?;
     let blobs = blobs(&args, Namespace::of(&namespace))?;
     let layer = Celestia::new(config(&settings)?).map_err(ExitError::config)?;
     let posted = layer.submit(&blobs).await.map_err(refused)?;
-    print(&told(&blobs, posted))
+    print(&format_posted(&blobs, posted))
 }
 
 fn setting(settings: &Settings, key: &str) -> Result<String, ExitError> {
@@ -67,7 +67,7 @@ fn config(settings: &Settings) -> Result<celestia::Config, ExitError> {
         auth_token: Some(settings.text("da.auth_token"))
             .filter(|text| !text.is_empty())
             .map(|text| AuthToken::new(&text)),
-        request_timeout: WITHIN,
+        request_timeout: REQUEST_TIMEOUT,
         submit_options,
         signing_addresses: vec![],
         submits_per_account: 1,
@@ -75,8 +75,8 @@ fn config(settings: &Settings) -> Result<celestia::Config, ExitError> {
     })
 }
 
-/// The longest wait for the DA node, as ev-node's forced-inclusion server has it.
-const WITHIN: Duration = Duration::from_secs(60);
+/// Timeout for requests to the DA node, as in ev-node's forced-inclusion server.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn blobs(args: &ForceArgs, namespace: Namespace) -> Result<Vec<Blob>, ExitError> {
     let mut all: Vec<Bytes> = args.txs.iter().map(|text| Bytes::from(text.clone().into_bytes())).collect();
@@ -109,7 +109,7 @@ fn refused(error: DaError) -> ExitError {
     }
 }
 
-fn told(blobs: &[Blob], at: DaHeight) -> String {
+fn format_posted(blobs: &[Blob], at: DaHeight) -> String {
     let line = |blob: &Blob| format!("{} at DA height {at}\n", Hash::of(&blob.data));
     blobs.iter().map(line).collect()
 }
@@ -128,8 +128,8 @@ mod tests {
     fn each_transaction_is_a_blob_of_its_own_in_order() {
         let blobs = blobs(&args(&["a=1", "b=2"]), Namespace::of("forced")).unwrap();
         assert_eq!(blobs.iter().map(|blob| &blob.data[..]).collect::<Vec<_>>(), [b"a=1", b"b=2"]);
-        let told = told(&blobs, DaHeight(7));
-        assert!(told.starts_with(&format!("{} at DA height 7\n", Hash::of(b"a=1"))), "{told}");
+        let output = format_posted(&blobs, DaHeight(7));
+        assert!(output.starts_with(&format!("{} at DA height 7\n", Hash::of(b"a=1"))), "{output}");
     }
 
     #[test]

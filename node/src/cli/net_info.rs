@@ -1,5 +1,6 @@
-//! `baton net-info`: a running node's place in the peer-to-peer network, asked over its RPC as
-//! ev-node's command of that name does it.
+//! `baton net-info` shows a running node's p2p addresses and peers.
+//!
+//! Like ev-node's command of the same name, it queries the node's RPC port.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -37,8 +38,8 @@ pub struct NetInfoArgs {
     pub node: NodeArgs,
 }
 
-/// The longest wait for the node.
-const WITHIN: Duration = Duration::from_secs(10);
+/// Timeout for each RPC call.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Serialize)]
 struct Shown<'a> {
@@ -53,11 +54,11 @@ struct ShownPeer<'a> {
     address: &'a str,
 }
 
-/// Asks and prints.
+/// Queries the node and prints its network information.
 ///
 /// # Errors
 ///
-/// When the node does not answer or its network is off.
+/// Returns an error if the node does not respond or has p2p disabled.
 pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
     let address = StoppedNode::of(&args.node)?.settings.text("rpc.address");
     let base = format!("http://{}", reachable(&address));
@@ -72,7 +73,7 @@ pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
 
 async fn call<A: DeserializeOwned>(base: &str, method: &str) -> Result<A, ExitError> {
     let failed = |reason: String| ExitError::retry_later(format!("{base}: {reason}"));
-    let client = reqwest::Client::builder().no_proxy().timeout(WITHIN).build().map_err(ExitError::other)?;
+    let client = reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
     let url = format!("{base}/evnode.v1.P2PService/{method}");
     let sent = client.post(url).json(&serde_json::json!({})).send().await;
     let answer = sent.map_err(|error| failed(format!("{error}; is the node running?")))?;

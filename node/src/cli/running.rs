@@ -1,4 +1,4 @@
-//! Requests to a running node, over its admin socket.
+//! Sends commands to a running node over its admin socket, and maps failures to exit codes.
 
 use std::path::PathBuf;
 
@@ -18,7 +18,7 @@ pub struct Running {
     pub home: Option<PathBuf>,
 }
 
-/// Asks the node; a refusal is an error with its exit code.
+/// Sends a command, and converts a refusal into an error with the matching exit code.
 pub(super) async fn ask(node: &Running, command: Command) -> Result<Answer, ExitError> {
     match reply(node, command).await? {
         Answer::Refused(refusal) => Err(refused(&refusal)),
@@ -26,18 +26,18 @@ pub(super) async fn ask(node: &Running, command: Command) -> Result<Answer, Exit
     }
 }
 
-/// Asks the node; a refusal is an answer.
+/// Sends a command, and returns a refusal as a normal `Answer`.
 pub(super) async fn reply(node: &Running, command: Command) -> Result<Answer, ExitError> {
     let root = home(node.home.as_deref())?;
     let socket = Home::new(&root).admin_socket();
-    let asks_only = !command.is_mutating();
+    let is_read_only = !command.is_mutating();
     match client::ask(&root, &socket, command).await {
         Ok(answer) => Ok(answer),
         Err(error) => {
             let code = match &error {
                 client::Error::NotRunning { .. } => ExitCode::RetryLater,
-                // It may have been done.
-                client::Error::Broken(_) | client::Error::TimedOut(_) if !asks_only => ExitCode::Other,
+                // The node may have executed the command, so a blind retry is unsafe.
+                client::Error::Broken(_) | client::Error::TimedOut(_) if !is_read_only => ExitCode::Other,
                 client::Error::Broken(_) | client::Error::TimedOut(_) => ExitCode::RetryLater,
                 client::Error::Forbidden { .. } => ExitCode::Usage,
                 client::Error::OtherVersion(_) => ExitCode::Other,
@@ -47,11 +47,15 @@ pub(super) async fn reply(node: &Running, command: Command) -> Result<Answer, Ex
     }
 }
 
-pub(super) fn nonsense(answer: &Answer) -> ExitError {
+pub(super) fn unexpected_reply(answer: &Answer) -> ExitError {
     ExitError::other(format!("the node sent an unexpected reply: {}", answer.words()))
 }
 
-/// What to do about a refusal: 64, ask for something else; 75, again later or elsewhere; 1, look.
+/// Converts a refusal into an error. The exit code indicates the next step:
+///
+/// - 64: change the command.
+/// - 75: retry later or on another member.
+/// - 1: check the cluster status, because the outcome is unknown.
 fn refused(refusal: &Refusal) -> ExitError {
     let code = match refusal.kind {
         Kind::BadRequest | Kind::Forbidden | Kind::Refused => ExitCode::Usage,
@@ -63,7 +67,7 @@ fn refused(refusal: &Refusal) -> ExitError {
         | Kind::Unavailable => ExitCode::RetryLater,
         Kind::Unconfirmed => ExitCode::Other,
     };
-    let whom = refusal.leader.as_ref().map(|leader| {
+    let leader_hint = refusal.leader.as_ref().map(|leader| {
         let at = |what: &str, address: &str| match address {
             "" => String::new(),
             address => format!(", {what} {address}"),
@@ -71,7 +75,7 @@ fn refused(refusal: &Refusal) -> ExitError {
         let (cluster, rpc) = (at("cluster address", &leader.address), at("rpc", &leader.rpc));
         format!(": {} leads in term {}{cluster}{rpc}; run the command there", leader.name, leader.term)
     });
-    ExitError::new(code, format!("{}{}", refusal.message, whom.unwrap_or_default()))
+    ExitError::new(code, format!("{}{}", refusal.message, leader_hint.unwrap_or_default()))
 }
 
 #[cfg(test)]

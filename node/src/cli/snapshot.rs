@@ -1,4 +1,4 @@
-//! `baton snapshot`: taking, listing and restoring snapshots of the engine's state.
+//! `baton snapshot` creates, lists and restores snapshots of the engine's state.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use crate::admin::protocol::{Answer, Command};
 use crate::app;
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
-use crate::cli::running::{Running, ask, nonsense};
+use crate::cli::running::{Running, ask, unexpected_reply};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 
-/// Between two looks at a snapshot that is being written.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Interval for polling a snapshot that is being written.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Arguments of `snapshot`.
 #[derive(Clone, Debug, Args)]
@@ -62,7 +62,7 @@ pub enum SnapshotCommand {
 }
 
 impl SnapshotCommand {
-    /// Changes where it works.
+    /// Applies `change` to the subcommand's node arguments.
     #[must_use]
     pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
         let (Self::Create { node, .. } | Self::List(node) | Self::Restore { node, .. }) = &mut self;
@@ -71,11 +71,11 @@ impl SnapshotCommand {
     }
 }
 
-/// `baton snapshot list` and `baton snapshot restore`.
+/// Runs `baton snapshot list` or `baton snapshot restore`.
 ///
 /// # Errors
 ///
-/// When files cannot be read, and when a snapshot is refused.
+/// Returns an error if files cannot be read or the snapshot is rejected.
 pub fn run(command: &SnapshotCommand) -> Result<(), ExitError> {
     match command {
         SnapshotCommand::Create { .. } => Err(ExitError::usage("this command is for a running node")),
@@ -97,24 +97,24 @@ fn open(place: &StoppedNode) -> Result<Snapshots, ExitError> {
     Snapshots::open(files, place.genesis()?.hash(), usize::MAX).map_err(ExitError::other)
 }
 
-/// `baton snapshot create`.
+/// Runs `baton snapshot create`.
 ///
 /// # Errors
 ///
-/// When the node takes none now, or removes it again.
+/// Returns an error if the node cannot take a snapshot now, or deletes the snapshot before it is complete.
 pub async fn create(no_wait: bool, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(args)?;
     let running = Running { home: args.home.clone() };
     let height = match ask(&running, Command::TakeSnapshot).await? {
         Answer::SnapshotBegun { height } => Height(height),
-        other => return Err(nonsense(&other)),
+        other => return Err(unexpected_reply(&other)),
     };
     let path = place.files.snapshots().join(height.to_string());
     if no_wait {
         return print(&format!("{}\n", path.display()));
     }
     let snapshots = open(&place)?;
-    let (mut written, mut looks) = (false, 0_u32);
+    let (mut written, mut polls) = (false, 0_u32);
     loop {
         let kept = snapshots.kept(height).map_err(ExitError::other)?;
         match kept {
@@ -124,19 +124,19 @@ pub async fn create(no_wait: bool, args: &NodeArgs) -> Result<(), ExitError> {
                     "the snapshot of block {height} is written: waiting until that block is final"
                 ));
             }
-            None if written || (looks > 40 && !path.exists()) => {
+            None if written || (polls > 40 && !path.exists()) => {
                 let message =
                     format!("the node removed the snapshot of block {height}: see its log for the reason");
                 return Err(ExitError::other(message));
             }
             Some(_) | None => {}
         }
-        looks = looks.saturating_add(1);
-        sleep(LOOK_EVERY).await;
+        polls = polls.saturating_add(1);
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// `baton snapshot restore`.
+/// Runs `baton snapshot restore`.
 fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(args)?;
     let kind = place.settings.text("engine.kind");
@@ -170,7 +170,7 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     ))
 }
 
-/// Whether the proposer of this chain has signed a header that commits to the snapshot's state.
+/// Verifies that this chain's proposer has signed a header that commits to the snapshot's state.
 fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     let Offer { manifest, next } = offer;
     if manifest.genesis != genesis.hash() {
@@ -183,8 +183,10 @@ fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     }
 }
 
-/// As [`take`], in the home of a full node: its chain continues from the snapshot's block, since no member sends it the
-/// blocks before.
+/// Restores a snapshot on a full node.
+///
+/// In addition to [`take`], this records the snapshot's block as the base from which the chain continues. No
+/// member sends the earlier blocks to a full node.
 fn take_with_base(
     place: &StoppedNode,
     genesis: &Genesis,
@@ -193,7 +195,8 @@ fn take_with_base(
 ) -> Result<EnginePosition, ExitError> {
     let Manifest { height, hash, .. } = folder.offer().manifest;
     let writer = store.writer(Box::new(|_| {}));
-    // Before the state is replaced: the next start forgets it if that does not come to its end.
+    // Record the base before replacing the state. If the restore is interrupted, the next start discards the
+    // base.
     block_on(writer.expect_base(Base { height, hash }))?;
     let restored = take(place, genesis, store, folder);
     if restored.is_err() {

@@ -1,4 +1,4 @@
-//! Commands on the configuration, the keys and the engine of a stopped node.
+//! Offline commands for a node's configuration, keys, engine and store.
 
 use std::fmt::Write;
 use std::fs::File;
@@ -21,11 +21,12 @@ use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::{keys, store_tool};
 
-/// `baton config`.
+/// Runs `baton config`.
 ///
 /// # Errors
 ///
-/// What is refused.
+/// Returns an error if the configuration is invalid. `config check` also fails on an invalid genesis or key
+/// file.
 pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
     match command {
         ConfigCommand::Reference => print(&reference::page()),
@@ -48,7 +49,7 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
     }
 }
 
-/// One line per setting: the value and, as a comment, who said it.
+/// Formats one line per setting, with the value's source as a comment.
 fn shown(settings: &Settings) -> String {
     let mut text = String::new();
     for setting in settings.iter() {
@@ -58,11 +59,12 @@ fn shown(settings: &Settings) -> String {
     text
 }
 
-/// `baton keys`.
+/// Runs `baton keys`.
 ///
 /// # Errors
 ///
-/// What is refused.
+/// Returns an error if the key, passphrase, guard or store cannot be accessed, or if a required confirmation
+/// is missing.
 pub fn keys(command: KeysCommand) -> Result<(), ExitError> {
     match command {
         KeysCommand::Show(args) => {
@@ -103,16 +105,16 @@ pub fn keys(command: KeysCommand) -> Result<(), ExitError> {
     }
 }
 
-/// `baton rollback`.
+/// Runs `baton rollback`.
 ///
 /// # Errors
 ///
-/// When the engine cannot go there.
+/// Returns an error if the store cannot be opened or the engine cannot roll back to the requested height.
 pub fn rollback(args: &RollbackArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
     let genesis = place.genesis()?;
     let store = place.open_store(&genesis)?;
-    let moved = take_back(&place, &genesis, &store, args.height.map(Height));
+    let moved = roll_back_engine(&place, &genesis, &store, args.height.map(Height));
     store.close();
     let (from, to) = moved?;
     print(&format!(
@@ -122,14 +124,14 @@ pub fn rollback(args: &RollbackArgs) -> Result<(), ExitError> {
     ))
 }
 
-fn take_back(
+fn roll_back_engine(
     place: &StoppedNode,
     genesis: &Genesis,
     store: &Store,
     wanted: Option<Height>,
 ) -> Result<(Height, Height), ExitError> {
     let mut engine = app::engine(&place.files, &place.settings, genesis, store)?;
-    // An engine in another process needs a runtime for its connection.
+    // An external engine needs a runtime for its connection.
     let runtime = this_thread()?;
     let from = runtime.block_on(engine.position())?.height;
     let wanted = wanted.unwrap_or_else(|| from.previous());
@@ -147,11 +149,12 @@ fn take_back(
     Ok((from, position.height))
 }
 
-/// `baton unsafe-clean`.
+/// Runs `baton unsafe-clean`.
 ///
 /// # Errors
 ///
-/// Without `--yes`, when the store is in use, when it cannot be removed.
+/// Returns an error if `--yes` is missing, or if the store is in use, contains the key or guard, or cannot be
+/// removed.
 pub fn unsafe_clean(args: &CleanArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
     let path = place.files.store();
@@ -189,7 +192,7 @@ pub fn unsafe_clean(args: &CleanArgs) -> Result<(), ExitError> {
     ))
 }
 
-/// Takes the lock that a process with the store open holds.
+/// Acquires the store's lock file, which fails while another process has the store open.
 fn lock(path: &Path) -> Result<Option<File>, ExitError> {
     let lock = path.join("LOCK");
     let file = match File::options().write(true).open(&lock) {
@@ -205,13 +208,13 @@ fn lock(path: &Path) -> Result<Option<File>, ExitError> {
     Ok(Some(file))
 }
 
-/// `baton store inspect`.
+/// Runs `baton store inspect`.
 ///
 /// # Errors
 ///
-/// When the store cannot be opened or read.
+/// Returns an error if the store cannot be opened or read.
 pub fn inspect(args: &NodeArgs) -> Result<(), ExitError> {
-    // To open the store writes files, too.
+    // Write access is needed, because opening the store writes files.
     let place = StoppedNode::to_write(args)?;
     let genesis = place.genesis()?;
     let store = place.open_store(&genesis)?;

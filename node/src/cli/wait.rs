@@ -1,4 +1,5 @@
-//! `baton cluster wait`: for rolling restarts, until a node has caught up, or can be stopped.
+//! `baton cluster wait` blocks until a node has caught up or can be stopped. It is meant for rolling
+//! restarts.
 
 use std::time::Duration;
 
@@ -7,12 +8,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::admin::status::behind;
-use crate::cli::running::{Running, nonsense, reply};
+use crate::cli::running::{Running, unexpected_reply, reply};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::print;
 
-/// Between two questions.
-const PAUSE: Duration = Duration::from_millis(250);
+/// Interval between checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Arguments of `cluster wait`.
 #[derive(Clone, Debug, Args)]
@@ -34,24 +35,24 @@ pub struct WaitArgs {
     pub node: Running,
 }
 
-/// Waits until all of it holds.
+/// Waits until all requested conditions hold.
 ///
 /// # Errors
 ///
-/// With 75 the last reason why not, once the time is over; at once when this user may not ask, or the node is of a
-/// version that does not know the question.
+/// Returns an error with exit code 75 and the last unmet condition if the timeout expires. Returns an error
+/// immediately if the user is not authorised or the node's version does not support the command.
 pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
     let deadline = Instant::now() + args.timeout;
     loop {
         let Some(reason) = obstacle(&args).await? else { break };
-        if Instant::now() + PAUSE > deadline {
+        if Instant::now() + POLL_INTERVAL > deadline {
             let after = match args.timeout.is_zero() {
                 true => String::new(),
                 false => format!(" after {}", humantime::format_duration(args.timeout)),
             };
             return Err(ExitError::retry_later(format!("not yet{after}: {reason}")));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
     match (args.caught_up, args.can_stop) {
         (true, true) => print("caught up, and can stop\n"),
@@ -60,7 +61,7 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
     }
 }
 
-/// What does not hold yet.
+/// Returns the reason for the first unmet condition, if any.
 async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
     if args.caught_up
         && let Some(reason) = check(&args.node, Command::Status).await?
@@ -73,7 +74,8 @@ async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
     }
 }
 
-/// A node that is being restarted does not answer: that is a reason to wait, too.
+/// Checks one condition and returns the reason if it is unmet. An unreachable node counts as unmet, because
+/// it may be restarting.
 async fn check(node: &Running, command: Command) -> Result<Option<String>, ExitError> {
     match reply(node, command).await {
         Ok(Answer::Status(status)) => Ok(behind(&status).map(|behind| behind.to_string())),
@@ -82,7 +84,7 @@ async fn check(node: &Running, command: Command) -> Result<Option<String>, ExitE
             Kind::BadRequest | Kind::Forbidden => Err(ExitError::usage(refusal.message)),
             _ => Ok(Some(refusal.message)),
         },
-        Ok(other) => Err(nonsense(&other)),
+        Ok(other) => Err(unexpected_reply(&other)),
         Err(error) if error.code == ExitCode::RetryLater => Ok(Some(error.message)),
         Err(error) => Err(error),
     }
