@@ -91,7 +91,7 @@ impl Budget {
 ///
 /// This allowance keeps small responses flowing when other clients have exhausted the budget. All health
 /// responses are far smaller.
-const FREE: usize = 128 << 10;
+const FREE_ALLOWANCE: usize = 128 << 10;
 
 /// Tracks the unsent responses of one connection.
 #[derive(Debug)]
@@ -128,7 +128,7 @@ impl Unsent {
         let Some(bytes) = answer.body().size_hint().exact() else { return Some(answer) };
         let bytes = usize::try_from(bytes).ok()?;
         let mut state = self.state();
-        let permit = if state.bytes + bytes <= FREE {
+        let permit = if state.bytes + bytes <= FREE_ALLOWANCE {
             None
         } else if state.bytes > 0 && state.bytes + bytes > self.budget.bytes / 4 {
             return None;
@@ -140,7 +140,7 @@ impl Unsent {
         state.bytes += bytes;
         state.since.insert(number, Instant::now());
         drop(state);
-        let held = Arc::new(Waiting { unsent: self.clone(), number, bytes, _permit: permit });
+        let held = Arc::new(UnsentEntry { unsent: self.clone(), number, bytes, _permit: permit });
         Some(answer.map(|body| Body::new(Answer { body, held })))
     }
 
@@ -152,14 +152,14 @@ impl Unsent {
 }
 
 /// The accounting entry of one unsent response, removed on drop.
-struct Waiting {
+struct UnsentEntry {
     unsent: Arc<Unsent>,
     number: u64,
     bytes: usize,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Drop for Waiting {
+impl Drop for UnsentEntry {
     fn drop(&mut self) {
         let mut state = self.unsent.state();
         state.bytes -= self.bytes;
@@ -170,14 +170,14 @@ impl Drop for Waiting {
 /// A response body that holds its accounting entry.
 struct Answer {
     body: Body,
-    held: Arc<Waiting>,
+    held: Arc<UnsentEntry>,
 }
 
 /// A chunk of a response body. Each chunk holds the accounting entry too, because the server takes chunks
 /// from the body immediately and buffers them until the client reads.
 struct Part {
     bytes: Bytes,
-    _held: Arc<Waiting>,
+    _held: Arc<UnsentEntry>,
 }
 
 impl AsRef<[u8]> for Part {
@@ -254,40 +254,40 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_is_held_until_it_is_sent() {
-        let unsent = Unsent::new(Budget::new(10 * FREE));
+        let unsent = Unsent::new(Budget::new(10 * FREE_ALLOWANCE));
         assert_eq!(unsent.oldest(), None);
-        let unread = unsent.hold(answer(FREE + 1)).unwrap();
-        assert_eq!(unread.body().size_hint().exact(), Some(FREE as u64 + 1));
+        let unread = unsent.hold(answer(FREE_ALLOWANCE + 1)).unwrap();
+        assert_eq!(unread.body().size_hint().exact(), Some(FREE_ALLOWANCE as u64 + 1));
         // Chunks taken from the body still count as unsent.
         let parts: Vec<_> = unread.into_body().into_data_stream().collect().await;
         assert_eq!(parts.len(), 1);
-        assert_eq!(parts[0].as_deref().unwrap().len(), FREE + 1);
-        assert!(unsent.oldest().is_some() && unsent.budget.room.available_permits() < 9 * FREE);
+        assert_eq!(parts[0].as_deref().unwrap().len(), FREE_ALLOWANCE + 1);
+        assert!(unsent.oldest().is_some() && unsent.budget.room.available_permits() < 9 * FREE_ALLOWANCE);
         drop(parts);
-        assert_eq!((unsent.oldest(), unsent.budget.room.available_permits()), (None, 10 * FREE));
+        assert_eq!((unsent.oldest(), unsent.budget.room.available_permits()), (None, 10 * FREE_ALLOWANCE));
     }
 
     #[test]
     fn unread_replies_of_one_client_do_not_starve_other_clients() {
-        let budget = Budget::new(10 * FREE);
+        let budget = Budget::new(10 * FREE_ALLOWANCE);
         let strangers: Vec<_> = (0..5).map(|_| Unsent::new(budget.clone())).collect();
-        let unread: Vec<_> = strangers.iter().map(|stranger| stranger.hold(answer(2 * FREE))).collect();
+        let unread: Vec<_> = strangers.iter().map(|stranger| stranger.hold(answer(2 * FREE_ALLOWANCE))).collect();
         assert!(unread.iter().all(Option::is_some) && budget.take(1).is_none(), "the budget is used up");
         let client = Unsent::new(budget.clone());
-        assert!(client.hold(answer(2 * FREE)).is_none(), "large answers have to wait");
-        let small: Vec<_> = (0..4).map(|_| client.hold(answer(FREE / 4))).collect();
+        assert!(client.hold(answer(2 * FREE_ALLOWANCE)).is_none(), "large answers have to wait");
+        let small: Vec<_> = (0..4).map(|_| client.hold(answer(FREE_ALLOWANCE / 4))).collect();
         assert!(small.iter().all(Option::is_some), "those of health and metrics do not");
         assert!(client.hold(answer(1)).is_none(), "unless the client leaves them unread too");
     }
 
     #[test]
     fn a_connection_may_hold_one_reply_or_a_quarter_of_the_budget() {
-        let unsent = Unsent::new(Budget::new(8 * FREE));
-        let first = unsent.hold(answer(3 * FREE));
+        let unsent = Unsent::new(Budget::new(8 * FREE_ALLOWANCE));
+        let first = unsent.hold(answer(3 * FREE_ALLOWANCE));
         assert!(first.is_some(), "one alone may be larger");
-        assert!(unsent.hold(answer(FREE)).is_none());
+        assert!(unsent.hold(answer(FREE_ALLOWANCE)).is_none());
         drop(first);
-        let both = (unsent.hold(answer(FREE + 1)), unsent.hold(answer(FREE - 1)));
+        let both = (unsent.hold(answer(FREE_ALLOWANCE + 1)), unsent.hold(answer(FREE_ALLOWANCE - 1)));
         assert!(both.0.is_some() && both.1.is_some());
         assert!(unsent.hold(answer(1)).is_none());
     }

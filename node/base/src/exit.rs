@@ -27,7 +27,7 @@ pub enum ExitCode {
 }
 
 /// Time allowed for the final output, which can block if its reader has stalled.
-const LAST_LINES: Duration = Duration::from_secs(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Flushes stdout and exits the process immediately.
 ///
@@ -51,7 +51,7 @@ fn end(code: ExitCode) -> ! {
 pub fn leave_soon(code: ExitCode) {
     #[allow(clippy::disallowed_methods)] // Sleeping on a dedicated thread blocks no other work.
     let leave = move || {
-        std::thread::sleep(LAST_LINES);
+        std::thread::sleep(EXIT_TIMEOUT);
         end(code)
     };
     drop(std::thread::Builder::new().name("leave".to_owned()).spawn(leave));

@@ -143,7 +143,7 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("genesis.json");
         assert!(load(&path).unwrap_err().to_string().contains("baton init"));
-        for (from, to, said) in [
+        for (from, to, expected) in [
             ("\"chain-1\"", "\"\"", GenesisError::NoChainId.to_string()),
             ("\"initial_height\": 1", "\"initial_height\": 0", GenesisError::InitialHeight.to_string()),
             ("\"initial_height\": 1", "\"initial_height\": \"x\"", "\"x\"".to_owned()),
@@ -152,7 +152,7 @@ mod tests {
             let json = genesis().to_json().unwrap().replace(from, to);
             files::write_private(&path, json.as_bytes(), Overwrite::Replace).unwrap();
             let error = load(&path).unwrap_err().to_string();
-            assert!(error.contains(&path.display().to_string()) && error.contains(&said), "{error}");
+            assert!(error.contains(&path.display().to_string()) && error.contains(&expected), "{error}");
         }
         for garbage in [&b""[..], b"{", b"\xff\xfe", b"[]", b"null"] {
             files::write_private(&path, garbage, Overwrite::Replace).unwrap();

@@ -33,7 +33,7 @@ impl Default for Log {
 }
 
 /// Maximum number of log lines waiting to be written.
-const LINES: usize = 16_384;
+const MAX_BUFFERED_LINES: usize = 16_384;
 
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
@@ -98,7 +98,7 @@ pub fn directives(log: &Log) -> String {
 }
 
 /// Modules that directives address as `baton::<module>`, grouped by the crate that contains them.
-const ELSEWHERE: [(&str, &[&str]); 5] = [
+const MODULES_BY_CRATE: [(&str, &[&str]); 5] = [
     ("baton_base", &["body", "exit", "logging"]),
     (
         "baton_core",
@@ -130,7 +130,7 @@ fn by_crate(directives: &str) -> String {
     let named = |part: &str| {
         let path = part.trim_start().strip_prefix("baton::")?;
         let module = path.split([':', '=', '[']).next()?;
-        let (name, _) = ELSEWHERE.iter().find(|(_, modules)| modules.contains(&module))?;
+        let (name, _) = MODULES_BY_CRATE.iter().find(|(_, modules)| modules.contains(&module))?;
         Some(format!("{name}::{path}"))
     };
     // `members` was split off from `raft`, so a directive for `raft` covers both.
@@ -155,7 +155,7 @@ pub fn start(log: &Log) -> Result<(), ExitError> {
     })?;
     let (lines, writer) = NonBlockingBuilder::default()
         .lossy(true)
-        .buffered_lines_limit(LINES)
+        .buffered_lines_limit(MAX_BUFFERED_LINES)
         .thread_name("log")
         .finish(io::stderr());
     let dropped = lines.error_counter();

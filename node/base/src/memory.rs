@@ -2,10 +2,10 @@
 
 /// Minimum size of an allocation that gets its own memory mapping, which `free` returns to the system.
 #[cfg(target_env = "gnu")]
-const MAPPED_FROM: libc::c_int = 128 << 10;
+const MMAP_THRESHOLD: libc::c_int = 128 << 10;
 /// Free memory at the top of a heap beyond this size is returned to the system.
 #[cfg(target_env = "gnu")]
-const KEPT_AT_THE_END: libc::c_int = 256 << 10;
+const TRIM_THRESHOLD: libc::c_int = 256 << 10;
 
 /// Limits the memory that the allocator retains. Call this before the first thread starts.
 ///
@@ -23,7 +23,7 @@ pub fn hold_little() {
     unsafe {
         // Ignore failures, which only make memory use less efficient.
         let _ = libc::mallopt(libc::M_ARENA_MAX, 2);
-        let _ = libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_FROM);
-        let _ = libc::mallopt(libc::M_TRIM_THRESHOLD, KEPT_AT_THE_END);
+        let _ = libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD);
+        let _ = libc::mallopt(libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD);
     }
 }

@@ -92,7 +92,7 @@ pub fn run(
     };
     executor.apply_pre_execution_changes().map_err(|error| failed(&error))?;
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
-    let can_stand = |logs: &[Log]| match prague && !deposit::are_valid(chain, logs) {
+    let commit_decision = |logs: &[Log]| match prague && !deposit::are_valid(chain, logs) {
         true => CommitChanges::No,
         false => CommitChanges::Yes,
     };
@@ -101,7 +101,7 @@ pub fn run(
         skipped.push(match tx {
             Err(refusal) => Some(refusal.clone()),
             Ok(tx) => match executor
-                .execute_transaction_with_commit_condition(tx, |ran| can_stand(ran.result.result.logs()))
+                .execute_transaction_with_commit_condition(tx, |ran| commit_decision(ran.result.result.logs()))
             {
                 Ok(Some(_)) => None,
                 Ok(None) => Some(Refusal::Deposit),

@@ -20,7 +20,7 @@ use crate::state::AccountChange;
 use crate::tables::Account;
 
 /// Initial base fee in wei, if the genesis does not set one.
-const FIRST_BASE_FEE: u64 = 1_000_000_000;
+const INITIAL_BASE_FEE: u64 = 1_000_000_000;
 
 /// Reason for rejecting a genesis file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -219,7 +219,7 @@ impl Chain {
             extra_data: genesis.extra_data.clone(),
             mix_hash: genesis.mix_hash,
             nonce: genesis.nonce.into(),
-            base_fee_per_gas: Some(base_fee.unwrap_or(FIRST_BASE_FEE)),
+            base_fee_per_gas: Some(base_fee.unwrap_or(INITIAL_BASE_FEE)),
             withdrawals_root: Some(EMPTY_WITHDRAWALS),
             blob_gas_used: Some(genesis.blob_gas_used.unwrap_or(0)),
             excess_blob_gas: Some(genesis.excess_blob_gas.unwrap_or(0)),
@@ -247,7 +247,7 @@ impl Chain {
     /// Returns the base fee of the block after `parent`.
     #[must_use]
     pub fn next_base_fee(parent: &Header) -> u64 {
-        parent.next_block_base_fee(BaseFeeParams::ethereum()).unwrap_or(FIRST_BASE_FEE)
+        parent.next_block_base_fee(BaseFeeParams::ethereum()).unwrap_or(INITIAL_BASE_FEE)
     }
 
     /// Returns the EVM environment for the block after `parent`.

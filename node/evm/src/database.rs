@@ -67,7 +67,7 @@ impl<'a> StateAt<'a> {
         self.failure.clone()
     }
 
-    fn noted<T>(&self, read: Result<T, StoreError>) -> Result<T, ReadError> {
+    fn record_failure<T>(&self, read: Result<T, StoreError>) -> Result<T, ReadError> {
         read.map_err(|error| {
             self.failure.0.borrow_mut().get_or_insert_with(|| error.clone());
             ReadError(error)
@@ -83,7 +83,7 @@ impl DatabaseRef for StateAt<'_> {
             None => state::account(self.backend, address),
             Some(number) => state::account_at(self.backend, address, number),
         };
-        Ok(self.noted(account)?.map(|account| AccountInfo {
+        Ok(self.record_failure(account)?.map(|account| AccountInfo {
             balance: account.balance,
             nonce: account.nonce,
             code_hash: account.code_hash,
@@ -97,7 +97,7 @@ impl DatabaseRef for StateAt<'_> {
             let code = code.ok_or_else(|| damaged("code", &format!("that of hash {hash} is missing")))?;
             Bytecode::new_raw_checked(code.into()).map_err(|error| damaged("code", &error))
         });
-        self.noted(code)
+        self.record_failure(code)
     }
 
     fn storage_ref(&self, address: Address, slot: U256) -> Result<U256, ReadError> {
@@ -105,7 +105,7 @@ impl DatabaseRef for StateAt<'_> {
             None => state::slot(self.backend, address, slot),
             Some(number) => state::slot_at(self.backend, address, slot, number),
         };
-        self.noted(value)
+        self.record_failure(value)
     }
 
     fn block_hash_ref(&self, number: u64) -> Result<B256, ReadError> {
@@ -113,7 +113,7 @@ impl DatabaseRef for StateAt<'_> {
             let bytes = bytes.ok_or_else(|| damaged("a block", &format!("number {number} is missing")))?;
             tables::decode::<BlockRecord>("a block", &bytes)
         });
-        Ok(self.noted(hash)?.hash)
+        Ok(self.record_failure(hash)?.hash)
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) const HEAD: &[u8] = b"evm";
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
 
 /// Key of the key-value app's position. Its presence shows that the store belongs to that app.
-const OTHER_HEAD: &[u8] = b"head";
+const KV_APP_HEAD: &[u8] = b"head";
 
 /// Settings of the EVM engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +90,7 @@ impl Shared {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn stand_at(&self, header: &Header) {
+    fn set_head(&self, header: &Header) {
         let newest = Some(Arc::new(header.clone()));
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
         self.head.send_replace(header.number);
@@ -103,9 +103,9 @@ pub struct Evm {
     config: Config,
     pub(crate) shared: Shared,
     /// `None` before `init_chain`.
-    at: Option<At>,
+    at: Option<LoadedState>,
     /// Whether `at` may differ from the store after a failed write, and must be reloaded before use.
-    doubtful: bool,
+    needs_reload: bool,
     /// The store generation from which `at` was loaded. The generation changes when the store is reopened.
     generation: u64,
     /// The snapshot import in progress.
@@ -113,7 +113,7 @@ pub struct Evm {
 }
 
 /// The engine's position, last executed block and state writer.
-pub(crate) struct At {
+pub(crate) struct LoadedState {
     pub(crate) head: Head,
     block: BlockRecord,
     state: State,
@@ -194,7 +194,7 @@ pub fn head(backend: &dyn Backend) -> Result<Option<Head>, StoreError> {
     bytes.map(|bytes| tables::decode("the engine's position", &bytes)).transpose()
 }
 
-impl At {
+impl LoadedState {
     fn load(backend: &dyn Backend) -> Result<Option<Self>, StoreError> {
         let Some(head) = head(backend)? else { return Ok(None) };
         let missing =
@@ -214,12 +214,12 @@ impl Evm {
     /// that were executed under different fork rules.
     pub fn open(backend: Arc<dyn Backend>, shared: Shared, config: Config) -> Result<Self, OpenError> {
         let generation = backend.generation();
-        if backend.get(Family::KvMeta, OTHER_HEAD)?.is_some() {
+        if backend.get(Family::KvMeta, KV_APP_HEAD)?.is_some() {
             return Err(OpenError::OtherChain(
                 "the store holds the state of a key-value app (engine.kind: kv)",
             ));
         }
-        let at = At::load(backend.as_ref())?;
+        let at = LoadedState::load(backend.as_ref())?;
         if let Some(at) = &at {
             if at.head.genesis != shared.chain.fingerprint() {
                 return Err(OpenError::OtherChain(
@@ -232,28 +232,28 @@ impl Evm {
                      was: blocks were executed under other rules",
                 ));
             }
-            shared.stand_at(&at.block.header);
+            shared.set_head(&at.block.header);
         }
         let importing = Import::default();
-        Ok(Self { backend, config, shared, at, doubtful: false, generation, importing })
+        Ok(Self { backend, config, shared, at, needs_reload: false, generation, importing })
     }
 
-    fn begun(&mut self) -> Result<Option<&mut At>, EngineError> {
+    fn loaded_state(&mut self) -> Result<Option<&mut LoadedState>, EngineError> {
         // A reopened store may have lost its most recent unsynced writes.
         let generation = self.backend.generation();
-        if self.doubtful || generation != self.generation {
-            self.at = At::load(self.backend.as_ref()).map_err(failed)?;
+        if self.needs_reload || generation != self.generation {
+            self.at = LoadedState::load(self.backend.as_ref()).map_err(failed)?;
             if let Some(at) = &self.at {
-                self.shared.stand_at(&at.block.header);
+                self.shared.set_head(&at.block.header);
             }
-            self.doubtful = false;
+            self.needs_reload = false;
             self.generation = generation;
         }
         Ok(self.at.as_mut())
     }
 
-    pub(crate) fn at(&mut self) -> Result<&mut At, EngineError> {
-        self.begun()?.ok_or_else(|| EngineError::Unavailable("the chain is not initialised".into()))
+    pub(crate) fn at(&mut self) -> Result<&mut LoadedState, EngineError> {
+        self.loaded_state()?.ok_or_else(|| EngineError::Unavailable("the chain is not initialised".into()))
     }
 
     /// Writes `batch` together with the new position, and updates the in-memory position on success.
@@ -277,8 +277,8 @@ impl Evm {
         if let Some(block) = block {
             at.block = block;
         }
-        self.doubtful = false;
-        self.shared.stand_at(&at.block.header);
+        self.needs_reload = false;
+        self.shared.set_head(&at.block.header);
         Ok(())
     }
 
@@ -310,11 +310,11 @@ impl Evm {
         let txs = self.read(block.txs());
         let time = block.header().time.0 / 1_000_000_000;
         // The in-memory state is ahead of the store until the batch is written.
-        self.doubtful = true;
+        self.needs_reload = true;
         let result = self.run(hash, time, &txs);
         let (ran, batch, head, record) = result.map_err(failed)?;
         self.commit(batch, head, Some(record))?;
-        self.forget_used(&txs);
+        self.remove_from_pool(&txs);
         let results = ran.skipped.iter().map(|skipped| match skipped {
             None => TxResult::Applied(Bytes::new()),
             Some(reason) => TxResult::Skipped(reason.to_string()),
@@ -343,12 +343,12 @@ impl Evm {
         let number = record.header.number;
         let mut head = Head { number, rules: chain.rules_until(record.header.timestamp), ..at.head.clone() };
         let keep = if self.config.keep_states == 0 { u64::MAX } else { self.config.keep_states };
-        forget_states(backend, &mut batch, &mut head, number.saturating_sub(keep))?;
+        prune_states(backend, &mut batch, &mut head, number.saturating_sub(keep))?;
         Ok((ran, batch, head, record))
     }
 
     /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
-    fn forget_used(&self, txs: &[Result<Sent, Refusal>]) {
+    fn remove_from_pool(&self, txs: &[Result<Sent, Refusal>]) {
         for tx in txs.iter().flatten() {
             self.shared.pool.forget(tx.tx_hash());
             self.shared.pool.used(tx.signer(), tx.nonce());
@@ -365,15 +365,15 @@ impl Evm {
         let root = record.header.state_root;
         let rules = chain.rules_until(record.header.timestamp);
         let head = Head { chain_id, genesis: chain.fingerprint(), rules, number: 0, finalized: 0, oldest: 0 };
-        self.at = Some(At { head: head.clone(), block: record, state });
-        self.doubtful = true;
+        self.at = Some(LoadedState { head: head.clone(), block: record, state });
+        self.needs_reload = true;
         self.commit(batch, head, None)?;
         Ok(root)
     }
 
     /// Reverts the last executed block.
-    fn step_back(&mut self) -> Result<(), EngineError> {
-        self.doubtful = true;
+    fn revert_last_block(&mut self) -> Result<(), EngineError> {
+        self.needs_reload = true;
         let backend = Arc::clone(&self.backend);
         let at = self.at.as_mut().expect("the caller has read it");
         let (number, record) = (at.head.number, at.block.clone());
@@ -403,7 +403,7 @@ impl Evm {
 
     /// Reports a corruption error as temporary if the store was reopened during the call, so that the caller
     /// retries.
-    fn settled<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
+    fn retryable_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
                 Err(EngineError::Unavailable(format!("the store was opened again: {reason}")))
@@ -412,7 +412,7 @@ impl Evm {
         }
     }
 
-    fn standing(&mut self) -> Result<EnginePosition, EngineError> {
+    fn current_position(&mut self) -> Result<EnginePosition, EngineError> {
         let at = self.at()?;
         Ok(EnginePosition {
             height: Height(at.head.number),
@@ -427,7 +427,7 @@ impl Evm {
 /// rollbacks.
 ///
 /// Prunes at most 16 states per call, because it delays the block being executed.
-fn forget_states(
+fn prune_states(
     backend: &dyn Backend,
     batch: &mut Batch,
     head: &mut Head,
@@ -451,7 +451,7 @@ impl Execution for Evm {
                 "an Ethereum chain begins with block 1, and the genesis says initial_height {initial_height}"
             )));
         }
-        if let Some(at) = self.begun()? {
+        if let Some(at) = self.loaded_state()? {
             if at.head.chain_id != chain_id {
                 return Err(EngineError::Corrupt(format!(
                     "the engine holds chain {}, not {chain_id}",
@@ -478,12 +478,12 @@ impl Execution for Evm {
         let base_fee = Chain::next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| state::account(backend.as_ref(), sender));
-        self.settled(judged.map_err(failed))
+        self.retryable_if_reopened(judged.map_err(failed))
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         let answer = self.execute(&block);
-        self.settled(answer)
+        self.retryable_if_reopened(answer)
     }
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
@@ -493,7 +493,7 @@ impl Execution for Evm {
             return Ok(());
         }
         let head = Head { finalized, ..at.head.clone() };
-        self.doubtful = true;
+        self.needs_reload = true;
         self.commit(Batch::default(), head, None)
     }
 
@@ -502,8 +502,8 @@ impl Execution for Evm {
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
-        let answer = self.standing();
-        self.settled(answer)
+        let answer = self.current_position();
+        self.retryable_if_reopened(answer)
     }
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
@@ -516,15 +516,15 @@ impl Execution for Evm {
             return Err(EngineError::NotNext { asked: height, at: Height(number) });
         }
         while self.at()?.head.number > height.0 {
-            let answer = self.step_back();
-            self.settled(answer)?;
+            let answer = self.revert_last_block();
+            self.retryable_if_reopened(answer)?;
         }
-        self.standing()
+        self.current_position()
     }
 
     async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
-        let answer = self.forget_blocks(height.0);
-        self.settled(answer)
+        let answer = self.prune_blocks(height.0);
+        self.retryable_if_reopened(answer)
     }
 
     async fn export_state(&mut self) -> Result<StateExport, EngineError> {

@@ -14,7 +14,7 @@ use crate::tables::Account;
 use crate::tx::{self, Refusal, Senders};
 
 /// Maximum time that a transaction waits for an earlier nonce or a lower base fee, in seconds.
-const LONGEST_WAIT: u64 = 3 * 60 * 60;
+const MAX_WAIT_SECS: u64 = 3 * 60 * 60;
 
 /// The inputs for filtering one batch of transactions.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl Filter<'_> {
             let account = account(sender)?.unwrap_or(Account::EMPTY);
             let runs = match forced.contains(&sender) {
                 true => vec![],
-                false => self.of_sender(candidates, &account, &mut statuses),
+                false => self.select_for_sender(candidates, &account, &mut statuses),
             };
             // A sender's transactions fill the same queue positions as before, but in nonce order.
             let mut sorted = runs.clone();
@@ -146,7 +146,7 @@ impl Filter<'_> {
     /// Returns the indices of one sender's executable transactions, in nonce order.
     ///
     /// Marks replaced, stale, expired and unaffordable transactions for removal in `statuses`.
-    fn of_sender(
+    fn select_for_sender(
         &self,
         mut candidates: Vec<Candidate>,
         account: &Account,
@@ -169,7 +169,7 @@ impl Filter<'_> {
                 statuses[replaced.index] = FilterStatus::Remove;
             }
             let tx = &candidate.waiting.tx;
-            let is_old = self.head.timestamp.saturating_sub(candidate.waiting.since) > LONGEST_WAIT;
+            let is_old = self.head.timestamp.saturating_sub(candidate.waiting.since) > MAX_WAIT_SECS;
             let cost = tx::cost(tx).unwrap_or(U256::MAX);
             if tx.nonce() < next {
                 statuses[candidate.index] = FilterStatus::Remove;

@@ -16,7 +16,7 @@ pub struct Fund {
 }
 
 /// Default balance of a funded account, in ether.
-const USUAL: u64 = 10_000;
+const DEFAULT_ETHER: u64 = 10_000;
 
 impl FromStr for Fund {
     type Err = String;
@@ -35,7 +35,7 @@ impl FromStr for Fund {
             };
         let address = known.map_err(|error| format!("{address:?} is no address: {error}"))?;
         let balance = match ether.trim() {
-            "" => U256::from(USUAL) * U256::from(10).pow(U256::from(18)),
+            "" => U256::from(DEFAULT_ETHER) * U256::from(10).pow(U256::from(18)),
             ether => {
                 parse_ether(ether).map_err(|error| format!("{ether:?} is no amount of ether: {error}"))?
             }
@@ -62,7 +62,7 @@ pub fn dev_accounts() -> Vec<Fund> {
         address!("0x23618e81E3f5cdF7f54C3d65f7FBc0aBf5B21E8f"),
         address!("0xa0Ee7A142d267C1f36714E4a8F75612F20a79720"),
     ];
-    let balance = U256::from(USUAL) * U256::from(10).pow(U256::from(18));
+    let balance = U256::from(DEFAULT_ETHER) * U256::from(10).pow(U256::from(18));
     accounts.into_iter().map(|address| Fund { address, balance }).collect()
 }
 

@@ -24,11 +24,11 @@ const MAX_GAPPED: usize = 1024;
 
 /// Pool size, in transactions and in bytes, at which transactions with a nonce gap are rejected. A gap that
 /// is never filled would occupy the pool for hours.
-const MOST_WITH_GAPS: usize = 25_000;
-const MOST_BYTES_WITH_GAPS: usize = 16 << 20;
+const BUSY_TXS: usize = 25_000;
+const BUSY_BYTES: usize = 16 << 20;
 
 /// Number of transactions that a slow subscriber may lag behind.
-const FEED: usize = 4096;
+const FEED_CAPACITY: usize = 4096;
 
 /// A pending transaction.
 #[derive(Clone, Debug)]
@@ -64,7 +64,7 @@ struct Inner {
 
 impl Default for Pool {
     fn default() -> Self {
-        Self { inner: Arc::default(), feed: broadcast::channel(FEED).0 }
+        Self { inner: Arc::default(), feed: broadcast::channel(FEED_CAPACITY).0 }
     }
 }
 
@@ -220,7 +220,7 @@ impl Inner {
         if need > balance {
             return Err(Refusal::QueuedFunds { balance, queued, cost, over: need - balance });
         }
-        let is_busy = self.by_hash.len() >= MOST_WITH_GAPS || self.bytes >= MOST_BYTES_WITH_GAPS;
+        let is_busy = self.by_hash.len() >= BUSY_TXS || self.bytes >= BUSY_BYTES;
         if tx.nonce() > next && (gapped >= MAX_GAPPED || is_busy) {
             return Err(Refusal::Full);
         }
@@ -274,7 +274,7 @@ mod tests {
     fn when_too_many_txs_wait_nonce_gaps_are_refused_at_admission() {
         let (pool, rich) = (Pool::default(), Account { balance: U256::MAX, ..Account::EMPTY });
         pool.admit(waiting(1, 5), &rich).unwrap();
-        (0..MOST_WITH_GAPS as u64).for_each(|sender| pool.note(waiting(sender + 10, 0)));
+        (0..BUSY_TXS as u64).for_each(|sender| pool.note(waiting(sender + 10, 0)));
         assert_eq!(pool.admit(waiting(2, 5), &rich), Err(Refusal::Full));
         pool.admit(waiting(2, 0), &rich).unwrap();
         pool.admit(waiting(2, 1), &rich).unwrap();

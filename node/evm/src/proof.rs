@@ -18,10 +18,10 @@ use crate::tables::{Account, damaged};
 use crate::trie::Trie;
 
 /// Maximum age of a block whose tries can be rebuilt, in blocks. Matches geth.
-const MOST_BLOCKS: u64 = 128;
+const MAX_AGE_BLOCKS: u64 = 128;
 
 /// Number of attempts to read the tries. A read fails if a block is executed concurrently.
-const TRIES: usize = 5;
+const READ_ATTEMPTS: usize = 5;
 
 /// An account and some of its storage slots, with their Merkle proofs.
 #[derive(Debug)]
@@ -46,15 +46,15 @@ pub(crate) struct Trees<'a> {
 /// Returns whether the block is recent enough for its tries to be rebuilt.
 pub(crate) fn has_trees(backend: &dyn Backend, header: &Header) -> Result<bool, StoreError> {
     let head = execution::head(backend)?.map_or(0, |head| head.number);
-    Ok(head.saturating_sub(header.number) <= MOST_BLOCKS)
+    Ok(head.saturating_sub(header.number) <= MAX_AGE_BLOCKS)
 }
 
 /// Calls `read` until it succeeds, at most `READ_ATTEMPTS` times.
 ///
 /// Retries are needed because concurrent block execution changes the stored tries.
-pub(crate) fn settled<T>(mut read: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+pub(crate) fn retry_read<T>(mut read: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
     let mut last = read();
-    for _ in 1..TRIES {
+    for _ in 1..READ_ATTEMPTS {
         if last.is_ok() {
             break;
         }
@@ -152,11 +152,11 @@ pub fn prove(
 ) -> Result<Proof, RpcError> {
     if !has_trees(backend, header)? {
         return Err(RpcError::server(format!(
-            "proofs reach {MOST_BLOCKS} blocks back, and block {} is older",
+            "proofs reach {MAX_AGE_BLOCKS} blocks back, and block {} is older",
             header.number
         )));
     }
-    Ok(settled(|| attempt(backend, header, address, slots))?)
+    Ok(retry_read(|| attempt(backend, header, address, slots))?)
 }
 
 fn attempt(

@@ -13,28 +13,28 @@ use crate::tables::{Head, Key};
 
 /// Limits on the blocks pruned per write batch and per call. The engine serves no other request during a
 /// call.
-const TOGETHER: u64 = 256;
-const MOST: u64 = 4_096;
+const BLOCKS_PER_BATCH: u64 = 256;
+const MAX_BLOCKS_PER_CALL: u64 = 4_096;
 
 impl Evm {
     /// Prunes blocks up to the given height, or until the limit per call is reached.
     ///
     /// Keeps blocks that are not final or that `BLOCKHASH` can still access.
-    pub(crate) fn forget_blocks(&mut self, up_to: u64) -> Result<(), EngineError> {
+    pub(crate) fn prune_blocks(&mut self, up_to: u64) -> Result<(), EngineError> {
         let head = self.at()?.head.clone();
         let up_to = up_to.min(head.finalized).min(head.number.saturating_sub(HISTORY));
         let begin = execution::first_block(self.backend.as_ref()).map_err(failed)?;
-        let up_to = up_to.min(begin.saturating_add(MOST));
+        let up_to = up_to.min(begin.saturating_add(MAX_BLOCKS_PER_CALL));
         let mut first = begin;
         while first <= up_to {
-            let last = up_to.min(first + TOGETHER - 1);
-            self.forget_some(first, last)?;
+            let last = up_to.min(first + BLOCKS_PER_BATCH - 1);
+            self.prune_range(first, last)?;
             first = last + 1;
         }
         Ok(())
     }
 
-    fn forget_some(&mut self, first: u64, last: u64) -> Result<(), EngineError> {
+    fn prune_range(&mut self, first: u64, last: u64) -> Result<(), EngineError> {
         let backend = Arc::clone(&self.backend);
         let mut head = self.at()?.head.clone();
         let mut batch = Batch::default();

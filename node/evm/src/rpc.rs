@@ -105,9 +105,9 @@ enum Needs {
     /// None: the result is in memory.
     Nothing,
     /// A blocking thread, to read the store or run the EVM.
-    Turn,
+    BlockingThread,
     /// A reply from the sequencer or a member, or a future block.
-    Others,
+    AsyncReply,
 }
 
 /// The JSON-RPC request handler. Clones share their state.
@@ -119,7 +119,7 @@ pub struct Api {
     reader: Reader,
     submission: Arc<Submission>,
     filters: Arc<logs::Filters>,
-    turns: Arc<Semaphore>,
+    blocking_permits: Arc<Semaphore>,
     sockets: Arc<Semaphore>,
 }
 
@@ -129,7 +129,7 @@ impl std::fmt::Debug for Api {
     }
 }
 
-fn shown(value: impl Serialize) -> Result<Value, RpcError> {
+fn to_json(value: impl Serialize) -> Result<Value, RpcError> {
     serde_json::to_value(value).map_err(|error| RpcError::new(-32603, error.to_string()))
 }
 
@@ -143,22 +143,22 @@ impl Api {
         reader: Reader,
         submission: Submission,
     ) -> Self {
-        let turns = Arc::new(Semaphore::new(config.at_a_time));
+        let blocking_permits = Arc::new(Semaphore::new(config.at_a_time));
         let sockets = Arc::new(Semaphore::new(config.sockets));
         let (config, submission, filters) = (config.into(), submission.into(), Arc::default());
-        Self { config, shared, backend, reader, submission, filters, turns, sockets }
+        Self { config, shared, backend, reader, submission, filters, blocking_permits, sockets }
     }
 
     /// Runs a closure on a blocking thread. At most `Config::at_a_time` closures run concurrently.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
-        what: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
+        work: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        let turn = Arc::clone(&self.turns).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&self.blocking_permits).acquire_owned().await.expect("the semaphore is never closed");
         #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
         let done = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            what()
+            let _permit = permit;
+            work()
         });
         done.await.unwrap_or_else(|error| Err(RpcError::new(-32603, error.to_string())))
     }
@@ -171,12 +171,12 @@ impl Api {
             id.is_some_and(|id| id.is_pending())
         };
         match method {
-            "eth_sendRawTransaction" | "eth_sendRawTransactionSync" => Needs::Others,
-            "eth_fillTransaction" if forwards => Needs::Others,
-            "eth_getTransactionCount" if forwards && is_pending() => Needs::Others,
+            "eth_sendRawTransaction" | "eth_sendRawTransactionSync" => Needs::AsyncReply,
+            "eth_fillTransaction" if forwards => Needs::AsyncReply,
+            "eth_getTransactionCount" if forwards && is_pending() => Needs::AsyncReply,
             "eth_chainId" | "eth_blockNumber" | "net_version" | "web3_clientVersion" | "eth_accounts"
             | "eth_syncing" | "net_listening" | "rpc_modules" => Needs::Nothing,
-            _ => Needs::Turn,
+            _ => Needs::BlockingThread,
         }
     }
 
@@ -188,8 +188,8 @@ impl Api {
     pub async fn answer(&self, method: &str, params: Value) -> Result<Value, RpcError> {
         match self.needs(method, &params) {
             Needs::Nothing => self.read(method, Params::new(params)?),
-            Needs::Others => self.wait_for(method, params).await,
-            Needs::Turn => {
+            Needs::AsyncReply => self.wait_for(method, params).await,
+            Needs::BlockingThread => {
                 let (this, method, params) = (self.clone(), method.to_owned(), Params::new(params)?);
                 self.blocking(move || this.read(&method, params)).await
             }
@@ -200,20 +200,20 @@ impl Api {
     async fn wait_for(&self, method: &str, list: Value) -> Result<Value, RpcError> {
         let mut params = Params::new(list.clone())?;
         match (method, &*self.submission) {
-            ("eth_sendRawTransaction", _) => shown(self.send(params.only()?).await?),
+            ("eth_sendRawTransaction", _) => to_json(self.send(params.only()?).await?),
             ("eth_sendRawTransactionSync", _) => {
                 let (raw, timeout) = (params.next()?, params.optional::<Number>()?);
-                shown(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
+                to_json(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
             }
             // Only members know the pending nonce, because they hold the queues.
             ("eth_getTransactionCount", Submission::Forward(members)) => {
-                members.ask(method, list).await?.result
+                members.send_request(method, list).await?.result
             }
             (_, Submission::Forward(members)) => {
                 let mut request: serde_json::Map<String, Value> = params.next()?;
                 if request.get("nonce").is_none_or(Value::is_null) {
                     let from = request.get("from").cloned().unwrap_or_else(|| json!(Address::ZERO));
-                    let next = members.ask("eth_getTransactionCount", json!([from, "pending"])).await?;
+                    let next = members.send_request("eth_getTransactionCount", json!([from, "pending"])).await?;
                     request.insert("nonce".to_owned(), next.result?);
                 }
                 let (this, params) = (self.clone(), Params::new(json!([request]))?);

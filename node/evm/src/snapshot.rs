@@ -25,7 +25,7 @@ pub(crate) const HISTORY: u64 = 256;
 
 /// Key prefix for storage roots whose account has not been imported yet. It cannot collide with trie node
 /// keys, which begin with `a` or `s`.
-const WAITING_ROOT: u8 = 0xfe;
+const PENDING_ROOT: u8 = 0xfe;
 
 /// State of a snapshot import in progress.
 #[derive(Debug)]
@@ -50,13 +50,13 @@ fn kind(kind: u8) -> KeyRange {
     between(Bytes::copy_from_slice(&[kind]), Bytes::copy_from_slice(&[kind + 1]))
 }
 
-fn waiting_root(address: Address) -> Bytes {
-    [&[WAITING_ROOT][..], address.as_slice()].concat().into()
+fn pending_root_key(address: Address) -> Bytes {
+    [&[PENDING_ROOT][..], address.as_slice()].concat().into()
 }
 
 /// The slots and accounts of one snapshot chunk.
 #[derive(Default)]
-struct Sorted {
+struct ChunkState {
     slots: BTreeMap<Address, BTreeMap<U256, U256>>,
     accounts: BTreeMap<Address, Account>,
 }
@@ -104,7 +104,7 @@ impl Evm {
         let wrong = |what: &str| damaged("a snapshot", &what);
         let left = store.scan(
             Family::KvTree,
-            (Bound::Included(&[WAITING_ROOT][..]), Bound::Unbounded),
+            (Bound::Included(&[PENDING_ROOT][..]), Bound::Unbounded),
             Direction::Forward,
             1,
         )?;
@@ -149,7 +149,7 @@ impl Import {
     fn take(&mut self, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
         // Write a separate batch per step, because each step reads the results of the previous one.
         let mut batch = Batch::default();
-        let mut sorted = Sorted::default();
+        let mut sorted = ChunkState::default();
         for record in records {
             self.sort(&mut batch, &mut sorted, record)?;
         }
@@ -158,7 +158,7 @@ impl Import {
         for (address, slots) in &sorted.slots {
             let root = storage_root(store, *address)?;
             let root = set_slots(store, &mut batch, *address, root, slots)?;
-            batch.put(Family::KvTree, waiting_root(*address), Bytes::copy_from_slice(root.as_slice()));
+            batch.put(Family::KvTree, pending_root_key(*address), Bytes::copy_from_slice(root.as_slice()));
         }
         store.write(batch)?;
         if sorted.accounts.is_empty() {
@@ -172,13 +172,13 @@ impl Import {
             let now = Account { storage_root: storage_root(store, *address)?, ..Account::EMPTY };
             let change = AccountChange { account: Some(*account), ..AccountChange::default() };
             self.accounts.set(store, &mut batch, *address, Some(now), &change)?;
-            batch.delete(Family::KvTree, waiting_root(*address));
+            batch.delete(Family::KvTree, pending_root_key(*address));
         }
         self.state_root = self.accounts.root(&mut batch);
         store.write(batch)
     }
 
-    fn sort(&mut self, batch: &mut Batch, sorted: &mut Sorted, record: Record) -> Result<(), StoreError> {
+    fn sort(&mut self, batch: &mut Batch, sorted: &mut ChunkState, record: Record) -> Result<(), StoreError> {
         let Record { family, key, value } = record;
         let unknown = || damaged("a snapshot", &"it has records of another engine");
         let number = || Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?));
@@ -230,6 +230,6 @@ impl Import {
 
 /// Returns the storage root of the slots imported so far for `address`.
 fn storage_root(store: &dyn Backend, address: Address) -> Result<B256, StoreError> {
-    let found = store.get(Family::KvTree, &waiting_root(address))?;
+    let found = store.get(Family::KvTree, &pending_root_key(address))?;
     Ok(found.map_or(EMPTY_ROOT_HASH, |root| B256::from_slice(&root)))
 }

@@ -16,7 +16,7 @@ use crate::tables::{self, Account, Key, SlotName, UndoRecord};
 use crate::trie::{Nodes, Trie};
 
 /// Depth down to which the account trie stays in memory. This caches some tens of thousands of nodes.
-const KEPT_DEPTH: usize = 4;
+const CACHED_DEPTH: usize = 4;
 
 /// A block's changes to one account.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -222,7 +222,7 @@ impl State {
     pub(crate) fn root(&mut self, batch: &mut Batch) -> B256 {
         let (root, changes) = self.accounts.commit();
         store_nodes(batch, None, changes);
-        self.accounts.forget_below(KEPT_DEPTH);
+        self.accounts.forget_below(CACHED_DEPTH);
         root
     }
 }

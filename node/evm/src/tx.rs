@@ -26,7 +26,7 @@ pub type Sent = Recovered<TxEnvelope>;
 pub const MAX_TX_BYTES: usize = 128 * 1024;
 
 /// Capacity of the sender cache, in transactions.
-const REMEMBERED: NonZeroUsize = NonZeroUsize::new(1 << 17).expect("not zero");
+const SENDER_CACHE_SIZE: NonZeroUsize = NonZeroUsize::new(1 << 17).expect("not zero");
 
 /// Reason for rejecting or skipping a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -183,7 +183,7 @@ pub fn decode(raw: &[u8]) -> Result<TxEnvelope, Refusal> {
 }
 
 /// Minimum number of signatures per thread. Fewer are recovered faster than a thread starts.
-const WORTH_A_THREAD: usize = 32;
+const MIN_TXS_PER_THREAD: usize = 32;
 
 /// Cache of recovered senders, shared by the engine, the filter and the JSON-RPC server.
 #[derive(Clone, Debug)]
@@ -194,7 +194,7 @@ pub struct Senders {
 
 impl Default for Senders {
     fn default() -> Self {
-        Self { known: Arc::new(Mutex::new(lru::LruCache::new(REMEMBERED))), threads: 1 }
+        Self { known: Arc::new(Mutex::new(lru::LruCache::new(SENDER_CACHE_SIZE))), threads: 1 }
     }
 }
 
@@ -237,7 +237,7 @@ impl Senders {
     #[must_use]
     pub fn read_all(&self, txs: &[&Tx]) -> Vec<Result<Sent, Refusal>> {
         let read = |txs: &[&Tx]| txs.iter().map(|tx| self.read(&tx.0)).collect::<Vec<_>>();
-        let share = txs.len().div_ceil(self.threads.max(1)).max(WORTH_A_THREAD);
+        let share = txs.len().div_ceil(self.threads.max(1)).max(MIN_TXS_PER_THREAD);
         if txs.len() <= share {
             return read(txs);
         }

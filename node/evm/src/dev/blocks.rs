@@ -72,18 +72,18 @@ impl Iterator for Blocks {
 impl Blocks {
     /// Generates a transaction from the seed `choice` and the contracts deployed so far.
     fn tx(&mut self, choice: u64) -> Bytes {
-        let chance = keccak256(choice.to_be_bytes());
-        let sender = u64::from(chance[0]) % SENDERS;
+        let random = keccak256(choice.to_be_bytes());
+        let sender = u64::from(random[0]) % SENDERS;
         let slot = usize::try_from(sender).expect("small");
         let nonce = self.nonces[slot];
         self.nonces[slot] += 1;
         let key = Key::of(sender);
         let (chain_id, gas_limit) = (CHAIN_ID, 1_500_000);
-        let tip = u128::from(chance[1]) * 1_000_000;
-        let other = Key::of(u64::from(chance[2])).address();
-        let target = self.contracts.get(usize::from(chance[3]) % self.contracts.len().max(1)).copied();
-        let call = |contract: (Address, &[u8])| (TxKind::Call(contract.0), input(contract.1, &chance));
-        let signed = match (chance[4] % 10, target) {
+        let tip = u128::from(random[1]) * 1_000_000;
+        let other = Key::of(u64::from(random[2])).address();
+        let target = self.contracts.get(usize::from(random[3]) % self.contracts.len().max(1)).copied();
+        let call = |contract: (Address, &[u8])| (TxKind::Call(contract.0), input(contract.1, &random));
+        let signed = match (random[4] % 10, target) {
             (0, _) | (_, None) => {
                 let code = if self.contracts.len().is_multiple_of(3) { WRITER } else { CALLER };
                 self.contracts.push((key.address().create(nonce), code));
@@ -95,7 +95,7 @@ impl Blocks {
                 key.sign(TxEip1559 { max_fee_per_gas: FEE, max_priority_fee_per_gas, ..tx })
             }
             (1 | 2, _) => {
-                let (gas_price, value) = (FEE, U256::from_be_slice(&chance[20..28]));
+                let (gas_price, value) = (FEE, U256::from_be_slice(&random[20..28]));
                 let (to, chain_id) = (TxKind::Call(other), Some(chain_id));
                 let tx = TxLegacy {
                     chain_id,
@@ -110,14 +110,14 @@ impl Blocks {
             }
             (3, Some(contract)) => {
                 let (to, input) = call(contract);
-                let storage_keys = vec![B256::with_last_byte(chance[5] % 18), B256::ZERO];
+                let storage_keys = vec![B256::with_last_byte(random[5] % 18), B256::ZERO];
                 let access_list = AccessList(vec![AccessListItem { address: contract.0, storage_keys }]);
                 let tx = TxEip2930 { chain_id, nonce, gas_price: FEE, gas_limit, to, ..TxEip2930::default() };
                 key.sign(TxEip2930 { input, access_list, ..tx })
             }
             (4, Some(contract)) => {
                 // Delegate an account to a contract (EIP-7702), then call that account.
-                let authority = Key::of(1_000 + u64::from(chance[6] % 8));
+                let authority = Key::of(1_000 + u64::from(random[6] % 8));
                 let authorization =
                     Authorization { chain_id: U256::from(chain_id), address: contract.0, nonce: 0 };
                 let signature = authority.sign_hash(authorization.signature_hash());
@@ -135,7 +135,7 @@ impl Blocks {
                 let (to, input) = call(contract);
                 // Make some calls fail, with too little gas or with empty input.
                 let gas_limit = if kind == 5 { 45_000 } else { gas_limit };
-                let input = if kind == 6 && chance[7] > 127 { Bytes::new() } else { input };
+                let input = if kind == 6 && random[7] > 127 { Bytes::new() } else { input };
                 let tx = TxEip1559 { chain_id, nonce, gas_limit, to, input, ..TxEip1559::default() };
                 key.sign(TxEip1559 { max_fee_per_gas: FEE, max_priority_fee_per_gas: tip, ..tx })
             }
@@ -145,14 +145,14 @@ impl Blocks {
 }
 
 /// Generates calldata for the contract with the given code.
-fn input(code: &[u8], chance: &B256) -> Bytes {
+fn input(code: &[u8], random: &B256) -> Bytes {
     if code == WRITER {
-        return B256::with_last_byte(chance[8] % 24).into();
+        return B256::with_last_byte(random[8] % 24).into();
     }
     // Cover every precompile, plus two addresses that are not precompiles.
-    let which = u16::from(chance[9] % 20);
+    let which = u16::from(random[9] % 20);
     let which = if which == 19 { 0x100 } else { which };
-    [&B256::from(U256::from(which))[..], &precompile_input(which, chance)].concat().into()
+    [&B256::from(U256::from(which))[..], &precompile_input(which, random)].concat().into()
 }
 
 /// Left-pads `bytes` to a 32-byte word.
@@ -161,7 +161,7 @@ fn word(bytes: &[u8]) -> B256 {
 }
 
 /// Generates valid, partly random input for the precompile at address `which`.
-fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
+fn precompile_input(which: u16, random: &B256) -> Vec<u8> {
     let g1 = || {
         let mut point = vec![0; 16];
         point.extend(hex!(
@@ -175,22 +175,22 @@ fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
     };
     match which {
         1 => {
-            let signature = Key::of(u64::from(chance[10])).sign_hash(*chance).as_bytes();
-            [&chance[..], &word(&[signature[64]])[..], &signature[..64]].concat()
+            let signature = Key::of(u64::from(random[10])).sign_hash(*random).as_bytes();
+            [&random[..], &word(&[signature[64]])[..], &signature[..64]].concat()
         }
         5 => {
             let length = word(&[32]);
-            [&length[..], &length[..], &length[..], &chance[..], &keccak256(chance)[..], &chance[..]].concat()
+            [&length[..], &length[..], &length[..], &random[..], &keccak256(random)[..], &random[..]].concat()
         }
         // BN254: add the generator to itself (6), or multiply it by a random scalar (7).
         6 => [word(&[1]), word(&[2]), word(&[1]), word(&[2])].concat(),
-        7 => [word(&[1]), word(&[2]), *chance].concat(),
+        7 => [word(&[1]), word(&[2]), *random].concat(),
         8 => pairing(),
         9 => {
-            let mut input = vec![0, 0, 0, chance[11] % 20];
-            (0..7).for_each(|part| input.extend(keccak256([part, chance[12]])));
+            let mut input = vec![0, 0, 0, random[11] % 20];
+            (0..7).for_each(|part| input.extend(keccak256([part, random[12]])));
             input.truncate(4 + 64 + 128 + 16);
-            input.push(chance[13] % 2);
+            input.push(random[13] % 2);
             input
         }
         10 => {
@@ -198,16 +198,16 @@ fn precompile_input(which: u16, chance: &B256) -> Vec<u8> {
             let infinity = [&[0xc0][..], &[0; 47]].concat();
             let mut hash = Hash::of(&infinity).0;
             hash[0] = 1;
-            [&hash[..], &[&[0][..], &chance[1..]].concat(), &[0; 32], &infinity, &infinity].concat()
+            [&hash[..], &[&[0][..], &random[1..]].concat(), &[0; 32], &infinity, &infinity].concat()
         }
         11 => [g1(), g1()].concat(),
-        12 => [g1(), chance.to_vec()].concat(),
+        12 => [g1(), random.to_vec()].concat(),
         13 => vec![0; 512],
-        14 => [vec![0; 256], chance.to_vec()].concat(),
+        14 => [vec![0; 256], random.to_vec()].concat(),
         15 => vec![0; 384],
-        16 => [vec![0; 32], chance.to_vec()].concat(),
-        17 => [vec![0; 32], chance.to_vec(), vec![0; 32], chance.to_vec()].concat(),
-        _ => chance[..usize::from(chance[14] % 33)].to_vec(),
+        16 => [vec![0; 32], random.to_vec()].concat(),
+        17 => [vec![0; 32], random.to_vec(), vec![0; 32], random.to_vec()].concat(),
+        _ => random[..usize::from(random[14] % 33)].to_vec(),
     }
 }
 

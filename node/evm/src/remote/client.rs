@@ -16,13 +16,13 @@ use super::token::Secret;
 pub type Seconds = Arc<dyn Fn() -> u64 + Send + Sync>;
 
 /// Default response size limit. It is several times the size of the largest block in hex.
-const LONGEST: usize = 512 << 20;
+const MAX_RESPONSE_BYTES: usize = 512 << 20;
 
 /// Maximum number of requests per batch. geth allows 1 000.
-const TOGETHER: usize = 500;
+const MAX_BATCH: usize = 500;
 
 /// Maximum number of characters quoted from an error message.
-const SHOWN: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 
 /// Engine API error codes.
 pub mod code {
@@ -114,7 +114,7 @@ pub struct Client {
     /// JWT secret and clock. Set only for the Engine API.
     secret: Option<(Secret, Seconds)>,
     /// Response size limit.
-    longest: usize,
+    max_response_bytes: usize,
 }
 
 impl fmt::Debug for Client {
@@ -153,7 +153,7 @@ struct Failure {
 
 /// Trims and truncates text received from the execution client.
 fn shorten(text: &str) -> String {
-    text.trim().chars().take(SHOWN).collect()
+    text.trim().chars().take(MAX_ERROR_CHARS).collect()
 }
 
 impl Client {
@@ -173,14 +173,14 @@ impl Client {
             http: http.map_err(|error| error.to_string())?,
             url: url.to_owned(),
             secret,
-            longest: LONGEST,
+            max_response_bytes: MAX_RESPONSE_BYTES,
         })
     }
 
     /// Sets the response size limit.
     #[must_use]
     pub const fn with_longest(mut self, bytes: usize) -> Self {
-        self.longest = bytes;
+        self.max_response_bytes = bytes;
         self
     }
 
@@ -219,7 +219,7 @@ impl Client {
         params: &[P],
     ) -> Result<Vec<T>, CallError> {
         let mut results = Vec::with_capacity(params.len());
-        for some in params.chunks(TOGETHER) {
+        for some in params.chunks(MAX_BATCH) {
             let requests: Vec<_> = some
                 .iter()
                 .enumerate()
@@ -283,9 +283,9 @@ impl Client {
         let status = response.status();
         let mut answer = Vec::new();
         while let Some(more) = response.chunk().await.map_err(lost)? {
-            if answer.len() + more.len() > self.longest {
+            if answer.len() + more.len() > self.max_response_bytes {
                 return Err(
-                    self.unreadable(method, &format!("the reply is longer than {} bytes", self.longest))
+                    self.unreadable(method, &format!("the reply is longer than {} bytes", self.max_response_bytes))
                 );
             }
             answer.extend_from_slice(&more);

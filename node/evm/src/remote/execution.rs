@@ -27,7 +27,7 @@ use super::client::code;
 use super::driver::{Driver, Fault};
 use super::payload::Wanted;
 use super::record::{Head, Record, Records};
-use super::standing::Standing;
+use super::standing::ClientPosition;
 use super::{Config, rules};
 use crate::chain::Chain;
 use crate::pool::Pool;
@@ -59,7 +59,7 @@ pub struct Remote {
     /// The chain rules, or `None` until they have been read from the client.
     chain: Option<Arc<Chain>>,
     /// Whether the client has been verified to accept requests as large as a full block.
-    takes_blocks: bool,
+    request_size_checked: bool,
 }
 
 /// Converts a store error into an engine error.
@@ -87,7 +87,7 @@ impl Remote {
     pub fn new(config: Config, store: Arc<dyn Backend>, shared: Shared) -> Result<Self, String> {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
-        Ok(Self { config, driver, records, shared, chain: None, takes_blocks: false })
+        Ok(Self { config, driver, records, shared, chain: None, request_size_checked: false })
     }
 
     fn head(&self) -> Result<Head, EngineError> {
@@ -101,9 +101,9 @@ impl Remote {
     async fn execute(&self, block: &Block, sharing: &mut Sharing) -> Result<Executed, EngineError> {
         let generation = self.records.generation();
         let (height, hash, head) = (block.height(), block.hash(), self.head()?);
-        let standing = self.locate(&head).await?;
-        let at = standing.number();
-        if let Some(record) = standing.record.filter(|_| height.0 == at) {
+        let position = self.locate(&head).await?;
+        let at = position.number();
+        if let Some(record) = position.record.filter(|_| height.0 == at) {
             return match Hash(record.chain.0) {
                 executed if executed == hash => {
                     Ok(Executed { height, hash, root: root(record.root), results: Arc::default() })
@@ -115,18 +115,18 @@ impl Remote {
             return Err(EngineError::NotNext { asked: height, at: Height(at) });
         }
         let seconds = block.header().time.0 / 1_000_000_000;
-        let wanted = Wanted::after(&standing.at, seconds, self.config.dialect, self.config.fee_recipient);
-        let made = match self.known(&standing, &wanted, block.txs()).await? {
-            Some(made) => made,
+        let wanted = Wanted::after(&position.at, seconds, self.config.dialect, self.config.fee_recipient);
+        let outcome = match self.known(&position, &wanted, block.txs()).await? {
+            Some(outcome) => outcome,
             None if self.config.follows => {
                 return Err(unavailable(format!(
                     "the engine does not have block {height} as the chain has it: the sequencer that drives it has not executed \
                      it yet, or evm.fee_recipient is not that sequencer's"
                 )));
             }
-            None => self.make(&head, &standing, &wanted, block.txs(), sharing).await?,
+            None => self.make(&head, &position, &wanted, block.txs(), sharing).await?,
         };
-        let record = Record { chain: B256::from(hash.0), engine: made.hash, root: made.root };
+        let record = Record { chain: B256::from(hash.0), engine: outcome.hash, root: outcome.root };
         if let Some(before) = self.records.get(height.0).map_err(failed)?
             && before.chain == record.chain
             && before.engine != record.engine
@@ -137,20 +137,20 @@ impl Remote {
         let finalized = head.finalized;
         let head = Head { number: height.0, ..head };
         self.records.put(generation, &head, Some(&record)).map_err(failed)?;
-        if made.is_known {
-            info!(height = height.0, block = %made.hash, "the engine already had this block");
+        if outcome.is_known {
+            info!(height = height.0, block = %outcome.hash, "the engine already had this block");
         } else {
             let finalized = self.finalized(&Head { finalized, ..head.clone() }, height.0)?;
-            self.driver.set_head(made.hash, finalized).await?;
+            self.driver.set_head(outcome.hash, finalized).await?;
         }
         self.shared.head.send_replace(height.0);
         self.forget(block.txs());
-        let results = block.txs().iter().zip(made.skipped).map(|(tx, skipped)| match skipped {
+        let results = block.txs().iter().zip(outcome.skipped).map(|(tx, skipped)| match skipped {
             None => TxResult::Applied(Bytes::copy_from_slice(keccak256(&tx.0).as_slice())),
             Some(reason) => TxResult::Skipped(reason),
         });
         let results = Arc::new(results.collect());
-        Ok(Executed { height, hash, root: root(made.root), results })
+        Ok(Executed { height, hash, root: root(outcome.root), results })
     }
 
     /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
@@ -179,9 +179,9 @@ impl Remote {
         }
         let chain = rules::read(self.driver.eth(), &first).await?;
         self.chain = Some(Arc::new(chain.map_err(unavailable)?));
-        if !self.takes_blocks && !self.config.follows {
+        if !self.request_size_checked && !self.config.follows {
             self.driver.check_request_size(self.config.block_bytes).await?;
-            self.takes_blocks = true;
+            self.request_size_checked = true;
         }
         let latest = self.driver.latest().await?;
         if !self.config.follows {
@@ -209,12 +209,12 @@ impl Remote {
         }
     }
 
-    fn position_of(head: &Head, standing: &Standing) -> EnginePosition {
-        let at = standing.number();
+    fn position_of(head: &Head, position: &ClientPosition) -> EnginePosition {
+        let at = position.number();
         EnginePosition {
             height: Height(at),
-            hash: standing.record.map(|record| Hash(record.chain.0)),
-            root: root(standing.at.header.state_root),
+            hash: position.record.map(|record| Hash(record.chain.0)),
+            root: root(position.at.header.state_root),
             final_height: Height(head.finalized.min(at)),
         }
     }
@@ -252,15 +252,15 @@ impl Execution for Remote {
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
         let (generation, head) = (self.records.generation(), self.head()?);
-        let standing = self.locate(&head).await?;
-        let finalized = height.0.min(standing.number());
+        let position = self.locate(&head).await?;
+        let finalized = height.0.min(position.number());
         if finalized <= head.finalized {
             return Ok(());
         }
         let head = Head { finalized, ..head };
-        let hash = self.finalized(&head, standing.number())?;
+        let hash = self.finalized(&head, position.number())?;
         if !self.config.follows {
-            self.driver.set_head(standing.latest.hash, hash).await?;
+            self.driver.set_head(position.latest.hash, hash).await?;
         }
         self.records.put(generation, &head, None).map_err(failed)
     }
@@ -276,20 +276,20 @@ impl Execution for Remote {
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
         let (generation, head) = (self.records.generation(), self.head()?);
-        let standing = self.locate(&head).await?;
-        if height.0 > standing.number() {
-            return Err(EngineError::NotNext { asked: height, at: Height(standing.number()) });
+        let position = self.locate(&head).await?;
+        if height.0 > position.number() {
+            return Err(EngineError::NotNext { asked: height, at: Height(position.number()) });
         }
         let hash = self.hash_of(&head, height.0)?;
         let finalized = self.finalized(&head, height.0)?;
-        if standing.latest.hash != hash && !self.config.follows {
-            match self.go_back(height.0, hash, finalized).await {
+        if position.latest.hash != hash && !self.config.follows {
+            match self.roll_back_client(height.0, hash, finalized).await {
                 Ok(_) => {}
                 Err(fault @ (Fault::Stays { .. } | Fault::Invalid { .. })) => {
                     error!(%fault, height = height.0, "cannot roll the engine back");
                     return Err(EngineError::CannotRollBack {
                         asked: height,
-                        oldest: Height(standing.number()),
+                        oldest: Height(position.number()),
                     });
                 }
                 Err(fault) => return Err(fault.into()),

@@ -7,15 +7,15 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;
 use tracing::debug;
 
-use super::gateway::{Answer, Gateway, shown};
+use super::gateway::{Answer, Gateway, to_raw_json};
 use super::server::Subscriptions;
 use crate::rpc::error::RpcError;
 
 /// Maximum number of subscriptions per connection.
-const MOST: usize = 100;
+const MAX_SUBSCRIPTIONS: usize = 100;
 
 /// Block fields that are not part of the header.
-const NO_HEADER: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
+const NON_HEADER_FIELDS: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
 
 /// Starts a subscription and returns its id.
 pub(super) fn subscribe(
@@ -25,7 +25,7 @@ pub(super) fn subscribe(
     subscriptions: &mut Subscriptions,
 ) -> Answer {
     subscriptions.retain(|_, task| !task.is_finished());
-    if subscriptions.len() >= MOST {
+    if subscriptions.len() >= MAX_SUBSCRIPTIONS {
         return Err(RpcError::limit("too many subscriptions"));
     }
     let params: Vec<Value> = serde_json::from_str(params.map_or("[]", RawValue::get))
@@ -49,7 +49,7 @@ pub(super) fn subscribe(
         }
     };
     subscriptions.insert(id.clone(), task.abort_handle());
-    shown(&id)
+    to_raw_json(&id)
 }
 
 /// The sender of one subscription's notifications.
@@ -93,9 +93,9 @@ impl Feed {
     }
 
     async fn header(&self, number: u64) -> Result<Vec<Value>, RpcError> {
-        let block = self.gateway.ask("eth_getBlockByNumber", (U64::from(number), false)).await?;
+        let block = self.gateway.call_client("eth_getBlockByNumber", (U64::from(number), false)).await?;
         let mut block: Map<String, Value> = read(&block)?;
-        NO_HEADER.iter().for_each(|field| drop(block.remove(*field)));
+        NON_HEADER_FIELDS.iter().for_each(|field| drop(block.remove(*field)));
         Ok(vec![block.into()])
     }
 
@@ -104,7 +104,7 @@ impl Feed {
         filter.remove("blockHash");
         filter.insert("fromBlock".to_owned(), json!(U64::from(number)));
         filter.insert("toBlock".to_owned(), json!(U64::from(number)));
-        read(&self.gateway.ask("eth_getLogs", [filter]).await?)
+        read(&self.gateway.call_client("eth_getLogs", [filter]).await?)
     }
 
     async fn pending(self, full: bool) {
@@ -116,7 +116,7 @@ impl Feed {
                 Err(RecvError::Closed) => return,
             };
             let result = match full {
-                true => self.gateway.ask("eth_getTransactionByHash", [hash]).await.and_then(|tx| read(&tx)),
+                true => self.gateway.call_client("eth_getTransactionByHash", [hash]).await.and_then(|tx| read(&tx)),
                 false => Ok(json!(hash)),
             };
             if !result.is_ok_and(|result| self.send(&result)) {

@@ -19,21 +19,21 @@ const BLOBS: u8 = 3;
 
 /// Number of transactions to examine, as a multiple of the number that fit into a block. The limit exists
 /// because each sender's account must be fetched from the client.
-const LOOKED_AT: usize = 3;
+const LOOKAHEAD_BLOCKS: usize = 3;
 
 /// Gas of a plain transfer, the minimum for any transaction.
-const LEAST_GAS: u64 = 21_000;
+const MIN_GAS: u64 = 21_000;
 
 /// Maximum number of transactions fetched from the client's pool per call.
-const MOST_POOLED: usize = 5_000;
+const MAX_POOL_TXS: usize = 5_000;
 
 impl Remote {
     /// Selects and orders the transactions for the next block, based on the client's state.
     pub(super) async fn filter(&self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
         let mut statuses = vec![FilterStatus::Later; request.txs.len()];
-        let fit = usize::try_from(head.gas_limit / LEAST_GAS).unwrap_or(usize::MAX);
-        let (mut ours, most) = (vec![], request.forced.saturating_add(fit.saturating_mul(LOOKED_AT)));
+        let fit = usize::try_from(head.gas_limit / MIN_GAS).unwrap_or(usize::MAX);
+        let (mut ours, most) = (vec![], request.forced.saturating_add(fit.saturating_mul(LOOKAHEAD_BLOCKS)));
         for (index, tx) in request.txs.iter().enumerate() {
             match tx::decode(&tx.0) {
                 // ev-reth has custom transaction types that the node cannot decode, so let them through.
@@ -80,7 +80,7 @@ impl Remote {
                 let senders = content.get("pending").and_then(Value::as_object).into_iter().flatten();
                 let txs = senders.filter_map(|(_, txs)| txs.as_object()).flatten();
                 let hashes: Vec<[&Value; 1]> =
-                    txs.filter_map(|(_, tx)| tx.get("hash")).take(MOST_POOLED).map(|hash| [hash]).collect();
+                    txs.filter_map(|(_, tx)| tx.get("hash")).take(MAX_POOL_TXS).map(|hash| [hash]).collect();
                 eth.call_each("eth_getRawTransactionByHash", &hashes).await?
             }
         };

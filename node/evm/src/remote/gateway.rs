@@ -24,15 +24,15 @@ use crate::rpc::error::RpcError;
 use crate::tx::{MAX_TX_BYTES, Refusal};
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
-const WAIT: Duration = Duration::from_secs(20);
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const DEFAULT_WAIT: Duration = Duration::from_secs(20);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// Interval between comparisons of the pool with the queue.
-const TEND_EVERY: Duration = Duration::from_secs(2);
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
 /// are not checked.
-const SETTLES: u64 = 5;
+const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
@@ -78,7 +78,7 @@ pub struct Gateway {
     pub(super) shared: Shared,
     post: Recipient<PostTxs>,
     clock: Seconds,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     pub(super) sockets: Arc<Semaphore>,
 }
 
@@ -96,7 +96,7 @@ pub type Answer = Result<Box<RawValue>, RpcError>;
 
 /// The way in which the gateway handles a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Route {
     /// Proxy the request to the execution client.
     Client,
     /// Add the transaction to the queue.
@@ -113,14 +113,14 @@ enum Way {
 ///
 /// Only methods known to be harmless are proxied, because execution clients also have methods that modify
 /// their chain.
-fn way(method: &str) -> Way {
+fn route(method: &str) -> Route {
     match method {
-        "eth_sendRawTransaction" => Way::Queue,
-        "eth_sendRawTransactionSync" => Way::QueueAndWait,
-        "eth_sendTransaction" | "eth_sign" | "eth_signTransaction" | "eth_signTypedData" => Way::Keyless,
-        "rpc_modules" => Way::Client,
+        "eth_sendRawTransaction" => Route::Queue,
+        "eth_sendRawTransactionSync" => Route::QueueAndWait,
+        "eth_sendTransaction" | "eth_sign" | "eth_signTransaction" | "eth_signTypedData" => Route::Keyless,
+        "rpc_modules" => Route::Client,
         _ => {
-            let Some((space, name)) = method.split_once('_') else { return Way::Closed };
+            let Some((space, name)) = method.split_once('_') else { return Route::Closed };
             let reads = match space {
                 "eth" => !["send", "sign", "submit", "resend", "subscribe"]
                     .iter()
@@ -129,7 +129,7 @@ fn way(method: &str) -> Way {
                 "debug" => name.starts_with("trace") || name.starts_with("getRaw"),
                 _ => false,
             };
-            if reads { Way::Client } else { Way::Closed }
+            if reads { Route::Client } else { Route::Closed }
         }
     }
 }
@@ -149,12 +149,12 @@ impl From<CallError> for RpcError {
 /// The parameters of `eth_sendRawTransaction` and `eth_sendRawTransactionSync`.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Sent {
+enum SendParams {
     One([Bytes; 1]),
     WithTimeout(Bytes, Option<u64>),
 }
 
-impl Sent {
+impl SendParams {
     fn read(params: Option<&RawValue>) -> Result<(Bytes, Option<u64>), RpcError> {
         let params = params.map_or("[]", RawValue::get);
         let read = serde_json::from_str(params)
@@ -171,7 +171,7 @@ const NO_ENGINE: &str = "no reply from this node's engine: try again, or use ano
 
 /// Returns whether an error from the client's pool can be ignored, because it does not apply to the node's
 /// queue.
-fn is_no_obstacle(message: &str) -> bool {
+fn is_ignorable(message: &str) -> bool {
     ["already known", "txpool is full", "AlreadyKnown", "already imported"]
         .iter()
         .any(|text| message.contains(text))
@@ -187,36 +187,36 @@ impl Gateway {
         post: Recipient<PostTxs>,
         clock: Seconds,
     ) -> Self {
-        let turns = Arc::new(Semaphore::new(limits.at_a_time));
+        let permits = Arc::new(Semaphore::new(limits.at_a_time));
         let sockets = Arc::new(Semaphore::new(limits.sockets));
         let eth = eth.with_longest(limits.answer_bytes);
-        Self { limits: limits.into(), eth, shared, post, clock, turns, sockets }
+        Self { limits: limits.into(), eth, shared, post, clock, permits, sockets }
     }
 
     /// Handles one request.
     pub async fn answer(&self, method: &str, params: Option<&RawValue>) -> Answer {
-        match way(method) {
-            Way::Client => self.ask(method, params).await,
-            Way::Queue => {
-                let (raw, _) = Sent::read(params)?;
-                shown(&self.send(raw).await?)
+        match route(method) {
+            Route::Client => self.call_client(method, params).await,
+            Route::Queue => {
+                let (raw, _) = SendParams::read(params)?;
+                to_raw_json(&self.send(raw).await?)
             }
-            Way::QueueAndWait => {
-                let (raw, timeout) = Sent::read(params)?;
+            Route::QueueAndWait => {
+                let (raw, timeout) = SendParams::read(params)?;
                 self.send_and_wait(raw, timeout).await
             }
-            Way::Keyless => Err(RpcError::server(
+            Route::Keyless => Err(RpcError::server(
                 "unknown account: this node has no keys of users, send signed transactions",
             )),
-            Way::Closed => Err(RpcError::no_method(method)),
+            Route::Closed => Err(RpcError::no_method(method)),
         }
     }
 
     /// Sends a request to the execution client, waiting if the concurrency limit is reached.
-    pub(super) async fn ask(&self, method: &str, params: impl serde::Serialize) -> Answer {
-        let _turn = self.turns.acquire().await.expect("the semaphore is never closed");
+    pub(super) async fn call_client(&self, method: &str, params: impl serde::Serialize) -> Answer {
+        let _permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let answer: Option<Box<RawValue>> = self.eth.call(method, params).await?;
-        answer.map_or_else(|| shown(&()), Ok)
+        answer.map_or_else(|| to_raw_json(&()), Ok)
     }
 
     /// Adds a transaction to the durable queue.
@@ -230,9 +230,9 @@ impl Gateway {
         let hash = keccak256(&raw);
         // Submit to the client's pool first. It validates against the state and returns the error messages
         // that wallets expect.
-        let pooled = match self.ask("eth_sendRawTransaction", [&raw]).await {
+        let pooled = match self.call_client("eth_sendRawTransaction", [&raw]).await {
             Ok(_) => true,
-            Err(error) if is_no_obstacle(&error.message) => false,
+            Err(error) if is_ignorable(&error.message) => false,
             Err(error) if error.message == NO_ENGINE => {
                 // The queue works without the client. Accept any well-formed transaction and leave the state
                 // checks to the leader.
@@ -269,13 +269,13 @@ impl Gateway {
     /// A receipt implies that a quorum has stored the block.
     async fn send_and_wait(&self, raw: Bytes, timeout: Option<u64>) -> Answer {
         let wait =
-            timeout.filter(|timeout| *timeout > 0).map_or(WAIT, Duration::from_millis).min(LONGEST_WAIT);
+            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
         let mut heads = self.shared.head.subscribe();
         let hash = self.send(raw).await?;
         let receipt = async {
             loop {
                 heads.borrow_and_update();
-                let receipt = self.ask("eth_getTransactionReceipt", [hash]).await?;
+                let receipt = self.call_client("eth_getTransactionReceipt", [hash]).await?;
                 if receipt.get() != "null" {
                     return Ok(receipt);
                 }
@@ -298,15 +298,15 @@ impl Gateway {
     pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>) {
         for tx in queued {
             // A rejection by the client does not affect the queue, so only log it.
-            if let Err(error) = self.ask("eth_sendRawTransaction", [Bytes(tx.0)]).await {
+            if let Err(error) = self.call_client("eth_sendRawTransaction", [Bytes(tx.0)]).await {
                 debug!(%error, "the engine's pool does not accept a queued transaction");
             }
         }
         let Some(queue) = queue else { return };
         loop {
-            tokio::time::sleep(TEND_EVERY).await;
-            let settled = (self.clock)().saturating_sub(SETTLES);
-            for some in self.shared.pool.since_before(settled).chunks(CHUNK) {
+            tokio::time::sleep(SYNC_INTERVAL).await;
+            let cutoff = (self.clock)().saturating_sub(ENQUEUE_GRACE_SECS);
+            for some in self.shared.pool.since_before(cutoff).chunks(CHUNK) {
                 let Ok(waits) = queue.send(WhichWait(some.to_vec())).await else { return };
                 for (id, _) in some.iter().zip(waits).filter(|(_, waits)| !waits) {
                     if let Some(waiting) = self.shared.pool.by_id(id) {
@@ -318,7 +318,7 @@ impl Gateway {
     }
 }
 
-pub(super) fn shown(value: &impl serde::Serialize) -> Answer {
+pub(super) fn to_raw_json(value: &impl serde::Serialize) -> Answer {
     to_raw_value(value).map_err(|error| RpcError::new(-32603, error.to_string()))
 }
 
@@ -336,7 +336,7 @@ mod tests {
             "txpool_status",
             "web3_sha3",
         ] {
-            assert_eq!(way(open), Way::Client, "{open}");
+            assert_eq!(route(open), Route::Client, "{open}");
         }
         for closed in [
             "debug_setHead",
@@ -353,16 +353,16 @@ mod tests {
             "eth",
             "",
         ] {
-            assert_eq!(way(closed), Way::Closed, "{closed}");
+            assert_eq!(route(closed), Route::Closed, "{closed}");
         }
-        assert_eq!((way("eth_sendRawTransaction"), way("eth_sign")), (Way::Queue, Way::Keyless));
+        assert_eq!((route("eth_sendRawTransaction"), route("eth_sign")), (Route::Queue, Route::Keyless));
     }
 
     #[test]
     fn a_transaction_comes_with_or_without_a_time() {
         let read = |text: &str| {
             let params = RawValue::from_string(text.to_owned()).unwrap();
-            Sent::read(Some(&params)).map(|(raw, timeout)| (raw.len(), timeout))
+            SendParams::read(Some(&params)).map(|(raw, timeout)| (raw.len(), timeout))
         };
         assert_eq!(read(r#"["0x0102"]"#), Ok((2, None)));
         assert_eq!(read(r#"["0x0102", 500]"#), Ok((2, Some(500))));
@@ -370,6 +370,6 @@ mod tests {
         for bad in ["[]", "{}", r#"["zz"]"#, "[7]", "null"] {
             assert!(read(bad).is_err(), "{bad}");
         }
-        assert!(Sent::read(None).is_err());
+        assert!(SendParams::read(None).is_err());
     }
 }

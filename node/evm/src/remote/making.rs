@@ -14,7 +14,7 @@ use super::execution::{Remote, unavailable};
 use super::payload::{Payload, Seen, Wanted, taken};
 use super::record::Head;
 use super::search::search;
-use super::standing::Standing;
+use super::standing::ClientPosition;
 use super::verdict::{Before, Verdict};
 use super::{Dialect, accounts, hint};
 use crate::chain::Chain;
@@ -24,7 +24,7 @@ use crate::tx;
 pub(super) const LEFT_OUT: &str = "the engine left it out: it cannot run in this block";
 
 /// The result of executing a block on the client.
-pub(super) struct Made {
+pub(super) struct BlockOutcome {
     pub(super) hash: B256,
     pub(super) root: B256,
     /// One entry per transaction: the reason it was skipped, or `None` if it is in the client's block.
@@ -34,9 +34,9 @@ pub(super) struct Made {
 }
 
 /// Wraps `EngineError` to provide the `From<String>` conversion that `search` requires.
-struct Trouble(EngineError);
+struct SearchError(EngineError);
 
-impl From<String> for Trouble {
+impl From<String> for SearchError {
     fn from(reason: String) -> Self {
         Self(unavailable(format!("the engine cannot build a block: {reason}")))
     }
@@ -50,26 +50,26 @@ impl Remote {
     pub(super) async fn make(
         &self,
         head: &Head,
-        standing: &Standing,
+        position: &ClientPosition,
         wanted: &Wanted,
         txs: &[Tx],
         sharing: &mut Sharing,
-    ) -> Result<Made, EngineError> {
-        let finalized = self.finalized(head, standing.number())?;
-        if standing.latest.hash != standing.at.hash {
-            self.go_back(standing.number(), standing.at.hash, finalized).await?;
+    ) -> Result<BlockOutcome, EngineError> {
+        let finalized = self.finalized(head, position.number())?;
+        if position.latest.hash != position.at.hash {
+            self.roll_back_client(position.number(), position.at.hash, finalized).await?;
         }
         if let Some(hint) = sharing.hint()
-            && let Some(made) = self.verify(&hint, wanted, txs).await?
+            && let Some(outcome) = self.verify(&hint, wanted, txs).await?
         {
             sharing.used();
-            return Ok(made);
+            return Ok(outcome);
         }
         let mut invalid = None;
         for _ in 0..2 {
             let (payload, skipped) = match self.config.dialect {
                 Dialect::Evolve => self.build_leniently(wanted, txs, finalized).await?,
-                Dialect::Testing => self.build_strictly(&standing.at, wanted, txs).await?,
+                Dialect::Testing => self.build_strictly(&position.at, wanted, txs).await?,
             };
             // A hint omits the transactions, and followers can only filter out the malformed ones. So share
             // it only if no other transaction was skipped.
@@ -81,7 +81,7 @@ impl Remote {
             }
             match self.driver.accept(&payload).await {
                 Ok(()) => {
-                    return Ok(Made { hash: payload.hash, root: payload.root, skipped, is_known: false });
+                    return Ok(BlockOutcome { hash: payload.hash, root: payload.root, skipped, is_known: false });
                 }
                 // The client rejected its own payload. A second build may succeed.
                 Err(fault @ Fault::Invalid { .. }) => invalid = Some(fault),
@@ -94,7 +94,7 @@ impl Remote {
 
     /// Makes the client execute the leader's payload. Returns `None` if the payload is invalid or belongs to
     /// a different block.
-    async fn verify(&self, hint: &[u8], wanted: &Wanted, txs: &[Tx]) -> Result<Option<Made>, EngineError> {
+    async fn verify(&self, hint: &[u8], wanted: &Wanted, txs: &[Tx]) -> Result<Option<BlockOutcome>, EngineError> {
         let skipped = self.malformed(txs);
         let runs = txs.iter().zip(&skipped).filter(|(_, skipped)| skipped.is_none());
         let runs: Vec<Raw> = runs.map(|(tx, _)| Raw(tx.0.clone())).collect();
@@ -103,7 +103,7 @@ impl Remote {
             Ok(payload) => match self.driver.accept(&payload).await {
                 Ok(()) => {
                     let Payload { hash, root, .. } = payload;
-                    return Ok(Some(Made { hash, root, skipped, is_known: false }));
+                    return Ok(Some(BlockOutcome { hash, root, skipped, is_known: false }));
                 }
                 // An unreachable client cannot build the block either, so do not fall back.
                 Err(fault @ Fault::Call(CallError::NoAnswer { .. })) => return Err(fault.into()),
@@ -133,8 +133,8 @@ impl Remote {
         finalized: B256,
     ) -> Result<(Payload, Vec<Option<String>>), EngineError> {
         let all: Vec<Raw> = txs.iter().map(|tx| Raw(tx.0.clone())).collect();
-        let asked: Vec<Raw> = all.iter().filter(|tx| !tx.is_empty()).cloned().collect();
-        let payload = match self.driver.build(wanted, &asked, finalized).await {
+        let requested: Vec<Raw> = all.iter().filter(|tx| !tx.is_empty()).cloned().collect();
+        let payload = match self.driver.build(wanted, &requested, finalized).await {
             Ok(payload) => payload,
             Err(BuildError::Fault(fault)) => return Err(fault.into()),
             Err(error @ BuildError::Refused(_)) => return Err(unavailable(error)),
@@ -162,13 +162,13 @@ impl Remote {
                 // reth can omit valid transactions too, so treat an incomplete payload as a rejection.
                 Ok(_) => Ok(Err(LEFT_OUT.to_owned())),
                 Err(BuildError::Refused(reason)) => Ok(Err(reason)),
-                Err(BuildError::Fault(fault)) => Err(Trouble(fault.into())),
+                Err(BuildError::Fault(fault)) => Err(SearchError(fault.into())),
             }
         };
         let mut skipped = self.malformed(txs);
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
         // A list that the leader has filtered normally succeeds at the first attempt.
-        match build(&list).await.map_err(|trouble| trouble.0)? {
+        match build(&list).await.map_err(|failure| failure.0)? {
             Ok(payload) => return Ok((payload, skipped)),
             Err(reason) => {
                 info!(number = wanted.number, %reason, "some transactions of the block cannot run: looking for them")
@@ -184,7 +184,7 @@ impl Remote {
             }
         }
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
-        let found = search(list, &doubtful, build).await.map_err(|trouble| trouble.0)?;
+        let found = search(list, &doubtful, build).await.map_err(|failure| failure.0)?;
         for (index, reason) in found.left_out {
             skipped[index] = Some(reason);
         }

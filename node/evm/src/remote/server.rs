@@ -17,12 +17,12 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
 use super::feed;
-use super::gateway::{Answer, Gateway, shown};
+use super::gateway::{Answer, Gateway, to_raw_json};
 use crate::rpc::error::RpcError;
 
 /// Maximum number of undelivered notifications per connection. A subscription ends if its notification does
 /// not fit.
-const BEHIND: usize = 1_000;
+const MAX_NOTIFICATIONS: usize = 1_000;
 
 /// Deserialises any present field as `Some`, even if its value is `null`.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
@@ -125,7 +125,7 @@ impl Gateway {
         request.id.as_deref().map(|id| written(Some(id), &answer))
     }
 
-    fn answered(&self, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
+    fn with_cors(&self, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
         let mut response = answer.into_response();
         if let Some(origin) = self.allowed(headers) {
             response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -136,7 +136,7 @@ impl Gateway {
 }
 
 async fn preflight(State(gateway): State<Gateway>, headers: HeaderMap) -> Response {
-    let mut response = gateway.answered(&headers, StatusCode::NO_CONTENT);
+    let mut response = gateway.with_cors(&headers, StatusCode::NO_CONTENT);
     if response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN) {
         let headers = response.headers_mut();
         headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
@@ -153,11 +153,11 @@ async fn post(State(gateway): State<Gateway>, headers: HeaderMap, body: Bytes) -
     });
     if !is_json {
         let reason = "invalid content type, only application/json is supported";
-        return gateway.answered(&headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
+        return gateway.with_cors(&headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
     }
     let json = [(header::CONTENT_TYPE, "application/json")];
     let answer = gateway.respond(&body).await;
-    gateway.answered(&headers, (json, answer.unwrap_or_default()))
+    gateway.with_cors(&headers, (json, answer.unwrap_or_default()))
 }
 
 async fn upgrade(
@@ -172,23 +172,23 @@ async fn upgrade(
             (StatusCode::FORBIDDEN, "origin not allowed").into_response()
         }
         Ok(socket) => {
-            let Ok(place) = Arc::clone(&gateway.sockets).try_acquire_owned() else {
+            let Ok(permit) = Arc::clone(&gateway.sockets).try_acquire_owned() else {
                 return (StatusCode::SERVICE_UNAVAILABLE, "too many web sockets").into_response();
             };
             let limit = gateway.limits.request_bytes;
             socket.max_message_size(limit).on_upgrade(move |socket| async move {
-                let _place = place;
+                let _permit = permit;
                 serve(gateway, socket).await;
             })
         }
         Err(_) if method == Method::HEAD => StatusCode::OK.into_response(),
-        Err(_) => gateway.answered(&headers, "Ethereum JSON-RPC: POST requests here, or open a web socket\n"),
+        Err(_) => gateway.with_cors(&headers, "Ethereum JSON-RPC: POST requests here, or open a web socket\n"),
     }
 }
 
 /// Serves one WebSocket connection. Requests are handled in order, with notifications sent between them.
 async fn serve(gateway: Gateway, mut socket: WebSocket) {
-    let (notify, mut notifications) = mpsc::channel::<Vec<u8>>(BEHIND);
+    let (notify, mut notifications) = mpsc::channel::<Vec<u8>>(MAX_NOTIFICATIONS);
     let mut subscriptions = Subscriptions::new();
     loop {
         let answer = tokio::select! {
@@ -227,7 +227,7 @@ async fn answer(
             match id.and_then(|[id]| subscriptions.remove(&id)) {
                 Some(task) => {
                     task.abort();
-                    shown(&true)
+                    to_raw_json(&true)
                 }
                 None => Err(RpcError::server("subscription not found")),
             }

@@ -8,13 +8,13 @@ use tracing::{info, warn};
 use super::Dialect;
 use super::driver::Fault;
 use super::execution::{Remote, failed, unavailable};
-use super::making::{LEFT_OUT, Made};
+use super::making::{LEFT_OUT, BlockOutcome};
 use super::payload::{Seen, Wanted, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
 
 /// The client's position relative to the recorded chain.
-pub(super) struct Standing {
+pub(super) struct ClientPosition {
     /// The last recorded block that the client has.
     pub(super) at: Seen,
     /// The record of `at`, or `None` for block 0.
@@ -23,7 +23,7 @@ pub(super) struct Standing {
     pub(super) latest: Seen,
 }
 
-impl Standing {
+impl ClientPosition {
     pub(super) const fn number(&self) -> u64 {
         self.at.header.number
     }
@@ -51,11 +51,11 @@ impl Remote {
     }
 
     /// Finds the last recorded block on the client's canonical chain.
-    pub(super) async fn locate(&self, head: &Head) -> Result<Standing, EngineError> {
+    pub(super) async fn locate(&self, head: &Head) -> Result<ClientPosition, EngineError> {
         let latest = self.driver.latest().await?;
         let top = head.number.min(latest.header.number);
         if let Some((at, record)) = self.common(head, top, &latest).await? {
-            return Ok(Standing { at, record, latest });
+            return Ok(ClientPosition { at, record, latest });
         }
         // Binary search for the fork point. All ancestors of a common block are common too.
         let (mut common, mut other) = (0, top);
@@ -77,7 +77,7 @@ impl Remote {
             latest = latest.header.number,
             "the engine has other blocks than it executed for this node"
         );
-        Ok(Standing { at, record, latest })
+        Ok(ClientPosition { at, record, latest })
     }
 
     /// Returns the client's block at `number` and its record, if their hashes match.
@@ -104,23 +104,23 @@ impl Remote {
     /// transactions.
     pub(super) async fn known(
         &self,
-        standing: &Standing,
+        position: &ClientPosition,
         wanted: &Wanted,
         txs: &[Tx],
-    ) -> Result<Option<Made>, EngineError> {
-        if standing.latest.header.number < wanted.number {
+    ) -> Result<Option<BlockOutcome>, EngineError> {
+        if position.latest.header.number < wanted.number {
             return Ok(None);
         }
         let Some(seen) = self.driver.block(wanted.number).await?.filter(|seen| wanted.is(seen)) else {
             return Ok(None);
         };
-        let asked: Vec<B256> = txs.iter().map(|tx| keccak256(&tx.0)).collect();
-        let Some(taken) = taken(&asked, &seen.transactions) else { return Ok(None) };
-        if taken.contains(&false) && !self.is_plausible(&standing.at, txs, &taken).await {
+        let tx_hashes: Vec<B256> = txs.iter().map(|tx| keccak256(&tx.0)).collect();
+        let Some(taken) = taken(&tx_hashes, &seen.transactions) else { return Ok(None) };
+        if taken.contains(&false) && !self.is_plausible(&position.at, txs, &taken).await {
             return Ok(None);
         }
         let skipped = taken.into_iter().map(|taken| (!taken).then(|| LEFT_OUT.to_owned())).collect();
-        Ok(Some(Made { hash: seen.hash, root: seen.header.state_root, skipped, is_known: true }))
+        Ok(Some(BlockOutcome { hash: seen.hash, root: seen.header.state_root, skipped, is_known: true }))
     }
 
     /// Returns whether executing `txs` could have omitted exactly the transactions that the client's block
@@ -145,7 +145,7 @@ impl Remote {
     }
 
     /// Rolls the client back to an earlier block, by fork choice update or else by `debug_setHead`.
-    pub(super) async fn go_back(&self, number: u64, hash: B256, finalized: B256) -> Result<Seen, Fault> {
+    pub(super) async fn roll_back_client(&self, number: u64, hash: B256, finalized: B256) -> Result<Seen, Fault> {
         let fault = match self.driver.set_head(hash, finalized).await {
             Ok(seen) => return Ok(seen),
             Err(fault) => fault,

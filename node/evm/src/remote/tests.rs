@@ -28,23 +28,23 @@ const GAS: u64 = 30_000_000;
 
 /// The state of a fake client, and its request counts by method.
 #[derive(Default)]
-struct Has {
+struct ClientState {
     blocks: HashMap<B256, Value>,
     chain: Vec<B256>,
     calls: BTreeMap<String, usize>,
 }
 
 #[derive(Clone, Default)]
-struct Client(Arc<Mutex<Has>>);
+struct Client(Arc<Mutex<ClientState>>);
 
 impl Client {
     /// Starts a fake client and returns it with its URL.
     async fn start() -> (Self, String) {
         let client = Self::default();
         let first = Header { gas_limit: GAS, timestamp: 100, ..Header::default() };
-        client.has().insert(&first, &[]);
+        client.state().insert(&first, &[]);
         let first = first.hash_slow();
-        client.has().chain.push(first);
+        client.state().chain.push(first);
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().route("/", post(answer)).with_state(client.clone());
@@ -52,19 +52,19 @@ impl Client {
         (client, url)
     }
 
-    fn has(&self) -> MutexGuard<'_, Has> {
+    fn state(&self) -> MutexGuard<'_, ClientState> {
         self.0.lock().unwrap()
     }
 
     /// Returns the numbers of blocks built and executed since the previous call.
     fn work(&self) -> (usize, usize) {
-        let calls = std::mem::take(&mut self.has().calls);
+        let calls = std::mem::take(&mut self.state().calls);
         let count = |method: &str| calls.get(method).copied().unwrap_or_default();
         (count("testing_buildBlockV1"), count("engine_newPayloadV4"))
     }
 
     fn head(&self) -> B256 {
-        *self.has().chain.last().unwrap()
+        *self.state().chain.last().unwrap()
     }
 }
 
@@ -78,7 +78,7 @@ fn root(parent: &Value, txs: &[Raw]) -> B256 {
     txs.iter().fold(before, |root, tx| keccak256([root.as_slice(), tx].concat()))
 }
 
-impl Has {
+impl ClientState {
     fn insert(&mut self, header: &Header, txs: &[Raw]) {
         let mut block = serde_json::to_value(header).unwrap();
         block["hash"] = json!(header.hash_slow());
@@ -168,7 +168,7 @@ fn header(payload: &Value) -> Header {
 
 async fn answer(State(client): State<Client>, Json(request): Json<Value>) -> Json<Value> {
     let method = request["method"].as_str().unwrap();
-    Json(match client.has().answer(method, &request["params"]) {
+    Json(match client.state().answer(method, &request["params"]) {
         Ok(result) => json!({ "id": request["id"], "result": result }),
         Err((code, message)) => json!({ "id": request["id"], "error": { "code": code, "message": message } }),
     })

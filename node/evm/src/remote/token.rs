@@ -12,7 +12,7 @@ const BLOCK: usize = 64;
 
 /// Lifetime of a token, in seconds. Execution clients also require the issue time to be within a minute of
 /// their own clock.
-const VALID: u64 = 3_600;
+const TOKEN_LIFETIME_SECS: u64 = 3_600;
 
 /// The JWT secret shared by the node and the execution client.
 #[derive(Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Secret {
     pub fn token(&self, now: u64) -> String {
         let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256","typ":"JWT"}"#);
         let claims =
-            URL_SAFE_NO_PAD.encode(format!(r#"{{"iat":{now},"exp":{}}}"#, now.saturating_add(VALID)));
+            URL_SAFE_NO_PAD.encode(format!(r#"{{"iat":{now},"exp":{}}}"#, now.saturating_add(TOKEN_LIFETIME_SECS)));
         let signed = format!("{header}.{claims}");
         let signature = URL_SAFE_NO_PAD.encode(self.mac(signed.as_bytes()).0);
         format!("{signed}.{signature}")

@@ -39,18 +39,18 @@ pub struct Before<'a> {
 }
 
 /// A sender's projected nonce and balance after its earlier transactions in the block.
-struct Left {
+struct Projected {
     nonce: u64,
     balance: U256,
     /// Whether other transactions in the block can make the projection wrong.
-    is_open: bool,
+    is_uncertain: bool,
 }
 
 impl Before<'_> {
     /// Returns a verdict for each transaction, in order.
     #[must_use]
     pub fn judge(&self, txs: &[Result<Sent, Refusal>]) -> Vec<Verdict> {
-        let mut accounts: HashMap<Address, Left> = HashMap::new();
+        let mut accounts: HashMap<Address, Projected> = HashMap::new();
         let (mut gas, mut authorizes, mut doubtful) = (self.head.gas_limit, false, 0);
         let judge = |tx: &Result<Sent, Refusal>| {
             let tx = match tx {
@@ -59,12 +59,12 @@ impl Before<'_> {
             };
             let unknown = Sender { account: Account::EMPTY, is_delegated: false };
             let sender = self.senders.get(&tx.signer()).unwrap_or(&unknown);
-            let left = accounts.entry(tx.signer()).or_insert(Left {
+            let projected = accounts.entry(tx.signer()).or_insert(Projected {
                 nonce: sender.account.nonce,
                 balance: sender.account.balance,
-                is_open: sender.is_delegated,
+                is_uncertain: sender.is_delegated,
             });
-            let verdict = self.judge_one(tx, sender, left, gas, authorizes);
+            let verdict = self.judge_one(tx, sender, projected, gas, authorizes);
             if matches!(verdict, Verdict::Fails(_)) {
                 return verdict;
             }
@@ -75,10 +75,10 @@ impl Before<'_> {
                     return Verdict::Fails(Refusal::Other(reason.to_owned()));
                 }
                 // The sender's later transactions depend on this one, so they are doubtful too.
-                left.is_open = true;
+                projected.is_uncertain = true;
             }
-            left.nonce = tx.nonce().saturating_add(1);
-            left.balance = left.balance.saturating_sub(tx::cost(tx).unwrap_or(U256::MAX));
+            projected.nonce = tx.nonce().saturating_add(1);
+            projected.balance = projected.balance.saturating_sub(tx::cost(tx).unwrap_or(U256::MAX));
             gas = gas.saturating_sub(tx.gas_limit());
             authorizes |= tx.is_eip7702();
             verdict
@@ -86,7 +86,7 @@ impl Before<'_> {
         txs.iter().map(judge).collect()
     }
 
-    fn judge_one(&self, tx: &Sent, sender: &Sender, left: &Left, gas: u64, authorizes: bool) -> Verdict {
+    fn judge_one(&self, tx: &Sent, sender: &Sender, projected: &Projected, gas: u64, authorizes: bool) -> Verdict {
         if let Err(refusal) = tx::check(self.chain, self.head, tx) {
             return Verdict::Fails(refusal);
         }
@@ -99,19 +99,19 @@ impl Before<'_> {
             return Verdict::Fails(Refusal::FeeTooLow { sender: tx.signer(), fee, base: self.base_fee });
         }
         let nonce = tx.nonce();
-        if nonce != left.nonce {
+        if nonce != projected.nonce {
             // The nonce may still be right. An EIP-7702 authorisation increments its signer's nonce, and a
             // doubtful transaction may not execute.
-            return match (authorizes || left.is_open, nonce < left.nonce) {
+            return match (authorizes || projected.is_uncertain, nonce < projected.nonce) {
                 (true, _) => Verdict::Doubtful,
-                (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: left.nonce, nonce }),
-                (false, false) => Verdict::Fails(Refusal::NonceGap { next: left.nonce, nonce }),
+                (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: projected.nonce, nonce }),
+                (false, false) => Verdict::Fails(Refusal::NonceGap { next: projected.nonce, nonce }),
             };
         }
         // A lack of funds or gas is not conclusive. The sender may receive funds in this block, and earlier
         // transactions may use less than their gas limit.
-        let pays = tx::cost(tx).is_some_and(|cost| cost <= left.balance);
-        if left.is_open || !pays || tx.gas_limit() > gas {
+        let pays = tx::cost(tx).is_some_and(|cost| cost <= projected.balance);
+        if projected.is_uncertain || !pays || tx.gas_limit() > gas {
             return Verdict::Doubtful;
         }
         Verdict::Runs

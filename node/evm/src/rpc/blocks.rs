@@ -112,14 +112,14 @@ impl Api {
     }
 
     /// Converts a block to its JSON-RPC type, with full transactions or only their hashes.
-    pub(super) fn shown(&self, block: BlockRecord, full: bool) -> Result<Block, RpcError> {
+    pub(super) fn rpc_block(&self, block: BlockRecord, full: bool) -> Result<Block, RpcError> {
         let transactions = match full {
             false => BlockTransactions::Hashes(block.txs.clone()),
             true => {
                 let missing = || RpcError::server("the transactions of this block are not kept");
                 let bodies = self.bodies(&block)?.ok_or_else(missing)?;
-                let shown = bodies.into_iter().enumerate().map(|(index, tx)| mined(&block, index, tx));
-                BlockTransactions::Full(shown.collect())
+                let txs = bodies.into_iter().enumerate().map(|(index, tx)| mined(&block, index, tx));
+                BlockTransactions::Full(txs.collect())
             }
         };
         Ok(Block {

@@ -28,13 +28,13 @@ use crate::tables::BlockRecord;
 pub(super) type Scratch<'a> = CacheDB<StateAt<'a>>;
 
 /// The state, EVM environment and precompile overrides with which calls run.
-pub(super) struct Ground<'a> {
+pub(super) struct Sandbox<'a> {
     pub(super) db: Scratch<'a>,
     pub(super) env: EvmEnv,
     replaced: Replaced,
 }
 
-impl<'a> Ground<'a> {
+impl<'a> Sandbox<'a> {
     /// Creates a sandbox without precompile overrides.
     pub(super) fn new(db: Scratch<'a>, env: EvmEnv) -> Self {
         Self { db, env, replaced: Replaced::default() }
@@ -62,14 +62,14 @@ impl<'a> Ground<'a> {
 impl Api {
     /// Creates a sandbox with the state after `block` and that block's environment, then applies the
     /// request's overrides.
-    pub(super) fn ground(
+    pub(super) fn sandbox(
         &self,
         block: &BlockRecord,
         state: Option<StateOverride>,
         overrides: Option<BlockOverrides>,
-    ) -> Result<Ground<'_>, RpcError> {
+    ) -> Result<Sandbox<'_>, RpcError> {
         let db = CacheDB::new(StateAt::after(self.backend.as_ref(), block.header.number));
-        let mut ground = Ground::new(db, self.shared.chain.env_of(&block.header));
+        let mut sandbox = Sandbox::new(db, self.shared.chain.env_of(&block.header));
         if let Some(overrides) = overrides {
             let unsupported = [
                 ("beaconRoot", overrides.beacon_root.is_some()),
@@ -79,14 +79,14 @@ impl Api {
                 let reason = format!("block override \"{field}\" is not supported for this RPC method");
                 return Err(RpcError::params(reason));
             }
-            apply_block_overrides(overrides, &mut ground.db, &mut ground.env.block_env);
+            apply_block_overrides(overrides, &mut sandbox.db, &mut sandbox.env.block_env);
         }
         if let Some(state) = state {
-            ground.replaced = Replaced::by(&state, ground.env.cfg_env.spec)?;
-            apply_state_overrides(state, &mut ground.db)
+            sandbox.replaced = Replaced::by(&state, sandbox.env.cfg_env.spec)?;
+            apply_state_overrides(state, &mut sandbox.db)
                 .map_err(|error| RpcError::params(error.to_string()))?;
         }
-        Ok(ground)
+        Ok(sandbox)
     }
 
     /// Handles `eth_call`.
@@ -98,10 +98,10 @@ impl Api {
         overrides: Option<BlockOverrides>,
     ) -> Result<Bytes, RpcError> {
         check_blob_fee(&request)?;
-        let mut ground = self.ground(&self.block_with_state(id)?, state, overrides)?;
-        let tx = self.callable(&mut ground.env, request)?;
-        let done = ground.run(&tx).map_err(|error| {
-            let error = refused(error, &tx, &ground.env);
+        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, overrides)?;
+        let tx = self.callable(&mut sandbox.env, request)?;
+        let done = sandbox.run(&tx).map_err(|error| {
+            let error = refused(error, &tx, &sandbox.env);
             RpcError { message: format!("err: {} (supplied gas {})", error.message, tx.gas_limit), ..error }
         })?;
         output(done.result)
@@ -115,13 +115,13 @@ impl Api {
         state: Option<StateOverride>,
     ) -> Result<AccessListResult, RpcError> {
         check_blob_fee(&request)?;
-        let mut ground = self.ground(&self.block_with_state(id)?, state, None)?;
+        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, None)?;
         let mut seen = BTreeSet::new();
         loop {
             let list = request.access_list.clone().unwrap_or_default();
             let mut inspector = AccessListInspector::new(list.clone());
-            let tx = self.callable(&mut ground.env, request.clone())?;
-            let done = ground.inspect(&tx, &mut inspector)?;
+            let tx = self.callable(&mut sandbox.env, request.clone())?;
+            let done = sandbox.inspect(&tx, &mut inspector)?;
             let found = inspector.into_access_list();
             // An access list changes the remaining gas, which can change the execution path. Repeat until the
             // list is stable, a list recurs, or the iteration limit is reached.

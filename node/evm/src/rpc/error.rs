@@ -60,8 +60,8 @@ impl RpcError {
     /// Creates the error for an unknown method.
     #[must_use]
     pub fn no_method(name: &str) -> Self {
-        let shown: String = name.chars().take(100).collect();
-        Self::new(-32601, format!("the method {shown} does not exist/is not available"))
+        let truncated: String = name.chars().take(100).collect();
+        Self::new(-32601, format!("the method {truncated} does not exist/is not available"))
     }
 
     /// Creates the error for a call that reverted with `output`.

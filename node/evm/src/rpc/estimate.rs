@@ -10,13 +10,13 @@ use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction};
 
 use super::Api;
-use super::calls::Ground;
+use super::calls::Sandbox;
 use super::error::RpcError;
 use super::reasons::{output, refused};
 use super::request::check_blob_fee;
 
 /// Minimum gas of any transaction.
-const LEAST_GAS: u64 = 21_000;
+const MIN_GAS: u64 = 21_000;
 
 /// Gas stipend that the callee receives in a call with value.
 const STIPEND: u64 = 2_300;
@@ -34,26 +34,26 @@ impl Api {
         overrides: Option<BlockOverrides>,
     ) -> Result<u64, RpcError> {
         check_blob_fee(&request)?;
-        let mut ground = self.ground(&self.block_with_state(id)?, state, overrides)?;
-        let asked = request.gas.filter(|gas| *gas >= LEAST_GAS);
-        let cap = ground.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX);
-        let most = asked.unwrap_or(ground.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
-        let tx = self.callable(&mut ground.env, request)?;
-        estimate(&mut ground, &tx, most)
+        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, overrides)?;
+        let requested = request.gas.filter(|gas| *gas >= MIN_GAS);
+        let cap = sandbox.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX);
+        let most = requested.unwrap_or(sandbox.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
+        let tx = self.callable(&mut sandbox.env, request)?;
+        estimate(&mut sandbox, &tx, most)
     }
 }
 
 /// Runs a transaction with the given gas limit. Returns `None` if the limit is below the intrinsic or floor
 /// gas.
-fn attempt(ground: &mut Ground<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
-    match ground.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
+fn attempt(sandbox: &mut Sandbox<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
+    match sandbox.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
         Ok(done) => Ok(Some(done.result)),
         Err(EVMError::Transaction(
             InvalidTransaction::CallGasCostMoreThanGasLimit { .. }
             | InvalidTransaction::GasFloorMoreThanGasLimit { .. },
         )) => Ok(None),
         Err(error) => {
-            let error = refused(error, tx, &ground.env);
+            let error = refused(error, tx, &sandbox.env);
             Err(RpcError { message: format!("failed with {gas} gas: {}", error.message), ..error })
         }
     }
@@ -64,29 +64,29 @@ fn succeeds(result: Option<&ExecutionResult>) -> bool {
 }
 
 /// Returns whether a transaction is a plain transfer that runs no code.
-fn is_transfer(ground: &Ground<'_>, tx: &TxEnv) -> Result<bool, RpcError> {
+fn is_transfer(sandbox: &Sandbox<'_>, tx: &TxEnv) -> Result<bool, RpcError> {
     let TxKind::Call(to) = tx.kind else { return Ok(false) };
-    let account = ground.db.basic_ref(to)?;
+    let account = sandbox.db.basic_ref(to)?;
     Ok(tx.data.is_empty() && account.is_none_or(|account| account.is_empty_code_hash()))
 }
 
-fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcError> {
+fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcError> {
     let mut high = most;
     if tx.gas_price > 0 {
-        let allowance = caller_gas_allowance(&mut ground.db, tx).map_err(|error| match error {
+        let allowance = caller_gas_allowance(&mut sandbox.db, tx).map_err(|error| match error {
             CallError::InsufficientFunds(_) => RpcError::server("insufficient funds for transfer"),
             CallError::Database(error) => error.into(),
         })?;
         high = high.min(allowance);
     }
     // A plain transfer needs only one run. If that run fails, the general path below reports the reason.
-    if is_transfer(ground, tx)?
-        && let Ok(Some(result)) = attempt(ground, tx, LEAST_GAS)
+    if is_transfer(sandbox, tx)?
+        && let Ok(Some(result)) = attempt(sandbox, tx, MIN_GAS)
         && result.is_success()
     {
         return Ok(result.tx_gas_used());
     }
-    let first = match attempt(ground, tx, high)? {
+    let first = match attempt(sandbox, tx, high)? {
         Some(result) if result.is_success() => result,
         Some(ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. }) | None => {
             return Err(RpcError::server(format!("gas required exceeds allowance ({high})")));
@@ -96,7 +96,7 @@ fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcEr
     let mut low = first.tx_gas_used().saturating_sub(1);
     let likely = (first.gas().total_gas_spent() + STIPEND) * 64 / 63;
     if likely < high {
-        match succeeds(attempt(ground, tx, likely)?.as_ref()) {
+        match succeeds(attempt(sandbox, tx, likely)?.as_ref()) {
             true => high = likely,
             false => low = likely,
         }
@@ -104,7 +104,7 @@ fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcEr
     while low + 1 < high && (high - low) as f64 / high as f64 >= ESTIMATE_ERROR {
         // Bias the search towards `low`, because most transactions need little more gas than they use.
         let middle = (low + (high - low) / 2).min(low.saturating_mul(2));
-        match succeeds(attempt(ground, tx, middle)?.as_ref()) {
+        match succeeds(attempt(sandbox, tx, middle)?.as_ref()) {
             true => high = middle,
             false => low = middle,
         }

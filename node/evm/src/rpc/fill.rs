@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::error::RpcError;
 use super::unsigned::{unsigned, without_signature};
-use super::{Api, fees, shown};
+use super::{Api, fees, to_json};
 use crate::state;
 use crate::tables::Account;
 use crate::tx::Refusal;
@@ -52,7 +52,7 @@ impl Api {
             return refuse(&format!("chainId does not match node's (have={have}, want={want})"));
         }
         let filled = unsigned(request, want);
-        let mut tx = shown(&filled.tx)?;
+        let mut tx = to_json(&filled.tx)?;
         without_signature(&mut tx);
         for price in ["gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"] {
             if let Some(fields) = tx.as_object_mut() {

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use super::error::RpcError;
 
 /// Maximum number of forwarded requests in flight.
-const UNDER_WAY: usize = 256;
+const MAX_IN_FLIGHT: usize = 256;
 
 /// Reason why a request to a member got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,8 +42,8 @@ pub struct Forward {
     /// timeout.
     preferred: AtomicUsize,
     /// Whether no member is responding and the warning has been logged.
-    away: AtomicBool,
-    places: Semaphore,
+    all_down: AtomicBool,
+    permits: Semaphore,
 }
 
 impl std::fmt::Debug for Forward {
@@ -90,8 +90,8 @@ impl Forward {
     /// Creates a forwarder. With no members, it rejects every request.
     #[must_use]
     pub fn new(members: Vec<Box<dyn Member>>) -> Self {
-        let (preferred, away) = (AtomicUsize::new(0), AtomicBool::new(false));
-        Self { members, preferred, away, places: Semaphore::new(UNDER_WAY) }
+        let (preferred, all_down) = (AtomicUsize::new(0), AtomicBool::new(false));
+        Self { members, preferred, all_down, permits: Semaphore::new(MAX_IN_FLIGHT) }
     }
 
     /// Returns whether no member is configured.
@@ -108,14 +108,14 @@ impl Forward {
     ///
     /// Returns an error if no member is configured, no member is available, or too many requests are in
     /// flight.
-    pub(super) async fn ask(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
+    pub(super) async fn send_request(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
         if self.is_empty() {
             return Err(RpcError::server(
                 "this node follows the chain and has no queue for transactions: eth.forward must name members, or \
                  send it to a member",
             ));
         }
-        let Ok(_place) = self.places.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             return Err(RpcError::limit("too many requests are being forwarded to members, try again"));
         };
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
@@ -127,7 +127,7 @@ impl Forward {
             match member.post(request.clone()).await.and_then(|body| read(&body)) {
                 Ok(Err(error)) if error.code == RpcError::UNAVAILABLE => refused = Some(error),
                 Ok(result) => {
-                    self.answered(index);
+                    self.mark_reachable(index);
                     return Ok(Answer { result, repeated });
                 }
                 Err(error) => {
@@ -136,16 +136,16 @@ impl Forward {
                 }
             }
         }
-        if !self.away.swap(true, Ordering::Relaxed) {
+        if !self.all_down.swap(true, Ordering::Relaxed) {
             tracing::warn!(members = ?self, "no reply from any member in eth.forward: refusing transactions");
         }
         Err(refused
             .unwrap_or_else(|| RpcError::unavailable("no reply from any member of the cluster, try again")))
     }
 
-    fn answered(&self, index: usize) {
+    fn mark_reachable(&self, index: usize) {
         let (before, name) = (self.preferred.swap(index, Ordering::Relaxed), self.members[index].name());
-        if self.away.swap(false, Ordering::Relaxed) || before != index {
+        if self.all_down.swap(false, Ordering::Relaxed) || before != index {
             tracing::info!(member = name, "forwarding transactions to this member");
         }
     }
@@ -203,12 +203,12 @@ mod tests {
     async fn members_are_tried_in_turn_and_the_last_that_answered_first() {
         let (forward, scripts) = forward(vec![not_sent(), Ok(json!({ "result": "0x1" }))]);
         let answer = || Answer { result: Ok(json!("0x1")), repeated: false };
-        assert_eq!(forward.ask("m", json!([7])).await, Ok(answer()));
-        assert_eq!(forward.ask("m", json!([7])).await, Ok(answer()));
+        assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
+        assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(requests(&scripts), [1, 2]);
         scripts[1].lock().unwrap().answer = not_sent();
         scripts[0].lock().unwrap().answer = Ok(json!({ "result": "0x1" }));
-        assert_eq!(forward.ask("m", json!([7])).await, Ok(answer()));
+        assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(requests(&scripts), [2, 3]);
     }
 
@@ -217,37 +217,37 @@ mod tests {
         let error = json!({ "error": { "code": 3, "message": "execution reverted", "data": "0x08" } });
         let busy = RpcError::unavailable("this node is 9 blocks behind its cluster");
         let (forward, scripts) = forward(vec![Ok(json!({ "error": busy })), Ok(error)]);
-        let answer = forward.ask("m", json!([7])).await.unwrap();
+        let answer = forward.send_request("m", json!([7])).await.unwrap();
         assert_eq!(
             answer.result,
             Err(RpcError { data: Some("0x08".into()), ..RpcError::new(3, "execution reverted") })
         );
         scripts[1].lock().unwrap().answer = not_sent();
-        assert_eq!(forward.ask("m", json!([7])).await, Err(busy));
+        assert_eq!(forward.send_request("m", json!([7])).await, Err(busy));
     }
 
     #[tokio::test]
     async fn an_answer_after_a_lost_one_is_marked_as_repeated() {
         let known = json!({ "error": RpcError::server("already known") });
         let (forward, scripts) = forward(vec![lost(), Ok(known)]);
-        let answer = forward.ask("m", json!([7])).await.unwrap();
+        let answer = forward.send_request("m", json!([7])).await.unwrap();
         assert_eq!(answer, Answer { result: Err(RpcError::server("already known")), repeated: true });
         scripts[1].lock().unwrap().answer = Ok(json!("no JSON-RPC"));
-        assert_eq!(forward.ask("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
+        assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
     }
 
     #[tokio::test]
     async fn without_members_the_refusal_names_the_setting() {
-        let refused = Forward::new(vec![]).ask("m", json!([])).await.unwrap_err();
+        let refused = Forward::new(vec![]).send_request("m", json!([])).await.unwrap_err();
         assert!(refused.message.contains("eth.forward"), "{refused}");
     }
 
     #[tokio::test]
     async fn requests_beyond_the_bound_are_refused() {
         let (forward, _) = forward(vec![Ok(json!({ "result": 1 }))]);
-        let all = forward.places.try_acquire_many(u32::try_from(UNDER_WAY).unwrap()).unwrap();
-        assert_eq!(forward.ask("m", json!([7])).await.unwrap_err().code, -32005);
+        let all = forward.permits.try_acquire_many(u32::try_from(MAX_IN_FLIGHT).unwrap()).unwrap();
+        assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, -32005);
         drop(all);
-        forward.ask("m", json!([7])).await.unwrap();
+        forward.send_request("m", json!([7])).await.unwrap();
     }
 }

@@ -17,24 +17,24 @@ use crate::execution;
 use crate::tx::Sent;
 
 /// Time after which a filter that is not polled expires. Matches geth.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(5 * 60);
+const FILTER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum number of installed filters.
 const MAX_FILTERS: usize = 10_000;
 
 /// Time limit of a log search.
-const LONGEST: Duration = Duration::from_secs(10);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The criteria of a log query.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct LogQuery {
     filter: Filter,
     /// Minimum number of topics in a matching log. A trailing `null` matches any topic, but requires one to
     /// exist.
     topics: usize,
 }
 
-impl<'de> Deserialize<'de> for Wanted {
+impl<'de> Deserialize<'de> for LogQuery {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut fields = serde_json::Map::deserialize(deserializer)?;
         // Ignore unknown fields, as geth does.
@@ -49,28 +49,28 @@ impl<'de> Deserialize<'de> for Wanted {
 
 /// The installed filters, by id.
 #[derive(Debug, Default)]
-pub(super) struct Filters(Mutex<HashMap<U256, Asked>>);
+pub(super) struct Filters(Mutex<HashMap<U256, InstalledFilter>>);
 
 #[derive(Debug)]
-struct Asked {
-    what: What,
-    at: Instant,
+struct InstalledFilter {
+    kind: FilterKind,
+    last_poll: Instant,
 }
 
 #[derive(Debug)]
-enum What {
+enum FilterKind {
     /// New blocks. Holds the number of the last reported block.
     Blocks(u64),
     /// New matching logs. Holds the number of the last searched block.
-    Logs(Box<Wanted>, u64),
+    Logs(Box<LogQuery>, u64),
     /// New pending transactions. The flag selects full transactions instead of hashes.
     Pending(broadcast::Receiver<std::sync::Arc<Sent>>, bool),
 }
 
 impl Api {
     /// Handles `eth_getLogs`.
-    pub(super) fn find_logs(&self, wanted: &Wanted) -> Result<Vec<Log>, RpcError> {
-        let (from, to) = match wanted.filter.block_option {
+    pub(super) fn find_logs(&self, query: &LogQuery) -> Result<Vec<Log>, RpcError> {
+        let (from, to) = match query.filter.block_option {
             FilterBlockOption::AtBlockHash(hash) => {
                 let number = self.number_by_hash(&hash)?.ok_or_else(|| RpcError::server("unknown block"))?;
                 (number, number)
@@ -87,20 +87,20 @@ impl Api {
         if to.saturating_sub(from) > self.config.log_blocks {
             return Err(RpcError::params(format!("exceed maximum block range {}", self.config.log_blocks)));
         }
-        self.logs_between(wanted, from, to)
+        self.logs_between(query, from, to)
     }
 
     /// Returns the matching logs of the blocks `from..=to`.
-    pub(super) fn logs_between(&self, wanted: &Wanted, from: u64, to: u64) -> Result<Vec<Log>, RpcError> {
+    pub(super) fn logs_between(&self, query: &LogQuery, from: u64, to: u64) -> Result<Vec<Log>, RpcError> {
         self.expect_kept(from, to)?;
         let (mut found, since) = (Vec::new(), Instant::now());
-        let matches = |log: &Log| log.topics().len() >= wanted.topics && wanted.filter.matches(&log.inner);
+        let matches = |log: &Log| log.topics().len() >= query.topics && query.filter.matches(&log.inner);
         for number in from..=to {
             let Some(block) = execution::block_record(self.backend.as_ref(), number)? else { continue };
-            if since.elapsed() > LONGEST {
+            if since.elapsed() > SEARCH_TIMEOUT {
                 return Err(RpcError::limit("the search takes too long, try with a smaller block range"));
             }
-            if !wanted.filter.matches_bloom(block.header.logs_bloom) {
+            if !query.filter.matches_bloom(block.header.logs_bloom) {
                 continue;
             }
             found.extend(self.logs(&block)?.into_iter().filter(matches));
@@ -114,9 +114,9 @@ impl Api {
         Ok(found)
     }
 
-    fn remember(&self, what: What) -> Result<U256, RpcError> {
+    fn install_filter(&self, kind: FilterKind) -> Result<U256, RpcError> {
         let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
-        filters.retain(|_, asked| asked.at.elapsed() < FORGOTTEN_AFTER);
+        filters.retain(|_, installed| installed.last_poll.elapsed() < FILTER_TIMEOUT);
         if filters.len() >= MAX_FILTERS {
             return Err(RpcError::limit("too many filters"));
         }
@@ -127,23 +127,23 @@ impl Api {
                 break id;
             }
         };
-        filters.insert(id, Asked { what, at: Instant::now() });
+        filters.insert(id, InstalledFilter { kind, last_poll: Instant::now() });
         Ok(id)
     }
 
-    pub(super) fn new_log_filter(&self, wanted: Wanted) -> Result<U256, RpcError> {
-        self.remember(What::Logs(Box::new(wanted), self.head()))
+    pub(super) fn new_log_filter(&self, query: LogQuery) -> Result<U256, RpcError> {
+        self.install_filter(FilterKind::Logs(Box::new(query), self.head()))
     }
 
     pub(super) fn new_block_filter(&self) -> Result<U256, RpcError> {
-        self.remember(What::Blocks(self.head()))
+        self.install_filter(FilterKind::Blocks(self.head()))
     }
 
     pub(super) fn new_pending_filter(&self, full: bool) -> Result<U256, RpcError> {
-        self.remember(What::Pending(self.shared.pool.subscribe(), full))
+        self.install_filter(FilterKind::Pending(self.shared.pool.subscribe(), full))
     }
 
-    pub(super) fn forget_filter(&self, id: U256) -> bool {
+    pub(super) fn uninstall_filter(&self, id: U256) -> bool {
         self.filters.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&id).is_some()
     }
 
@@ -152,13 +152,13 @@ impl Api {
         // Release the lock before the search, which can be slow and would block all other filters.
         let (filter, from) = {
             let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
-            let asked = filters.get_mut(&id).ok_or_else(|| RpcError::server("filter not found"))?;
-            asked.at = Instant::now();
+            let installed = filters.get_mut(&id).ok_or_else(|| RpcError::server("filter not found"))?;
+            installed.last_poll = Instant::now();
             let head = self.head();
-            match &mut asked.what {
-                What::Logs(filter, seen) => (Some(filter.clone()), std::mem::replace(seen, head)..head),
-                What::Blocks(seen) => (None, std::mem::replace(seen, head)..head),
-                What::Pending(feed, full) => return Ok(new_pending(feed, *full)),
+            match &mut installed.kind {
+                FilterKind::Logs(filter, seen) => (Some(filter.clone()), std::mem::replace(seen, head)..head),
+                FilterKind::Blocks(seen) => (None, std::mem::replace(seen, head)..head),
+                FilterKind::Pending(feed, full) => return Ok(new_pending(feed, *full)),
             }
         };
         let (first, last) = (from.start + 1, from.end);
@@ -180,8 +180,8 @@ impl Api {
         let filter = {
             let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
             match filters.get_mut(&id) {
-                Some(Asked { what: What::Logs(filter, _), at }) => {
-                    *at = Instant::now();
+                Some(InstalledFilter { kind: FilterKind::Logs(filter, _), last_poll }) => {
+                    *last_poll = Instant::now();
                     filter.clone()
                 }
                 _ => return Err(RpcError::server("filter not found")),
@@ -204,8 +204,8 @@ fn new_pending(feed: &mut broadcast::Receiver<std::sync::Arc<Sent>>, full: bool)
     match full {
         false => FilterChanges::Hashes(new.iter().map(|tx| *tx.tx_hash()).collect()),
         true => {
-            let shown = new.iter().map(|tx| super::blocks::pending((**tx).clone()));
-            FilterChanges::Transactions(shown.collect::<Vec<Transaction>>())
+            let txs = new.iter().map(|tx| super::blocks::pending((**tx).clone()));
+            FilterChanges::Transactions(txs.collect::<Vec<Transaction>>())
         }
     }
 }
@@ -218,10 +218,10 @@ mod tests {
 
     #[test]
     fn trailing_null_topics_count_and_unknown_fields_are_ignored() {
-        let wanted = |value| serde_json::from_value::<Wanted>(value).map(|wanted| wanted.topics);
-        assert_eq!(wanted(json!({})).unwrap(), 0);
-        assert_eq!(wanted(json!({ "topics": [null, null], "limit": 1 })).unwrap(), 2);
-        assert!(wanted(json!({ "topics": "x" })).is_err());
-        assert!(wanted(json!([])).is_err());
+        let query = |value| serde_json::from_value::<LogQuery>(value).map(|query| query.topics);
+        assert_eq!(query(json!({})).unwrap(), 0);
+        assert_eq!(query(json!({ "topics": [null, null], "limit": 1 })).unwrap(), 2);
+        assert!(query(json!({ "topics": "x" })).is_err());
+        assert!(query(json!([])).is_err());
     }
 }

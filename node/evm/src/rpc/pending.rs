@@ -13,14 +13,14 @@ use crate::state;
 use crate::tables::Account;
 
 /// Interval between comparisons of the pool with the queue.
-const EVERY: Duration = Duration::from_secs(2);
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
 /// are not checked.
-const SETTLES: u64 = 5;
+const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Lifetime of a pending transaction on a node without a queue, in seconds.
-const LONGEST: u64 = 3 * 60 * 60;
+const EXPIRY_SECS: u64 = 3 * 60 * 60;
 
 /// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
@@ -33,13 +33,13 @@ pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>
     // Ignore read errors: the affected transactions become visible once they are in a block.
     let _ = api.blocking(move || Ok(note(&noting, &queued)?)).await;
     loop {
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(SYNC_INTERVAL).await;
         let now = time(&api);
         let Some(queue) = &queue else {
-            forget(&api, api.shared.pool.since_before(now.saturating_sub(LONGEST)));
+            forget(&api, api.shared.pool.since_before(now.saturating_sub(EXPIRY_SECS)));
             continue;
         };
-        for some in api.shared.pool.since_before(now.saturating_sub(SETTLES)).chunks(CHUNK) {
+        for some in api.shared.pool.since_before(now.saturating_sub(ENQUEUE_GRACE_SECS)).chunks(CHUNK) {
             let Ok(waits) = queue.send(WhichWait(some.to_vec())).await else { return };
             forget(&api, some.iter().zip(waits).filter(|(_, waits)| !waits).map(|(hash, _)| *hash));
         }

@@ -69,7 +69,7 @@ pub(super) fn runnable(request: TransactionRequest, chain_id: u64) -> Result<TxE
         value,
         input,
         nonce,
-        chain_id: asked_id,
+        chain_id: requested_id,
         access_list,
         blob_versioned_hashes,
         authorization_list,
@@ -85,7 +85,7 @@ pub(super) fn runnable(request: TransactionRequest, chain_id: u64) -> Result<TxE
     if kind.is_create() && authorization_list.is_some() {
         return Err(RpcError::server("EIP-7702 transaction cannot be used to create contract"));
     }
-    if let Some(have) = asked_id.filter(|asked| *asked != chain_id) {
+    if let Some(have) = requested_id.filter(|requested| *requested != chain_id) {
         return Err(RpcError::server(format!(
             "chainId does not match node's (have={have}, want={chain_id})"
         )));

@@ -11,13 +11,13 @@ use tokio::time::Instant;
 use super::error::RpcError;
 use super::params::Params;
 use super::socket::Subscriptions;
-use super::{Api, Needs, shown};
+use super::{Api, Needs, to_json};
 
 /// Time after which a batch releases its blocking thread, so that other requests can run.
-const TURN: Duration = Duration::from_millis(50);
+const TIME_SLICE: Duration = Duration::from_millis(50);
 
 /// Maximum number of transactions from a batch that are submitted to the queue together.
-const SENT_TOGETHER: usize = 100;
+const MAX_TXS_PER_POST: usize = 100;
 
 /// Deserialises any present field as `Some`, even if its value is `null`.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
@@ -105,7 +105,7 @@ impl Api {
         let mut answers = Answers { bytes: vec![b'['], most: self.config.answer_bytes };
         while let Some(element) = left.pop_front() {
             if sends(&element) && !answers.is_full() {
-                let more = left.iter().take(SENT_TOGETHER - 1).take_while(|element| sends(element)).count();
+                let more = left.iter().take(MAX_TXS_PER_POST - 1).take_while(|element| sends(element)).count();
                 let requests = std::iter::once(element).chain(left.drain(..more)).flatten().collect();
                 self.send_batch(requests, &mut answers).await;
                 continue;
@@ -116,14 +116,14 @@ impl Api {
                 continue;
             }
             let reads = left.iter().take_while(|element| self.only_reads(element)).count();
-            let mut turn: VecDeque<Element> = std::iter::once(element).chain(left.drain(..reads)).collect();
-            while !turn.is_empty() {
+            let mut pending_reads: VecDeque<Element> = std::iter::once(element).chain(left.drain(..reads)).collect();
+            while !pending_reads.is_empty() {
                 let this = self.clone();
                 let done = self.blocking(move || {
-                    this.read_some(&mut turn, &mut answers);
-                    Ok((turn, answers))
+                    this.read_some(&mut pending_reads, &mut answers);
+                    Ok((pending_reads, answers))
                 });
-                (turn, answers) = match done.await {
+                (pending_reads, answers) = match done.await {
                     Ok(done) => done,
                     Err(error) => return Some(failed(None, &error)),
                 };
@@ -141,13 +141,13 @@ impl Api {
         let mut sent = self.send_all(raw).await.into_iter();
         for (id, read) in ids {
             let hash = read.and_then(|()| sent.next().expect("one answer for each"));
-            answers.add(answer(id.as_deref(), hash.and_then(shown)));
+            answers.add(answer(id.as_deref(), hash.and_then(to_json)));
         }
     }
 
     fn only_reads(&self, element: &Element) -> bool {
         let Some(Request { method: Some(method), params, .. }) = element else { return true };
-        !method.ends_with("subscribe") && self.needs(method, params) != Needs::Others
+        !method.ends_with("subscribe") && self.needs(method, params) != Needs::AsyncReply
     }
 
     /// Handles read requests until none is left or `TIME_SLICE` has elapsed.
@@ -167,7 +167,7 @@ impl Api {
                     answer(id.as_deref(), result)
                 }
             });
-            if since.elapsed() >= TURN {
+            if since.elapsed() >= TIME_SLICE {
                 return;
             }
         }

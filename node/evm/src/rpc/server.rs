@@ -55,7 +55,7 @@ impl Api {
     }
 }
 
-fn answered(api: &Api, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
+fn with_cors(api: &Api, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
     let mut response = answer.into_response();
     if let Some(origin) = api.allowed(headers) {
         response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -65,7 +65,7 @@ fn answered(api: &Api, headers: &HeaderMap, answer: impl IntoResponse) -> Respon
 }
 
 async fn preflight(State(api): State<Api>, headers: HeaderMap) -> Response {
-    let mut response = answered(&api, &headers, StatusCode::NO_CONTENT);
+    let mut response = with_cors(&api, &headers, StatusCode::NO_CONTENT);
     if response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN) {
         let headers = response.headers_mut();
         headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
@@ -82,12 +82,12 @@ async fn post(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Respon
     });
     if !is_json {
         let reason = "invalid content type, only application/json is supported";
-        return answered(&api, &headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
+        return with_cors(&api, &headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
     }
     let json = [(header::CONTENT_TYPE, "application/json")];
     let api = api.for_request(&headers);
     let answer = api.respond(&body, None).await;
-    answered(&api, &headers, (json, answer.unwrap_or_default()))
+    with_cors(&api, &headers, (json, answer.unwrap_or_default()))
 }
 
 async fn upgrade(
@@ -102,19 +102,19 @@ async fn upgrade(
             (StatusCode::FORBIDDEN, "origin not allowed").into_response()
         }
         Ok(socket) => {
-            let Ok(place) = Arc::clone(&api.sockets).try_acquire_owned() else {
+            let Ok(permit) = Arc::clone(&api.sockets).try_acquire_owned() else {
                 return (StatusCode::SERVICE_UNAVAILABLE, "too many web sockets").into_response();
             };
             let limit = api.config.request_bytes;
             socket.max_message_size(limit).on_upgrade(move |socket| async move {
-                let _place = place;
+                let _permit = permit;
                 socket::serve(api, socket).await;
             })
         }
         Err(_) if method == Method::HEAD => StatusCode::OK.into_response(),
         Err(_) => {
             let text = "Ethereum JSON-RPC: POST requests here, or open a web socket\n";
-            answered(&api, &headers, text)
+            with_cors(&api, &headers, text)
         }
     }
 }

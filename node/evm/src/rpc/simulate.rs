@@ -16,7 +16,7 @@ use serde_json::Value;
 use self::roots::Roots;
 use super::Api;
 use super::error::RpcError;
-use super::shown;
+use super::to_json;
 use super::unsigned::without_signature;
 use crate::Chain;
 use crate::database::StateAt;
@@ -72,7 +72,7 @@ struct Simulation<'a> {
     /// Whether calls are validated like real transactions, except for the signature.
     validates: bool,
     transfers: bool,
-    whole: bool,
+    full_txs: bool,
 }
 
 impl Api {
@@ -91,14 +91,14 @@ impl Api {
             gas: self.config.call_gas,
             validates: request.validation,
             transfers: request.trace_transfers,
-            whole: request.return_full_transactions,
+            full_txs: request.return_full_transactions,
         };
         blocks.into_iter().map(|block| simulation.run(block).and_then(as_json)).collect()
     }
 }
 
 fn as_json(block: SimulatedBlock) -> Result<Value, RpcError> {
-    let mut block = shown(block)?;
+    let mut block = to_json(block)?;
     let transactions = block["transactions"].as_array_mut().into_iter().flatten();
     transactions.filter(|tx| tx.is_object()).for_each(without_signature);
     Ok(block)

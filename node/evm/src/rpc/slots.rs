@@ -14,16 +14,16 @@ use serde_json::{Value, json};
 use super::Api;
 use super::error::RpcError;
 use super::traces::run_again;
-use crate::proof::{Trees, set_slot, settled, slot_key};
+use crate::proof::{Trees, set_slot, retry_read, slot_key};
 use crate::state::StoredNodes;
 use crate::tables::{Key, damaged};
 
 /// Maximum number of slots in a response. Clients continue from `nextKey`.
-const MOST: u64 = 10_000;
+const MAX_SLOTS: u64 = 10_000;
 
 /// Maximum number of an account's slots that are hashed to map trie keys back to slots. Any other slot is
 /// returned with a null `key`.
-const HASHED: usize = 50_000;
+const MAX_HASHED_SLOTS: usize = 50_000;
 
 impl Api {
     /// Returns up to `most` slots whose hashes are at least `start`.
@@ -43,11 +43,11 @@ impl Api {
             return Err(RpcError::server(reason));
         }
         let bodies = self.bodies(&block)?.ok_or_else(missing)?;
-        let mut ground = self.before(&block)?;
+        let mut sandbox = self.before(&block)?;
         for tx in &bodies[..earlier] {
-            run_again(&mut ground, &tx.to_tx_env())?;
+            run_again(&mut sandbox, &tx.to_tx_env())?;
         }
-        let account = ground.db.cache.accounts.get(&address);
+        let account = sandbox.db.cache.accounts.get(&address);
         let changed: BTreeMap<U256, U256> = account
             .into_iter()
             .flat_map(|account| &account.storage)
@@ -55,7 +55,7 @@ impl Api {
             .collect();
         let parent = self.block(BlockId::from(block.header.number - 1))?;
         let parent = parent.ok_or_else(|| RpcError::server("header not found"))?.header;
-        let (backend, most) = (self.backend.as_ref(), usize::try_from(most.min(MOST)).unwrap_or_default());
+        let (backend, most) = (self.backend.as_ref(), usize::try_from(most.min(MAX_SLOTS)).unwrap_or_default());
         if !crate::proof::has_trees(backend, &parent)? {
             return Err(RpcError::server("the storage of this block is not available any more"));
         }
@@ -63,7 +63,7 @@ impl Api {
         let length = start.len().min(32);
         from[..length].copy_from_slice(&start[..length]);
         let nodes = StoredNodes { backend, owner: Some(address) };
-        let mut found = settled(|| {
+        let mut found = retry_read(|| {
             let (account, mut trie) = Trees::after(backend, &parent)?.storage(address)?;
             if account.storage_root == EMPTY_ROOT_HASH && changed.is_empty() {
                 return Ok(None);
@@ -95,7 +95,7 @@ impl Api {
     ) -> Result<HashMap<B256, B256>, StoreError> {
         let (first, last) = (Key::Slot(address, U256::ZERO).bytes(), Key::Slot(address, U256::MAX).bytes());
         let range = (Bound::Included(&first[..]), Bound::Included(&last[..]));
-        let stored = self.backend.scan(Family::KvState, range, Direction::Forward, HASHED)?;
+        let stored = self.backend.scan(Family::KvState, range, Direction::Forward, MAX_HASHED_SLOTS)?;
         let stored = stored.iter().filter_map(|(key, _)| U256::try_from_be_slice(key.get(21..)?));
         let slots = stored.chain(more.copied());
         Ok(slots.map(|slot| (slot_key(slot), B256::from(slot))).collect())

@@ -11,10 +11,10 @@ use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::error::RpcError;
-use super::logs::Wanted;
+use super::logs::LogQuery;
 use super::params::Params;
 use super::respond::Request;
-use super::{Api, blocks, shown};
+use super::{Api, blocks, to_json};
 use crate::execution;
 use crate::tx::Sent;
 
@@ -22,7 +22,7 @@ use crate::tx::Sent;
 const MAX_SUBSCRIPTIONS: usize = 100;
 
 /// Maximum number of undelivered notifications. The connection is closed if a client lags further.
-const BEHIND: usize = 1_000;
+const MAX_NOTIFICATIONS: usize = 1_000;
 
 /// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
 const MAX_WAITING: usize = 100;
@@ -43,7 +43,7 @@ impl Drop for Subscriptions {
 
 /// Serves one connection until it closes.
 pub(super) async fn serve(api: Api, mut socket: WebSocket) {
-    let (sender, mut notifications) = mpsc::channel::<Vec<u8>>(BEHIND);
+    let (sender, mut notifications) = mpsc::channel::<Vec<u8>>(MAX_NOTIFICATIONS);
     let broken = Arc::new(Notify::new());
     let mut subscriptions = Subscriptions::new(sender, Arc::clone(&broken));
     let mut waiting: JoinSet<Option<Vec<u8>>> = JoinSet::new();
@@ -108,15 +108,15 @@ impl Subscriptions {
         let task = match kind.as_str() {
             "newHeads" => tokio::spawn(feed.blocks(heads, seen, None)),
             "logs" => {
-                let wanted = params.optional::<Wanted>()?.unwrap_or_default();
-                tokio::spawn(feed.blocks(heads, seen, Some(wanted.into())))
+                let query = params.optional::<LogQuery>()?.unwrap_or_default();
+                tokio::spawn(feed.blocks(heads, seen, Some(query.into())))
             }
             "newPendingTransactions" => tokio::spawn(feed.pending(pool, params.optional()?.unwrap_or(false))),
             // The node never reports itself as syncing, so this subscription has no events.
             "syncing" => tokio::spawn(std::future::pending()),
             other => {
-                let shown: String = other.chars().take(100).collect();
-                let reason = format!("no \"{shown}\" subscription in eth namespace");
+                let name: String = other.chars().take(100).collect();
+                let reason = format!("no \"{name}\" subscription in eth namespace");
                 return Err(RpcError::new(-32601, reason));
             }
         };
@@ -155,7 +155,7 @@ impl Feed {
     }
 
     /// Sends the header of each block after `seen`. With a filter, sends the block's matching logs instead.
-    async fn blocks(self, mut heads: watch::Receiver<u64>, mut seen: u64, filter: Option<Arc<Wanted>>) {
+    async fn blocks(self, mut heads: watch::Receiver<u64>, mut seen: u64, filter: Option<Arc<LogQuery>>) {
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
             // After a rollback, report the re-executed blocks again. Skip blocks that a snapshot import left
@@ -168,11 +168,11 @@ impl Feed {
                     Some(filter) => api
                         .logs_between(&filter, number, number)?
                         .iter()
-                        .map(shown)
+                        .map(to_json)
                         .collect::<Result<Vec<_>, _>>(),
                     None => {
                         let block = execution::block_record(api.backend.as_ref(), number)?;
-                        block.iter().map(|block| shown(blocks::header(block))).collect()
+                        block.iter().map(|block| to_json(blocks::header(block))).collect()
                     }
                 });
                 match found.await {
@@ -194,8 +194,8 @@ impl Feed {
                 Err(RecvError::Closed) => return,
             };
             let result = match full {
-                true => shown(blocks::pending((*tx).clone())),
-                false => shown(tx.tx_hash()),
+                true => to_json(blocks::pending((*tx).clone())),
+                false => to_json(tx.tx_hash()),
             };
             if !result.is_ok_and(|result| self.send(&result)) {
                 return;

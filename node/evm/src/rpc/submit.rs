@@ -20,8 +20,8 @@ use crate::tables::Account;
 use crate::tx::{Refusal, Sent};
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
-const WAIT: Duration = Duration::from_secs(20);
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const DEFAULT_WAIT: Duration = Duration::from_secs(20);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
 impl Api {
     /// Submits a signed transaction.
@@ -84,7 +84,7 @@ impl Api {
         // Reject locally if the transaction is oversized, malformed or badly signed.
         let sent = self.blocking(move || Ok(admission::signed(&this.shared, &tx)?)).await?;
         let hash = *sent.tx_hash();
-        let answer = members.ask("eth_sendRawTransaction", json!([raw])).await?;
+        let answer = members.send_request("eth_sendRawTransaction", json!([raw])).await?;
         match answer.result {
             Ok(_) => {}
             // An earlier attempt succeeded, but its response was lost.
@@ -92,7 +92,7 @@ impl Api {
             // The earlier attempt may already be in a block, in which case the retry failed on the used
             // nonce.
             Err(error) if answer.repeated => {
-                let found = members.ask("eth_getTransactionByHash", json!([hash])).await;
+                let found = members.send_request("eth_getTransactionByHash", json!([hash])).await;
                 if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
                     return Err(error);
                 }
@@ -128,7 +128,7 @@ impl Api {
         timeout: Option<u64>,
     ) -> Result<TransactionReceipt, RpcError> {
         let wait =
-            timeout.filter(|timeout| *timeout > 0).map_or(WAIT, Duration::from_millis).min(LONGEST_WAIT);
+            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
         let mut heads = self.shared.head.subscribe();
         let hash = self.send(raw).await?;
         let receipt = async {

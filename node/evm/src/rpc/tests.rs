@@ -255,9 +255,9 @@ async fn batched_transactions_share_one_write_but_fail_separately() {
 }
 
 /// A member that runs in this process.
-struct Near(Api);
+struct LocalMember(Api);
 
-impl Member for Near {
+impl Member for LocalMember {
     fn name(&self) -> &str {
         "near"
     }
@@ -270,7 +270,7 @@ impl Member for Near {
 #[actix::test]
 async fn a_full_node_uses_a_member_for_submission_and_pending_nonces() {
     let (member, follower) = (Node::at(0), Node::at(0));
-    let near = Near(member.api(Submission::Queue(Queue::with_room_for(10).start().recipient())));
+    let near = LocalMember(member.api(Submission::Queue(Queue::with_room_for(10).start().recipient())));
     let api = follower.api(Submission::Forward(Forward::new(vec![Box::new(near)])));
     let key = Key::of(0);
     let raw = |nonce| key.transfer(CHAIN_ID, nonce, Address::ZERO, U256::ONE, 2_000_000_000);
@@ -311,7 +311,7 @@ async fn a_resubmission_after_a_lost_reply_counts_as_accepted() {
 
     let (member, follower) = (Node::at(0), Node::at(0));
     let api = member.api(Submission::Queue(Queue::with_room_for(10).start().recipient()));
-    let members: Vec<Box<dyn Member>> = vec![Box::new(Lossy(api.clone())), Box::new(Near(api))];
+    let members: Vec<Box<dyn Member>> = vec![Box::new(Lossy(api.clone())), Box::new(LocalMember(api))];
     let api = follower.api(Submission::Forward(Forward::new(members)));
     let raw = Key::of(0).transfer(CHAIN_ID, 0, Address::ZERO, U256::ONE, 2_000_000_000);
     let hash = api.answer("eth_sendRawTransaction", json!([raw])).await.unwrap();

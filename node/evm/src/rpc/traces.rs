@@ -15,7 +15,7 @@ use revm::{DatabaseCommit, DatabaseRef};
 use revm_inspectors::tracing::{DebugInspector, TransactionContext};
 
 use super::Api;
-use super::calls::Ground;
+use super::calls::Sandbox;
 use super::error::RpcError;
 use super::reasons::refused;
 use crate::database::StateAt;
@@ -23,7 +23,7 @@ use crate::tables::BlockRecord;
 
 impl Api {
     /// Returns a sandbox with the state just before the block's first transaction.
-    pub(super) fn before(&self, block: &BlockRecord) -> Result<Ground<'_>, RpcError> {
+    pub(super) fn before(&self, block: &BlockRecord) -> Result<Sandbox<'_>, RpcError> {
         let parent = block.header.number.checked_sub(1);
         let parent = parent.ok_or_else(|| RpcError::server("genesis is not traceable"))?;
         self.block_with_state(Some(parent.into()))?;
@@ -36,26 +36,26 @@ impl Api {
             .and_then(|()| system.apply_beacon_root_contract_call(Some(B256::ZERO), &mut evm))
             .map_err(|error| RpcError::new(-32603, error.to_string()))?;
         drop(evm);
-        Ok(Ground::new(db, env))
+        Ok(Sandbox::new(db, env))
     }
 
     /// Traces a transaction and commits its changes to the sandbox.
     fn trace(
-        ground: &mut Ground<'_>,
+        sandbox: &mut Sandbox<'_>,
         tx: TxEnv,
         options: GethDebugTracingOptions,
         context: Option<TransactionContext>,
     ) -> Result<GethTrace, RpcError> {
         let bad = |error: &dyn std::fmt::Display| RpcError::params(error.to_string());
         let mut inspector = DebugInspector::new(options).map_err(|error| bad(&error))?;
-        let done = ground.inspect(&tx, &mut inspector)?;
-        let block = &ground.env.block_env;
-        let trace = inspector.get_result(context, &tx, block, &done, &mut ground.db);
+        let done = sandbox.inspect(&tx, &mut inspector)?;
+        let block = &sandbox.env.block_env;
+        let trace = inspector.get_result(context, &tx, block, &done, &mut sandbox.db);
         let mut trace = trace.map_err(|error| RpcError::new(-32603, error.to_string()))?;
         if let GethTrace::PreStateTracer(frame) = &mut trace {
-            add_code_hashes(frame, ground, &done.state)?;
+            add_code_hashes(frame, sandbox, &done.state)?;
         }
-        ground.db.commit(done.state);
+        sandbox.db.commit(done.state);
         Ok(trace)
     }
 
@@ -68,12 +68,12 @@ impl Api {
     ) -> Result<Vec<TraceResult>, RpcError> {
         let missing = || RpcError::server("the transactions of this block are not kept");
         let bodies = self.bodies(block)?.ok_or_else(missing)?;
-        let mut ground = self.before(block)?;
+        let mut sandbox = self.before(block)?;
         let mut traces = Vec::new();
         for (index, sent) in bodies.iter().enumerate() {
             let tx: TxEnv = sent.to_tx_env();
             if only.is_some_and(|only| index < only) {
-                run_again(&mut ground, &tx)?;
+                run_again(&mut sandbox, &tx)?;
                 continue;
             }
             let hash = *sent.tx_hash();
@@ -82,7 +82,7 @@ impl Api {
                 tx_index: Some(index),
                 tx_hash: Some(hash),
             };
-            let trace = Self::trace(&mut ground, tx, options.clone(), Some(context))?;
+            let trace = Self::trace(&mut sandbox, tx, options.clone(), Some(context))?;
             traces.push(TraceResult::new_success(trace, Some(hash)));
             if only.is_some() {
                 break;
@@ -124,16 +124,16 @@ impl Api {
     ) -> Result<GethTrace, RpcError> {
         let block = self.block_with_state(id)?;
         let GethDebugTracingCallOptions { tracing_options, state_overrides, block_overrides, .. } = options;
-        let mut ground = self.ground(&block, state_overrides, block_overrides)?;
-        let tx = self.callable(&mut ground.env, request)?;
-        Self::trace(&mut ground, tx, tracing_options, None)
+        let mut sandbox = self.sandbox(&block, state_overrides, block_overrides)?;
+        let tx = self.callable(&mut sandbox.env, request)?;
+        Self::trace(&mut sandbox, tx, tracing_options, None)
     }
 }
 
 /// Re-executes a transaction without tracing, and commits its changes to the sandbox.
-pub(super) fn run_again(ground: &mut Ground<'_>, tx: &TxEnv) -> Result<(), RpcError> {
-    let done = ground.run(tx).map_err(|error| refused(error, tx, &ground.env))?;
-    ground.db.commit(done.state);
+pub(super) fn run_again(sandbox: &mut Sandbox<'_>, tx: &TxEnv) -> Result<(), RpcError> {
+    let done = sandbox.run(tx).map_err(|error| refused(error, tx, &sandbox.env))?;
+    sandbox.db.commit(done.state);
     Ok(())
 }
 
@@ -142,11 +142,11 @@ pub(super) fn run_again(ground: &mut Ground<'_>, tx: &TxEnv) -> Result<(), RpcEr
 /// The post state gets a code hash only if the transaction changed the code.
 fn add_code_hashes(
     frame: &mut PreStateFrame,
-    ground: &Ground<'_>,
+    sandbox: &Sandbox<'_>,
     changed: &EvmState,
 ) -> Result<(), RpcError> {
     let before = |address| -> Result<B256, RpcError> {
-        let account = ground.db.basic_ref(address)?;
+        let account = sandbox.db.basic_ref(address)?;
         Ok(account.map_or(KECCAK256_EMPTY, |account| account.code_hash))
     };
     let (pre, post) = match frame {
@@ -154,7 +154,7 @@ fn add_code_hashes(
         PreStateFrame::Diff(diff) => {
             // Like geth, omit accounts that did not exist before the transaction.
             for address in diff.pre.keys().copied().collect::<Vec<_>>() {
-                if ground.db.basic_ref(address)?.is_none_or(|account| account.is_empty()) {
+                if sandbox.db.basic_ref(address)?.is_none_or(|account| account.is_empty()) {
                     diff.pre.remove(&address);
                 }
             }

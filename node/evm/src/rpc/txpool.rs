@@ -7,7 +7,7 @@ use alloy_primitives::{Address, U64, U256};
 use serde_json::{Map, Value, json};
 
 use super::error::RpcError;
-use super::{Api, blocks, shown};
+use super::{Api, blocks, to_json};
 use crate::state;
 use crate::tables::Account;
 
@@ -25,7 +25,7 @@ impl Api {
             for waiting in waiting {
                 let nonce = waiting.tx.nonce();
                 let pool = if nonce < next { &mut pending } else { &mut queued };
-                let tx = shown(blocks::pending((*waiting.tx).clone()))?;
+                let tx = to_json(blocks::pending((*waiting.tx).clone()))?;
                 pool.entry(sender).or_default().insert(nonce.to_string(), tx);
             }
         }

@@ -107,8 +107,8 @@ fn legacy(tx: TxLegacy) -> Unsigned {
 }
 
 /// Sets `v` to zero in the JSON of an unsigned legacy transaction, as geth does.
-pub(super) fn without_signature(shown: &mut serde_json::Value) {
-    if shown["type"] == "0x0" {
-        shown["v"] = "0x0".into();
+pub(super) fn without_signature(tx_json: &mut serde_json::Value) {
+    if tx_json["type"] == "0x0" {
+        tx_json["v"] = "0x0".into();
     }
 }

@@ -39,7 +39,7 @@ use crate::rpc::request::{BLOBS, is_free, runnable};
 use crate::rpc::unsigned::{Unsigned, unsigned};
 
 /// An executed call and its result.
-struct Done {
+struct ExecutedCall {
     tx: Unsigned,
     sender: Address,
     result: ExecutionResult,
@@ -121,7 +121,7 @@ impl Simulation<'_> {
                 tx_type: unsigned.tx.tx_type(),
             });
             let logs = executor.evm.inspector_mut().take();
-            done.push(Done { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
+            done.push(ExecutedCall { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
         }
         let (_, ended) = executor.finish().map_err(internal)?;
         self.state.merge_transitions(BundleRetention::PlainState);
@@ -131,7 +131,7 @@ impl Simulation<'_> {
         let (hash, number) = (header.hash_slow(), header.number);
         self.state.override_block_hashes(BTreeMap::from([(number, hash)]));
         (self.parent, self.parent_hash) = (header.clone(), hash);
-        Ok(shown(header, hash, withdrawals, done, self.whole))
+        Ok(rpc_block(header, hash, withdrawals, done, self.full_txs))
     }
 
     /// Returns the EVM environment of a block. Without validation, the base fee defaults to zero so that
@@ -172,7 +172,7 @@ impl Simulation<'_> {
         beacon_root: B256,
         withdrawals: &Withdrawals,
         ended: &BlockExecutionResult<ReceiptEnvelope>,
-        done: &[Done],
+        done: &[ExecutedCall],
     ) -> Header {
         let block = &env.block_env;
         let mut logs_bloom = Bloom::ZERO;
@@ -223,10 +223,10 @@ fn transaction(
 }
 
 /// Returns the RLP size of a block, in bytes.
-fn size(header: &Header, withdrawals: &Withdrawals, done: &[Done]) -> usize {
+fn size(header: &Header, withdrawals: &Withdrawals, done: &[ExecutedCall]) -> usize {
     let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);
     // In a block body, a typed transaction is wrapped in an RLP string.
-    let of_tx = |call: &Done| match call.tx.raw.first() {
+    let of_tx = |call: &ExecutedCall| match call.tx.raw.first() {
         Some(first) if *first >= alloy_rlp::EMPTY_LIST_CODE => call.tx.raw.len(),
         _ => list(call.tx.raw.len()),
     };
@@ -234,20 +234,20 @@ fn size(header: &Header, withdrawals: &Withdrawals, done: &[Done]) -> usize {
     list(header.length() + list(done.iter().map(of_tx).sum()) + no_uncles + withdrawals.length())
 }
 
-fn shown(
+fn rpc_block(
     header: Header,
     hash: B256,
     withdrawals: Withdrawals,
-    done: Vec<Done>,
-    whole: bool,
+    done: Vec<ExecutedCall>,
+    full_txs: bool,
 ) -> SimulatedBlock {
     let size = size(&header, &withdrawals, &done);
     let mut header = alloy_rpc_types_eth::Header::new(header);
     (header.hash, header.size) = (hash, Some(alloy_primitives::U256::from(size)));
-    let transactions = match whole {
+    let transactions = match full_txs {
         false => BlockTransactions::Hashes(done.iter().map(|call| *call.tx.tx.tx_hash()).collect()),
         true => {
-            let shown = done.iter().enumerate().map(|(index, call)| Transaction {
+            let txs = done.iter().enumerate().map(|(index, call)| Transaction {
                 effective_gas_price: Some(call.tx.tx.effective_gas_price(header.base_fee_per_gas)),
                 inner: Recovered::new_unchecked(call.tx.tx.clone(), call.sender),
                 block_hash: Some(hash),
@@ -255,7 +255,7 @@ fn shown(
                 transaction_index: Some(index as u64),
                 block_timestamp: Some(header.timestamp),
             });
-            BlockTransactions::Full(shown.collect())
+            BlockTransactions::Full(txs.collect())
         }
     };
     let mut log_index = 0;

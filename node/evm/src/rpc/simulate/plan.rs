@@ -12,13 +12,13 @@ use crate::rpc::error::RpcError;
 const MAX_BLOCKS: usize = 256;
 
 /// Maximum number of calls per block.
-const MAX_CALLS_OF_A_BLOCK: usize = 5_000;
+const MAX_CALLS_PER_BLOCK: usize = 5_000;
 
 /// Maximum number of calls per simulation.
 const MAX_CALLS: usize = 10_000;
 
 /// Default time between blocks, in seconds.
-const BETWEEN: u64 = 12;
+const BLOCK_INTERVAL_SECS: u64 = 12;
 
 /// A block to simulate.
 #[derive(Clone, Debug, Default)]
@@ -48,8 +48,8 @@ pub(super) fn plan(blocks: Vec<SimBlock>, base: &Header) -> Result<Vec<Planned>,
     }
     let mut all = 0;
     for calls in blocks.iter().map(|block| block.calls.len()) {
-        if calls > MAX_CALLS_OF_A_BLOCK {
-            return Err(too_many(format!("too many calls in block: {calls} > {MAX_CALLS_OF_A_BLOCK}")));
+        if calls > MAX_CALLS_PER_BLOCK {
+            return Err(too_many(format!("too many calls in block: {calls} > {MAX_CALLS_PER_BLOCK}")));
         }
         all += calls;
         if all > MAX_CALLS {
@@ -68,12 +68,12 @@ pub(super) fn plan(blocks: Vec<SimBlock>, base: &Header) -> Result<Vec<Planned>,
             return Err(too_many("too many blocks"));
         }
         while U256::from(number) + U256::ONE < wanted {
-            (number, time) = (number + 1, time.saturating_add(BETWEEN));
+            (number, time) = (number + 1, time.saturating_add(BLOCK_INTERVAL_SECS));
             planned.push(Planned { number, time, ..Planned::default() });
         }
         number += 1;
         time = match overrides.time {
-            None => time.saturating_add(BETWEEN),
+            None => time.saturating_add(BLOCK_INTERVAL_SECS),
             Some(wanted) if wanted > time => wanted,
             Some(wanted) => {
                 let reason = format!("block timestamps must be in order: {wanted} <= {time}");

@@ -7,7 +7,7 @@ use alloy_primitives::{Address, B256, keccak256};
 use alloy_trie::EMPTY_ROOT_HASH;
 use baton_storage::{Backend, StoreError};
 
-use crate::proof::{Trees, has_trees, set_slot, settled};
+use crate::proof::{Trees, has_trees, set_slot, retry_read};
 use crate::state::{AccountChange, StoredNodes};
 use crate::tables::Account;
 use crate::trie::Trie;
@@ -47,7 +47,7 @@ impl<'a> Roots<'a> {
     pub(super) fn next(&mut self, change: Change) -> Result<B256, StoreError> {
         self.blocks.push(change);
         match self.trees.is_some() || has_trees(self.backend, &self.base)? {
-            true => settled(|| self.attempt()),
+            true => retry_read(|| self.attempt()),
             false => Ok(B256::ZERO),
         }
     }

@@ -18,7 +18,7 @@ use super::{Outcome, Report, outcome};
 use crate::block::Context;
 
 /// Exceptions that this engine deliberately does not raise, each with the reason for skipping its tests.
-const BUILT: [(&str, &str); 2] = [
+const TOLERATED_EXCEPTIONS: [(&str, &str); 2] = [
     ("INVALID_GASLIMIT", "gas limits that differ from the parent's, which a chain of Baton does not have"),
     ("SYSTEM_CONTRACT_EMPTY", "Prague without its contracts, which is allowed, as ev-reth allows it"),
 ];
@@ -110,7 +110,7 @@ fn run_one(test: &Test) -> Result<Outcome, String> {
         }
         match &block.expect_exception {
             None => take(&mut rig, parts)?,
-            Some(exception) => match BUILT.iter().find(|(built, _)| exception.contains(built)) {
+            Some(exception) => match TOLERATED_EXCEPTIONS.iter().find(|(built, _)| exception.contains(built)) {
                 Some((_, reason)) => return Ok(Outcome::Skipped(reason)),
                 None => refuse(&mut rig, &parts, exception)?,
             },

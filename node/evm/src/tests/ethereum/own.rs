@@ -106,8 +106,8 @@ fn a_public_test_fails_whatever_is_changed_in_it() {
     let (chain, state) = (blockchain_test(), state_test());
     assert_eq!(outcome(blocks::run, &chain), Outcome::Passed);
     assert_eq!(outcome(states::run, &state), Outcome::Passed);
-    let nobody = "0x00000000000000000000000000000000000000aa";
-    let rich = json!({ nobody: { "balance": "0x1" } });
+    let unknown_address = "0x00000000000000000000000000000000000000aa";
+    let rich = json!({ unknown_address: { "balance": "0x1" } });
     let changes = [
         ("/lastblockhash", json!(format!("0x{}", "11".repeat(32)))),
         ("/blocks/3/expectException", json!("TransactionException.NONCE_MISMATCH_TOO_LOW")),
