@@ -1,4 +1,4 @@
-//! Members whose blocks are executed by the engines of docs/guides/any-language.md, built as a reader of the page does.
+//! Tests a cluster with the example engines of `docs/guides/any-language.md`, built as the guide describes.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use sim::process::{CALM_FLAGS, Counter, Members, Wish};
 use sim::skip;
 use tokio::time::sleep;
 
-/// Members whose leader is killed with its engine.
+/// Number of times that the leader is killed together with its engine.
 const ROUNDS: usize = 2;
-/// Clients that post at the same time.
+/// Number of concurrent clients.
 const CLIENTS: u64 = 4;
 
-/// Members, each with an engine of its own.
+/// Three members, each with its own engine process.
 struct Rig {
     members: Members,
     engines: Vec<Counter>,
@@ -29,7 +29,7 @@ impl Rig {
         let flags = [
             "--engine.kind",
             "grpc",
-            // Each member has another one below.
+            // A placeholder: each member's address is set below.
             "--engine.options",
             "http://127.0.0.1:1",
             "--evnode.node.block_time",
@@ -43,7 +43,7 @@ impl Rig {
         Self { members, engines, _directory: directory }
     }
 
-    /// Waits until every engine has this sum, and all of them the same state at the same height.
+    /// Waits until every engine reports `sum`.
     async fn agree_on(&self, sum: u64) {
         self.members
             .until("engines that agree", || async {
@@ -57,7 +57,7 @@ impl Rig {
     }
 }
 
-/// Posts numbers until the flag is set, each until some member accepts it. Returns their sum.
+/// Posts numbers until `stop` is set, retrying each until a member commits it. Returns their sum.
 async fn post(urls: Vec<String>, client: u64, stop: Arc<AtomicBool>) -> u64 {
     let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10)).build();
     let (http, mut sum, mut number) = (http.expect("an HTTP client"), 0, client);
@@ -87,7 +87,7 @@ async fn survive(program: PathBuf) {
         rig.engines[leader].kill().await;
         let height = rig.members.height().await;
         rig.members.reach(height + 5).await;
-        // The engine comes back with nothing.
+        // The engine restarts with an empty state.
         rig.engines[leader].restart();
         rig.members.start(leader, &[]);
         rig.members
@@ -98,7 +98,7 @@ async fn survive(program: PathBuf) {
             })
             .await;
     }
-    // An engine alone: its node loses the leadership, and the chain its blocks not.
+    // Kill only the engine. Its node loses leadership, and no block is lost.
     let leader = rig.members.leader().await;
     rig.engines[leader].kill().await;
     rig.members

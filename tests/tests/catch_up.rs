@@ -1,5 +1,6 @@
-//! A sequencer that lost its machine and not its key, in virtual time: it goes on with its chain, and
-//! signs no height a second time.
+//! Tests, in virtual time, the recovery of a sequencer that lost its machine but still has its key.
+//!
+//! The sequencer must continue its chain and never sign a height twice.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +22,10 @@ use uuid::Uuid;
 
 const QUIET: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The term in which the key has signed last.
+/// The last term in which the key signed.
 const SIGNED_IN: Term = Term(7);
 
-/// A machine whose node made so many blocks and has stopped.
+/// Returns the machine of a stopped node that has produced `blocks` blocks.
 fn produced(seed: u64, blocks: u64) -> Machine {
     let machine = Machine::new(seed);
     let made = machine.clone();
@@ -39,7 +40,7 @@ fn produced(seed: u64, blocks: u64) -> Machine {
 }
 
 fn catch_up(node: &FollowingNode, machine: &Machine) -> CatchUp<MemoryGuard> {
-    // DA goes on whoever posts there.
+    // The DA layer keeps producing blocks without submissions from this chain.
     let da = machine.ledger.clone();
     tokio::task::spawn_local(async move {
         loop {
@@ -61,8 +62,8 @@ fn catch_up(node: &FollowingNode, machine: &Machine) -> CatchUp<MemoryGuard> {
     }
 }
 
-/// What `baton start` does once the chain may be gone on with. The guard outlived its store: the key has signed
-/// in terms above those with which a cluster begins.
+/// Takes over the chain as `baton start` does after the catch-up. The guard has survived the store, so its
+/// term is above the first terms of a new cluster.
 async fn take_over(machine: &Machine, (height, hash): (Height, Hash)) {
     let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
     let guard = Guard::at(&chain, height, hash, SIGNED_IN).expect("a chain's name");
@@ -118,7 +119,7 @@ fn a_restored_sequencer_continues_after_the_last_known_block() {
     assert!(restored.ledger.headers().contains_key(&last.0.next()), "and goes on there");
 }
 
-/// For a virtual hour; what it said at the end.
+/// Asserts that the catch-up does not finish within a virtual hour, and returns its reasons for waiting.
 fn never(seed: u64, start: impl FnOnce(&Machine, FollowPlan) -> FollowPlan + Send + 'static) -> Vec<String> {
     let old = produced(seed, 20);
     let machine = old.another(1);
@@ -152,7 +153,7 @@ fn without_da_no_time_out_makes_it_produce() {
 fn a_block_that_was_signed_and_that_nobody_shows_is_waited_for() {
     let old = produced(74, 20);
     let machine = old.another(1);
-    // The guard's file outlived the machine, and is ahead of everything that is left of the chain.
+    // The guard file survived the machine, and is ahead of every remaining copy of the chain.
     let beyond = old.open().reader().tip().height.0 + 5;
     let chain = ChainId { name: old.genesis.chain_id.clone(), genesis: old.genesis.hash() };
     let guard = Guard::at(&chain, Height(beyond), Hash([9; 32]), Term(1)).expect("a chain's name");
@@ -171,7 +172,7 @@ fn a_block_that_was_signed_and_that_nobody_shows_is_waited_for() {
     });
 }
 
-/// The old sequencer is alive after all: its blocks come, and the new one stays behind them.
+/// The old sequencer is still alive, so the restored node keeps following its blocks.
 #[test]
 fn as_long_as_somebody_makes_blocks_it_follows_them() {
     let old = Machine::new(75);
@@ -191,7 +192,7 @@ fn as_long_as_somebody_makes_blocks_it_follows_them() {
     });
 }
 
-/// A header from somewhere says that there is a block which nobody gives.
+/// A signed header proves that a block exists, but no peer serves the block.
 #[test]
 fn a_header_without_its_block_is_waited_for() {
     let old = produced(76, 20);
@@ -206,7 +207,7 @@ fn a_header_without_its_block_is_waited_for() {
         let node = FollowingNode::start(&plan).await.expect("on");
         let newest = reader.tip().height;
         let real = peers.header(newest.previous()).signed;
-        // Signed by the proposer, two blocks further on than anybody's chain.
+        // This header is signed by the proposer, and is two blocks above the highest known tip.
         let header = baton_messages::chain::Header { height: Height(newest.0 + 2), ..real.header.clone() };
         let signature = old.sign(&header.encode());
         let signed = baton_messages::chain::SignedHeader { header, signature, signer: old.signer() };

@@ -1,4 +1,4 @@
-//! A sequencer that lost its machine and not its key, as a real process.
+//! Tests, with real processes, the recovery of a sequencer that lost its machine but still has its key.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     let mut full = Follower::of(&site.home.genesis(), &[("--evnode.p2p.peers", &peer)], &[]).await;
     full.start();
     full.execute(20).await;
-    // The last blocks are with peers only: DA goes away before they are posted.
+    // DA stops before the last blocks are posted, so only the peer has them.
     site.take_da().kill().await;
     let (code, why) = site.post("b=2", "executed").await;
     assert_eq!(code, 200, "{why}");
@@ -37,7 +37,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     site.start_da(&[]).await;
     site.restore().await;
 
-    // Nobody but DA to ask: no time-out makes a block.
+    // With DA as its only source, the node must not produce, even after the timeout.
     let alone = [("BATON_NODE_CATCHUP_TIMEOUT", "2s".to_owned())];
     let node = site.start(&alone);
     site.until("all that DA has", || waits_after_da(&site)).await;
@@ -51,7 +51,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     assert_eq!(code, 503, "{why}");
     node.kill().await;
 
-    // A peer has the rest, and the chain goes on from there.
+    // With a peer that has the remaining blocks, the chain continues.
     let env = [("BATON_NODE_CATCHUP_TIMEOUT", "2s".to_owned()), ("BATON_P2P_PEERS", full.peer_address())];
     let node = site.start(&env);
     site.until("production", || async { site.unready().await.is_empty() }).await;
@@ -64,7 +64,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     assert_eq!(full.kv("/kv?key=b").await, (200, "2".to_owned()));
     assert_eq!(full.kv("/kv?key=d").await, (200, "4".to_owned()));
 
-    // A later start is one as any other, and looks for nobody.
+    // Later starts are ordinary starts and need no peer.
     assert_eq!(node.terminate().await, Some(0));
     let node = site.start(&alone);
     site.until("production", || async { site.unready().await.is_empty() }).await;
@@ -76,7 +76,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     assert_eq!(followed, chain[..followed.len()]);
 }
 
-/// The guard is fenced by terms (P2): those of the new cluster begin above its.
+/// The guard refuses older terms (P2), so the new cluster's terms must start above the guard's term.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sequencer_that_lost_only_its_store_signs_in_later_terms() {
     let site = Site::new(&FAST).await;
@@ -98,7 +98,7 @@ async fn a_sequencer_that_lost_only_its_store_signs_in_later_terms() {
         if executed >= Some(store_height(&site)) {
             break;
         }
-        // Its last block is with nobody else yet: another life tells it.
+        // The full node lacks the last block. Restart the sequencer so that it publishes the block.
         node = site.start(std::slice::from_ref(&peers));
         site.until("production", || async { site.unready().await.is_empty() }).await;
     }
@@ -108,13 +108,13 @@ async fn a_sequencer_that_lost_only_its_store_signs_in_later_terms() {
     site.until("production", || async { site.unready().await.is_empty() }).await;
     let (code, why) = site.post("a=1", "executed").await;
     assert_eq!(code, 200, "{why}");
-    // What is not signed is on no DA.
+    // Only signed blocks reach DA, so draining proves that the node signs.
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
     full.terminate().await;
 }
 
-/// Whether a node has read all of DA and still produces nothing.
+/// Returns whether the node has read all of DA and is still waiting.
 async fn waits_after_da(site: &Site) -> bool {
     let status = site.status().await.unwrap_or_default();
     let follow = &status["follow"];
@@ -122,7 +122,7 @@ async fn waits_after_da(site: &Site) -> bool {
     is_read && follow["waits"].as_array().is_some_and(|waits| !waits.is_empty())
 }
 
-/// The last height in the store of a node that has stopped.
+/// Returns the tip height in the store of a stopped node.
 fn store_height(site: &Site) -> u64 {
     let store = Store::open(open_options(&site.home, &site.genesis())).expect("the store opens");
     let height = store.reader().tip().height.0;
@@ -130,7 +130,7 @@ fn store_height(site: &Site) -> u64 {
     height
 }
 
-/// A header far up that names the proposer, and that another key has signed.
+/// Returns a header far above the tip that names the proposer but is signed with another key.
 fn forged(site: &Site) -> Vec<u8> {
     let stranger = Machine::new(1);
     let genesis = site.genesis();
@@ -146,7 +146,7 @@ fn forged(site: &Site) -> Vec<u8> {
     SignedHeader { header, signature, signer }.encode()
 }
 
-/// There is no peer any more, and a person knows where the chain ends.
+/// No peer is left, and the operator knows the last height of the chain.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     let mut site = Site::new(&FAST).await;
@@ -155,7 +155,7 @@ async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     assert_eq!(code, 200, "{why}");
     site.drain().await;
     let included = site.status().await.expect("it answers")["da"]["included"].as_u64().expect("a height");
-    // This one nobody will ever show.
+    // This block reaches neither DA nor a peer.
     site.take_da().kill().await;
     let (code, why) = site.post("lost=1", "executed").await;
     assert_eq!(code, 200, "{why}");
@@ -172,16 +172,17 @@ async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     let finish = ["--evnode.node.catchup_timeout", "1m", "--finish", "--at", &at];
     let finish_anyway = [&finish[..], &["--unreachable-ok"]].concat();
 
-    // Nobody was asked about a later block, and nobody answers for the old sequencer.
+    // No peer has confirmed the tip, and the old sequencer is unreachable.
     assert_eq!(site.command("import", &finish).await, Some(78));
     assert!(last_line(&site.log()).contains("--unreachable-ok"), "{}", site.tail());
-    // The guard that outlived the machine knows of a later block.
+    // The surviving guard records a later block.
     let fresh = std::fs::read(site.home.guard()).expect("init made one");
     std::fs::write(site.home.guard(), &guard).expect("it can be written");
     assert_eq!(site.command("import", &finish_anyway).await, Some(78));
     let place = site.home.guard().display().to_string();
     assert!(last_line(&site.log()).contains(&place), "{}", site.tail());
-    // What a damaged one held nobody knows, and one that holds another header knows of another chain.
+    // A damaged guard may have recorded any block. A guard with a different header indicates a different
+    // chain.
     std::fs::write(site.home.guard(), vec![1; guard.len()]).expect("it can be written");
     assert_eq!(site.command("import", &finish_anyway).await, Some(78));
     assert!(last_line(&site.log()).contains("`baton keys guard-from-committed`"), "{}", site.tail());
@@ -194,7 +195,7 @@ async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     assert_eq!(site.command("import", &finish_anyway).await, Some(70));
     assert!(last_line(&site.log()).contains(&another.to_string()), "{}", site.tail());
     std::fs::write(site.home.guard(), fresh).expect("it can be written");
-    // In the proposer's name, and signed by anybody: it says nothing of the chain.
+    // A header that names the proposer but has a forged signature must be ignored.
     site.write_on_da(&forged(&site)).await;
     assert_eq!(site.command("import", &finish_anyway).await, Some(0), "{}", site.tail());
     let node = site.started().await;

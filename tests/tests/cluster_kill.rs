@@ -1,21 +1,21 @@
-//! Clusters of real processes whose leaders are killed and stopped under load.
+//! Tests clusters of real processes whose leaders are killed or stopped under load.
 
 use std::time::Duration;
 
 use sim::process::{COARSE, Load, Members, Stalls, TIMES, Wish};
 use tokio::time::{Instant, sleep};
 
-/// Rounds in a short run; `BATON_FAILOVERS` sets more.
+/// Default number of failovers. `BATON_FAILOVERS` overrides it.
 const ROUNDS: usize = 5;
 
-/// How leaders end.
+/// The way in which each leader is ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     Killed,
-    Told,
+    Terminated,
 }
 
-/// Ends leader after leader while clients post, and checks what is left.
+/// Ends successive leaders under load, and then verifies the chain.
 async fn ends_of_leaders(count: usize, end: End) {
     let rounds =
         std::env::var("BATON_FAILOVERS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(ROUNDS);
@@ -29,7 +29,7 @@ async fn ends_of_leaders(count: usize, end: End) {
         let began = Instant::now();
         match end {
             End::Killed => members.kill(leader).await,
-            End::Told => members.terminate(leader).await,
+            End::Terminated => members.terminate(leader).await,
         }
         members.reach(before + 3).await;
         let took = began.elapsed();
@@ -49,9 +49,9 @@ async fn ends_of_leaders(count: usize, end: End) {
     report(count, end, &found.times);
 }
 
-/// The longest times between two headers are what clients saw of it.
+/// Prints the intervals between headers. The longest ones are the outages that clients observed.
 fn report(count: usize, end: End, times: &[baton_messages::types::Timestamp]) {
-    // The first block has the genesis' time, which is when the homes were made.
+    // Skip the first block, whose timestamp is the genesis time.
     let mut gaps: Vec<u64> = times[1..].windows(2).map(|pair| (pair[1].0 - pair[0].0) / 1_000_000).collect();
     gaps.sort_unstable();
     let at = |share: usize| gaps[(gaps.len() - 1) * share / 1000];
@@ -74,12 +74,12 @@ async fn leaders_of_three_are_killed_under_load_and_nothing_is_lost() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_of_three_stop_under_load_and_nothing_is_lost() {
-    ends_of_leaders(3, End::Told).await;
+    ends_of_leaders(3, End::Terminated).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_of_five_stop_under_load_and_nothing_is_lost() {
-    ends_of_leaders(5, End::Told).await;
+    ends_of_leaders(5, End::Terminated).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,4 @@
-//! What takes a cluster of real processes long: catching up over a long history, and an upgrade
-//! that rolls through and back.
+//! Slow tests with real processes: catching up on a long chain, and a rolling upgrade and downgrade.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,7 +6,7 @@ use std::time::Duration;
 use sim::process::{Load, Members, TIMES, Wish, last_line};
 use tokio::time::{Instant, sleep};
 
-/// Blocks that a new member lacks in a short run; `BATON_BEHIND` sets more.
+/// Default number of blocks that a new member lacks. `BATON_BEHIND` overrides it.
 const BEHIND: u64 = 3_000;
 
 fn number(name: &str) -> Option<u64> {
@@ -19,21 +18,21 @@ async fn a_lagging_node_catches_up_under_load_before_it_can_produce() {
     let behind = number("BATON_BEHIND").unwrap_or(BEHIND);
     let mut members = Members::new(Wish { later: 2, ..Wish::of(1, &TIMES) }).await;
     let history = ["store", "generate", "--txs", "0", "--blocks", &behind.to_string()];
-    let (code, said) = members.command(0, &history).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(0, &history).await;
+    assert_eq!(code, Some(0), "{output}");
     members.start_all().await;
     let load = Load::over(&[members.kv_url(0)], &members.oracle, 2, Duration::from_millis(20));
     members.start(1, &[]);
     members.start(2, &[]);
     let (began, mut checked, mut lacked) = (Instant::now(), 0, false);
-    while !is_level(&members).await {
+    while !is_caught_up(&members).await {
         let status = members.status(1).await.unwrap_or_default();
         let height = status["tip"]["height"].as_u64().unwrap_or(0);
         if height > 0 && height + 100 < behind {
             assert_ne!(status["raft"]["role"], "leader", "it leads and lacks blocks");
         }
-        // An empty one knows of nothing that it lacks, and its supervisor hears of blocks after they are
-        // stored: who lacked blocks at the last look knows it at this one.
+        // An empty node does not know that it is behind, and its supervisor learns of blocks only after they
+        // are stored. Eligibility is therefore checked only if two consecutive polls show a lag.
         let lacks = status["supervisor"]["executed"].as_u64().is_some_and(|executed| executed + 100 < height);
         if std::mem::replace(&mut lacked, lacks) && lacks {
             assert_ne!(status["supervisor"]["eligible"], true, "it may produce and lacks blocks: {status}");
@@ -45,8 +44,8 @@ async fn a_lagging_node_catches_up_under_load_before_it_can_produce() {
     let took = began.elapsed();
     println!("{behind} blocks and what was made meanwhile in {took:?}, looked at {checked} times");
     assert!(checked > 0, "it was never seen behind");
-    let (code, said) = members.command(0, &["cluster", "promote", "n1", "n2"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(0, &["cluster", "promote", "n1", "n2"]).await;
+    assert_eq!(code, Some(0), "{output}");
     members.kill(0).await;
     let next = members.leader().await;
     assert_ne!(next, 0);
@@ -57,8 +56,8 @@ async fn a_lagging_node_catches_up_under_load_before_it_can_produce() {
     assert!(found.blocks > behind && found.acknowledged > 5);
 }
 
-/// Both new members have every block and have executed it.
-async fn is_level(members: &Members) -> bool {
+/// Returns whether both new members have caught up.
+async fn is_caught_up(members: &Members) -> bool {
     let height = members.height_of(0).await;
     for number in [1, 2] {
         let status = members.status(number).await.unwrap_or_default();
@@ -70,9 +69,10 @@ async fn is_level(members: &Members) -> bool {
     true
 }
 
-/// From the version in `BATON_OLD` to this one, back before the last member has it, and here again,
-/// one member after the other. Once all have it and newer entries are in force there is no way back:
-/// the old program says so and writes nothing.
+/// Upgrades two members from the binary in `BATON_OLD`, downgrades them, and then upgrades all three.
+///
+/// Once a newer entry version is active, a downgrade is impossible: the old binary reports this and writes
+/// nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upgrade_rolls_through_and_back_under_load() {
     let check = "an_upgrade_rolls_through_and_back_under_load";
@@ -83,7 +83,8 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
             "an older program is needed: scripts/upgrade.sh builds one and runs this",
         );
     };
-    // The homes are the old program's, too: a newer one may have settings that it does not know.
+    // The old binary creates the homes, because the new one may write settings that the old one does not
+    // know.
     let mut members = Members::new(Wish { program: Some(old.clone()), ..Wish::of(3, &TIMES) }).await;
     members.start_all().await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 3, Duration::from_millis(20));

@@ -1,4 +1,4 @@
-//! The DA layer goes away, comes back, is slow and fails; all of it real processes.
+//! Tests DA outages, latency and errors with real processes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use baton_storage::{Namespaces, Store};
 use rustix::process::Signal;
 use sim::process::{Follower, Load, PATIENCE, Site, is_logged, last_line, verify};
 
-/// Blocks that may wait for DA, as in the flags.
+/// Maximum DA backlog in blocks, as set in `FLAGS`.
 const LIMIT: u64 = 20;
 const FLAGS: [&str; 6] =
     ["--node.block_time", "50ms", "--node.max_pending_headers_and_data", "20", "--da.block_time", "300ms"];
 
-/// Every header is on DA, and none before the one below it.
+/// Asserts that the headers reached DA in order and without gaps.
 async fn check_order(site: &Site) {
     let [headers, _] = site.on_da().await;
     let mut seen = BTreeSet::new();
@@ -26,7 +26,7 @@ async fn check_order(site: &Site) {
     }
 }
 
-/// Why a leader makes no blocks, once as many as may wait for DA do.
+/// Returns the leader's pause reason if the DA backlog is full.
 async fn pause(site: &Site) -> Option<String> {
     let status = site.status().await?;
     let waiting = status["tip"]["height"].as_u64()?.checked_sub(status["da"]["included"].as_u64()?)?;
@@ -48,7 +48,7 @@ async fn goes_away_and_comes_back(signal: Signal) {
     let paused_at = site.height().await;
     assert!(paused_at > before, "blocks go on while there is room for them");
 
-    // What waits is bounded, and everybody is told why.
+    // The backlog is bounded, and status, readiness, metrics and log all report the pause.
     let status = site.status().await.expect("the node answers");
     let included = status["da"]["included"].as_u64().expect("a height");
     assert_eq!(paused_at - included, LIMIT, "{status}");
@@ -66,7 +66,7 @@ async fn goes_away_and_comes_back(signal: Signal) {
     let reason = format!("reason={pause}");
     assert!(is_logged(&site.log(), "WARN", "baton_actors::executor", &[&reason]), "no line in the log");
 
-    // Transactions are still taken; they are not committed, and no height is made meanwhile.
+    // Transactions are still accepted, but no block commits them.
     let (code, answer) = site.post("while-da-is-away=1", "committed").await;
     assert_eq!(code, 504, "{answer}");
     let answer: serde_json::Value = serde_json::from_str(&answer).expect("JSON");
@@ -78,7 +78,7 @@ async fn goes_away_and_comes_back(signal: Signal) {
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     let (code, answer) = site.post("while-da-is-away=1", "executed").await;
     assert_eq!(code, 200, "{answer}");
-    // Nobody but the test itself sent this one.
+    // The load generator did not send this transaction, so register it for the final verification.
     let tx = baton_messages::types::Tx(bytes::Bytes::from_static(b"while-da-is-away=1"));
     site.oracle.told(&tx, sim::Ack::Accepted);
     site.drain().await;
@@ -120,7 +120,7 @@ async fn an_unreliable_da_layer_gets_every_block_once_without_gaps() {
     load.stop().await;
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
-    // What is read for the checks must not fail on purpose.
+    // Restart DA without injected errors, so that the checks can read it.
     assert_eq!(site.take_da().terminate().await, Some(0));
     site.start_da(&[]).await;
     check_order(&site).await;
@@ -128,7 +128,7 @@ async fn an_unreliable_da_layer_gets_every_block_once_without_gaps() {
     assert!(found.acknowledged > 0, "{found:?}");
 }
 
-/// As `docker compose restart` leaves a DA server for development.
+/// A development DA server loses its data, as after `docker compose restart`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_da_server_that_forgets_everything_gets_the_chain_again() {
     let mut site = Site::new(&FLAGS).await;
@@ -168,7 +168,7 @@ async fn a_node_keeps_its_namespaces_until_the_chain_is_moved() {
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
 
-    // A variable that was forgotten.
+    // The operator forgets the environment variable.
     let refused = site.start(&[]).ended(PATIENCE).await.expect("it ends");
     assert_eq!(refused.code(), Some(78), "{}", site.tail());
     let last = last_line(&site.log());

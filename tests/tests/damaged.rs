@@ -1,5 +1,7 @@
-//! Files that are damaged, cut short or of another chain: a start is refused with the documented
-//! code and a last line that names the file, and nothing on disk has changed.
+//! Tests startup with files that are corrupt, truncated or from another chain.
+//!
+//! The node must exit with the documented code, name the file in its last log line, and leave its files
+//! unchanged.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,12 +14,12 @@ use baton_actors::signer::guard::Refusal;
 use baton_messages::types::Height;
 use sim::process::{PATIENCE, Site, last_line};
 
-/// Configuration, genesis or key refused.
+/// Exit code for a refused configuration, genesis or key.
 const REFUSED: i32 = 78;
-/// What is stored contradicts itself.
+/// Exit code for inconsistent stored data.
 const INTEGRITY: i32 = 70;
 
-/// Every file below a directory.
+/// Returns the contents of every file below a directory.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).expect("a directory") {
@@ -32,13 +34,13 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// Writes what was there or something else, readable by its owner only.
+/// Writes a file that only its owner can access.
 fn write(path: &Path, bytes: &[u8]) {
     fs::write(path, bytes).expect("the file can be written");
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("its owner");
 }
 
-/// Starts the node, which must end by itself: its code, and its last line.
+/// Starts the node and waits for it to exit. Returns the exit code and the last log line.
 async fn ended(site: &Site, what: &str) -> (i32, String) {
     let mut node = site.start(&[]);
     let status =
@@ -49,7 +51,8 @@ async fn ended(site: &Site, what: &str) -> (i32, String) {
     (status.code().unwrap_or_else(|| panic!("{what}: {status}")), last)
 }
 
-/// Starts the node with a damaged file, and again with the whole one in place.
+/// Asserts that the node refuses to start with `damaged` in `path`, and then restores the file. Returns the
+/// last log line.
 async fn refused(site: &Site, path: &Path, damaged: &[u8], what: &str) -> String {
     let whole = fs::read(path).expect("the file");
     write(path, damaged);
@@ -57,7 +60,7 @@ async fn refused(site: &Site, path: &Path, damaged: &[u8], what: &str) -> String
     let (code, last) = ended(site, what).await;
     assert_eq!(code, REFUSED, "{what}: {last}");
     assert!(last.starts_with("baton: ") && last.contains(&path.display().to_string()), "{what}: {last}");
-    // RocksDB writes a log of its own whenever it is opened.
+    // Ignore the store, because RocksDB writes its own log whenever it is opened.
     let mut after = files(site.home.root());
     after.retain(|file, _| before.contains_key(file));
     let changed: Vec<_> = before.iter().filter(|(file, bytes)| after.get(*file) != Some(*bytes)).collect();
@@ -71,7 +74,7 @@ async fn refused(site: &Site, path: &Path, damaged: &[u8], what: &str) -> String
     last
 }
 
-/// A site whose node has made some blocks and was stopped.
+/// Returns a site whose node has produced some blocks and stopped.
 async fn with_blocks() -> Site {
     let site = Site::new(&["--node.block_time", "50ms"]).await;
     let node = site.started().await;
@@ -81,7 +84,7 @@ async fn with_blocks() -> Site {
     site
 }
 
-/// The whole file with one bit flipped, at every so many bytes.
+/// Yields copies of `whole` with one bit flipped, one copy for every `step` bytes.
 fn flipped(whole: &[u8], step: usize) -> impl Iterator<Item = (usize, Vec<u8>)> {
     (0..whole.len()).step_by(step).map(|at| {
         let mut bytes = whole.to_vec();
@@ -111,8 +114,8 @@ async fn a_genesis_with_a_bit_flipped_or_of_another_chain_is_refused() {
     let path = site.home.genesis();
     let (whole, chain) = (fs::read(&path).expect("the genesis"), site.genesis().hash().to_string());
     for (at, damaged) in flipped(&whole, 7) {
-        // A digit or a letter of another value is another chain than the one in the store: then the last line
-        // names that one.
+        // A flip inside a value gives a valid genesis of another chain. The last log line then names the
+        // stored chain instead of the file.
         let what = format!("bit at {at} of {}", String::from_utf8_lossy(&whole));
         let before = files(site.home.root().join("config").as_path());
         write(&path, &damaged);
@@ -167,7 +170,7 @@ async fn a_configuration_that_makes_no_sense_is_refused() {
     assert_eq!(site.started().await.terminate().await, Some(0));
 }
 
-/// What was ever signed, at most one header per height.
+/// Returns the number of signed heights, and asserts that each has only one header.
 fn signed(site: &Site) -> usize {
     let (lines, _) = audit::read(&site.home.audit()).expect("the record");
     let mut hashes = BTreeMap::new();
@@ -180,12 +183,12 @@ fn signed(site: &Site) -> usize {
     hashes.len()
 }
 
-/// What happens to a file.
+/// Damage to a file.
 #[derive(Clone, Copy, Debug)]
 enum Damage {
-    /// One bit of this byte is another.
+    /// Flips one bit of the byte at this offset.
     Flip(usize),
-    /// Only so many bytes are left.
+    /// Truncates the file to this length.
     Cut(usize),
 }
 
@@ -200,8 +203,8 @@ impl Damage {
     }
 }
 
-/// With a damaged guard the node either knows for sure where it was, or signs nothing, says why
-/// and how to go on, and lives.
+/// The node either recovers the exact position of a damaged guard, or signs nothing. In the second case it
+/// keeps running, and reports the cause and the remedy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_guard_is_never_signed_past() {
     let site = with_blocks().await;
@@ -211,13 +214,13 @@ async fn a_damaged_guard_is_never_signed_past() {
     let cuts = [0, 1, length / 2, length - 1].map(Damage::Cut);
     let (mut refused, mut went_on) = (0, 0);
     for damage in flips.chain(cuts) {
-        // Where the node went on there are new blocks: the guard is read anew each time.
+        // Read the guard again, because the previous run may have signed new blocks.
         let whole = fs::read(&path).expect("the guard");
         let fresh = damage.of(&whole);
         write(&path, &fresh);
         let before = signed(&site);
         let node = site.start(&[]);
-        // What it answered then counts: asked again, a node that went on may be late with a block.
+        // Keep the deciding reply. A second query could find a healthy node unready because of a late block.
         let answer = RefCell::new(String::new());
         site.until("an answer", || async {
             let why = site.unready().await;
@@ -275,15 +278,15 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// A store that lost its end, or parts of it: the node ends with a clear code, or lives and signs
-/// nothing twice.
+/// With a truncated or corrupt store, the node either exits with a documented code, or runs without signing a
+/// height twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_store_is_reported_and_never_signed_past() {
     let site = Site::new(&["--node.block_time", "20ms"]).await;
     let node = site.started().await;
     site.until("blocks", || async { site.height().await > 50 }).await;
     node.kill().await;
-    // Every try begins with the same store, guard and record.
+    // Every attempt starts from the same store, guard and audit record.
     let aside = tempfile::tempdir().expect("a temporary directory");
     copy(site.home.root(), aside.path());
     let store: Vec<PathBuf> = files(&site.home.store()).into_keys().collect();
@@ -325,7 +328,7 @@ async fn a_damaged_store_is_reported_and_never_signed_past() {
                     assert_eq!(node.terminate().await, Some(0), "{what}: {why}");
                 }
             }
-            // No header of a height was signed twice, whatever was lost.
+            // No height may be signed twice, regardless of the damage.
             signed(&site);
             fs::remove_dir_all(site.home.root()).expect("everything goes");
             copy(aside.path(), site.home.root());

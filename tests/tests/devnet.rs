@@ -1,4 +1,4 @@
-//! A real `baton devnet`, as another program uses it: lines of JSON, a killed node, signals.
+//! Tests `baton devnet` as a controlling program uses it: JSON events, a killed node, and signals.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::Stdio;
@@ -20,7 +20,7 @@ async fn height(node: &Value) -> u64 {
     status["tip"]["height"].as_u64().expect("a height")
 }
 
-/// Posts a transaction and waits until it was executed.
+/// Posts a transaction and waits until it is executed.
 async fn post(node: &Value, tx: &str) {
     let url = format!("{}/tx?wait=executed", node["kv"].as_str().expect("a node has the key-value app"));
     let answer = reqwest::Client::new().post(url).body(tx.to_owned()).send().await.expect("the node answers");
@@ -72,7 +72,7 @@ async fn the_devnet_reports_a_killed_node_and_recognises_its_restart() {
     post(&back, "b=2").await;
     let before = height(&back).await;
 
-    // What was restarted by hand is stopped too.
+    // The devnet also stops the manually restarted node.
     devnet.signal(Signal::TERM);
     let (rest, status) = devnet.end().await;
     assert_eq!(status.code(), Some(0), "{rest:?}");
@@ -108,8 +108,8 @@ async fn a_taken_port_is_named_before_anything_starts() {
         let devnet = Devnet::start(&home, port, &[]).child.wait_with_output();
         let output = timeout(PATIENCE, devnet).await.expect("it ends").expect("it was a child");
         assert_eq!(output.status.code(), Some(75), "worth another try");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(said.contains(&format!("port {taken} (")), "{said}");
+        let stderr_text = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr_text.contains(&format!("port {taken} (")), "{stderr_text}");
         assert!(!home.exists(), "nothing was made");
     }
 }

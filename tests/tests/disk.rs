@@ -1,4 +1,4 @@
-//! The disk fills up, and there is room again; all of it real processes.
+//! Tests, with real processes, that a node survives a full disk and resumes when space is freed.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -15,7 +15,7 @@ fn load(site: &Site) -> Load {
     Load::start(&site.kv_url(), &site.oracle, 2, Duration::from_millis(10))
 }
 
-/// The disk watch looks once a second. For some looks it is told that next to nothing is free.
+/// The disk watch polls once per second. A fail point reports almost no free space for 15 polls.
 #[tokio::test(flavor = "multi_thread")]
 async fn production_stops_on_low_disk_space_and_resumes_with_room() {
     let site = Site::new(&BLOCKS).await;
@@ -75,7 +75,7 @@ async fn a_store_that_runs_out_of_space_is_reopened_without_loss() {
     assert!(found.acknowledged > 0, "{found:?}");
 }
 
-/// A small file system of its own; unmounted when dropped.
+/// A small tmpfs that is unmounted on drop.
 struct Small(tempfile::TempDir);
 
 impl Small {
@@ -99,7 +99,7 @@ impl Small {
         stat.f_bavail * stat.f_frsize
     }
 
-    /// Fills it up to so many bytes that stay free.
+    /// Fills the file system until `leave` bytes are free.
     fn fill(&self, leave: u64) -> PathBuf {
         let path = self.path().join("filler");
         let mut file = File::options().create(true).append(true).open(&path).expect("a file");
@@ -141,13 +141,14 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     let reserve = Path::new(&data).join("reserve");
     site.until("a reserve", || async { reserve.exists() }).await;
 
-    // Below the mark: production stops.
+    // Below `disk.min_free`, production stops.
     let filler = small.fill(12 << 20);
     site.until("the disk to be low", || async { site.unready().await.contains(FILLS_UP) }).await;
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
     assert!(answer.contains(FILLS_UP), "{answer}");
-    // Not one byte left: the reserve is given up; that gone too, the node lives and says why.
+    // On a full disk, the node deletes its reserve file. When that space fills up too, the node keeps running
+    // and reports the cause.
     small.fill(0);
     site.until("no reserve", || async { !reserve.exists() }).await;
     small.fill(0);

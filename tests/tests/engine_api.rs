@@ -1,4 +1,4 @@
-//! Nodes whose blocks are executed by real geths, over the Engine API.
+//! Tests nodes that execute their blocks in real geth processes over the Engine API.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,20 +25,20 @@ use tokio::time::sleep;
 
 use super::evm_kill::{CHAIN, Eth, FEE, until};
 
-/// Members whose leader is killed with its geth in a short run; `BATON_FAILOVERS` sets more.
+/// Default number of times that the leader is killed with its geth. `BATON_FAILOVERS` overrides it.
 const ROUNDS: usize = 3;
-/// Accounts that send under load.
+/// Number of accounts that generate load.
 const ACCOUNTS: u64 = 40;
-/// Batches of 10 000 transfers in a short run; `BATON_BATCHES` sets more.
+/// Default number of batches of 10 000 transfers. `BATON_BATCHES` overrides it.
 const BATCHES: u64 = 1;
-/// Accounts that send a batch, ten transfers each.
+/// Number of accounts per batch. Each sends ten transfers.
 const SENDERS: u64 = 1_000;
-/// Transfers in a full block, at least.
+/// Minimum number of transfers in a block that counts as full.
 const FULL: u64 = 2_000;
-/// Blocks that every chain here has in the end.
-const ENOUGH: u64 = 5;
+/// Number of blocks to wait for before a test continues.
+const SETTLE_BLOCKS: u64 = 5;
 
-/// Members, each with a geth of its own.
+/// A cluster in which each member has its own geth.
 struct Rig {
     members: Members,
     geths: Vec<Geth>,
@@ -51,7 +51,7 @@ impl Rig {
         Self::with(program, count, vec![]).await
     }
 
-    /// As `new`, with more accounts that have money.
+    /// Like `new`, with additional funded accounts.
     async fn with(program: PathBuf, count: usize, mut funds: Vec<Fund>) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         funds.extend(genesis::dev_accounts());
@@ -75,7 +75,7 @@ impl Rig {
             &first,
             "--evm.fee-recipient",
             FEES,
-            // Three clients beside three members: a machine with few cores is late with heartbeats.
+            // Long timeouts: three members and three geths delay heartbeats on a machine with few cores.
             "--raft.heartbeat_interval",
             "300ms",
             "--raft.election_timeout_min",
@@ -98,7 +98,8 @@ impl Rig {
         Self { members, geths, eth: Eth { http, urls }, _directory: directory }
     }
 
-    /// Waits until every geth has executed the same chain up to this block of the first, and compares all blocks.
+    /// Waits until every geth has reached the current tip, and asserts that all block hashes match. Returns
+    /// that height.
     async fn compare(&self) -> u64 {
         let height = self.members.height().await;
         until("every geth is at the tip", || async {
@@ -124,14 +125,15 @@ impl Rig {
         Scrape::parse(&text).expect("the metrics are valid")
     }
 
-    /// Blocks that a member has executed since its start, and the seconds that this took.
+    /// Returns the number of blocks that a member has executed since its start, and the total seconds spent.
     async fn executed(&self, member: usize) -> (f64, f64) {
         let scrape = self.scrape(member).await;
         let value = |name: &str| scrape.value(name).expect("it is exported");
         (value("evnode_engine_execute_seconds_count"), value("evnode_engine_execute_seconds_sum"))
     }
 
-    /// Blocks that a member verified, and built, while another one led, since its start.
+    /// Returns how many blocks a member has verified from a hint, and built itself, as a follower since its
+    /// start.
     async fn hints(&self, member: usize) -> (u64, u64) {
         let scrape = self.scrape(member).await;
         let value = |name: &str| scrape.value(name).expect("it is exported") as u64;
@@ -150,7 +152,7 @@ impl Rig {
     }
 }
 
-/// The settings of an engine over a geth.
+/// Returns the configuration of an engine that drives `geth`, optionally through the ev-reth proxy.
 fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
     let secret = std::fs::read_to_string(geth.secret()).expect("it was written");
     let now =
@@ -169,7 +171,7 @@ fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
     }
 }
 
-/// An engine with a store in memory.
+/// Returns an engine with an in-memory store.
 fn engine(config: remote::Config, disk: &Disk) -> Remote {
     Remote::new(config, Arc::new(disk.attach()), remote::Shared::default()).expect("there is a client")
 }
@@ -184,7 +186,7 @@ fn init() -> InitChain {
     InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "geth".to_owned() }
 }
 
-/// What was left out, by its place.
+/// Returns the indices of the skipped transactions.
 fn skipped(results: &[TxResult]) -> Vec<usize> {
     let skipped = results.iter().enumerate().filter(|(_, result)| matches!(result, TxResult::Skipped(_)));
     skipped.map(|(place, _)| place).collect()
@@ -231,7 +233,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     for (number, txs) in (1..=40).zip(Blocks::default()) {
         let mut txs: Vec<Tx> = txs.into_iter().map(|tx| Tx(tx.0)).collect();
         if number % 3 == 0 {
-            // Forced transactions may be anything.
+            // Forced transactions can be arbitrary bytes.
             txs.insert(0, Tx(vec![0xc0, 1, 2].into()));
             txs.insert(txs.len() / 2, poor(0));
             txs.push(txs[txs.len() - 1].clone());
@@ -249,7 +251,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
         lists.push(txs);
     }
 
-    // Back below the last blocks, and forth by the same way.
+    // Roll back ten blocks and execute them again.
     let (last, before) = (geth.hash(40).await, geth.hash(30).await);
     let position = theirs.rollback(Height(30)).await.expect("nothing is final");
     assert_eq!((position.height, geth.height().await), (Height(30), 30));
@@ -262,7 +264,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
             .expect("it was executed before");
     }
     assert_eq!(geth.hash(40).await, last);
-    // Final is what was made so. The fork choice goes nowhere below it, and debug_setHead does.
+    // The fork choice cannot go below the finalised block, so this rollback uses `debug_setHead`.
     theirs.set_final(Height(30)).await.expect("it was executed");
     let finalized =
         geth.ask("eth_getBlockByNumber", json!(["finalized", false])).await.expect("there is one");
@@ -277,7 +279,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     }
     assert_eq!(geth.hash(40).await, last);
 
-    // A node whose store lost its end, or was made anew, takes over what geth has.
+    // A node with a truncated or new store adopts the blocks that geth already has.
     let mut again = engine(config(&first), &Disk::new());
     again.init_chain(init()).await.expect("the same chain");
     for number in 1..=40 {
@@ -285,13 +287,13 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
         assert_eq!(executed.expect("geth has it").hash, block(number, &lists[number as usize - 1]).hash());
     }
     assert_eq!((geth.hash(40).await, again.position().await.map(|at| at.height)), (last, Ok(Height(40))));
-    // Another block of the same height is not mistaken for it.
+    // A different block at the same height is refused.
     let header = Header { app_hash: vec![1].into(), ..block(40, &[]).header().clone() };
     let other = Block::shared(header, Data::default());
     let refused = again.execute_block(other.clone()).await;
     let (executed, asked) = (block(40, &lists[39]).hash(), other.hash());
     assert_eq!(refused, Err(EngineError::OtherBlock { height: Height(40), executed, asked }));
-    // A node that follows another sequencer compares the blocks of its client, and changes nothing there.
+    // A node that follows another sequencer only compares geth's blocks, and never modifies geth.
     let mut follower = engine(remote::Config { follows: true, ..config(&first) }, &Disk::new());
     follower.init_chain(init()).await.expect("the same chain");
     for number in 1..=40 {
@@ -301,7 +303,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let waits = follower.execute_block(block(41, &[])).await;
     assert!(matches!(waits, Err(EngineError::Unavailable(_))), "{waits:?}");
     assert_eq!(geth.hash(41).await, None);
-    // Another chain is refused by name.
+    // A different genesis is refused, and the error names the setting.
     let mut wrong = engine(config(&B256::repeat_byte(1).to_string()), &Disk::new());
     let refused = wrong.init_chain(init()).await.expect_err("another genesis").to_string();
     assert!(refused.contains("evm.genesis_hash") && refused.contains(&first), "{refused}");
@@ -322,7 +324,7 @@ async fn a_node_executes_its_blocks_with_geth() {
     };
     let mut rig = Rig::new(program, 1).await;
     let to = Key::of(1).address();
-    // What wallets see: a hash at once, the next nonce, then a receipt.
+    // A wallet gets the hash at once, and the receipt later.
     let first = transfer(0, to);
     let hash = rig.eth.get(0, "eth_sendRawTransaction", json!([first])).await;
     assert_eq!(hash, json!(keccak256(&first)));
@@ -334,7 +336,7 @@ async fn a_node_executes_its_blocks_with_geth() {
     let closed = rig.eth.ask(0, "debug_setHead", json!(["0x0"])).await.expect("it answers");
     assert!(closed.as_ref().is_err_and(|error| error.contains("does not exist")), "{closed:?}");
 
-    // What comes past the wallet's URL is judged too: only the good ones of these change anything.
+    // Transactions that bypass the JSON-RPC endpoint are validated too. Only the valid ones take effect.
     let post = async |raw: &[u8]| {
         let url = format!("{}/tx?wait=accepted", rig.members.kv_url(0));
         let sent = reqwest::Client::new().post(url).body(raw.to_vec()).send().await.expect("it answers");
@@ -346,19 +348,19 @@ async fn a_node_executes_its_blocks_with_geth() {
     }
     rig.receipt(0, &transfer(2, to)).await;
 
-    // A geth that is killed loses blocks, and gets them again.
+    // A killed geth loses blocks, and the node replays them.
     let height = rig.members.height().await;
-    rig.members.reach(height + ENOUGH).await;
+    rig.members.reach(height + SETTLE_BLOCKS).await;
     let before = rig.geths[0].hash(height).await;
     rig.geths[0].kill().await;
     let waits = transfer(3, to);
-    // The node takes transactions while its engine is away.
+    // The node accepts transactions while its engine is down.
     rig.eth.send(0, &waits).await;
     rig.geths[0].start().await;
     rig.receipt(0, &waits).await;
     assert_eq!(rig.geths[0].hash(height).await, before, "a replay gives the same blocks");
 
-    // So does one that lost everything, and the node itself.
+    // The same holds if geth loses all its data and the node is killed too.
     rig.geths[0].terminate().await;
     rig.geths[0].empty().await;
     rig.members.kill(0).await;
@@ -411,7 +413,7 @@ async fn leaders_are_killed_with_their_geth_and_no_transfer_is_lost() {
         let height = rig.members.height().await;
         rig.members.reach(height + 3).await;
         if round == 0 {
-            // One of them comes back with an engine that has nothing.
+            // The first killed member returns with an empty geth.
             rig.geths[leader].empty().await;
         }
         rig.geths[leader].start().await;
@@ -452,8 +454,8 @@ async fn leaders_are_killed_with_their_geth_and_no_transfer_is_lost() {
     }
 }
 
-/// ev-node's node of an EVM chain has a client of its own, which it asks to build each block from the list of
-/// transactions: the same hashes say that nothing else goes into a block either.
+/// ev-node's EVM full node has its own geth, which builds each block from the transaction list. Equal hashes
+/// prove that blocks depend on no other input.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ev_nodes_evm_full_node_follows_a_cluster_through_a_failover() {
     let check = "ev_nodes_evm_full_node_follows_a_cluster_through_a_failover";
@@ -512,7 +514,8 @@ async fn ev_nodes_evm_full_node_follows_a_cluster_through_a_failover() {
     }
 }
 
-/// Ten transfers of an account. Lines separate them in a batch, so none has a line feed in it.
+/// Returns ten transfers from one account. They contain no line breaks, which separate transactions in a
+/// batch.
 fn ten(key: &Key) -> Vec<alloy_primitives::Bytes> {
     let is_line = |raw: &alloy_primitives::Bytes| !raw.iter().any(|byte| [b'\n', b'\r'].contains(byte));
     let transfer = |nonce| {
@@ -523,7 +526,8 @@ fn ten(key: &Key) -> Vec<alloy_primitives::Bytes> {
     (0..10).map(transfer).collect()
 }
 
-/// Three clients execute 2 000 transfers a second: `make nightly` runs it, on a machine that does nothing else.
+/// Three geths execute 2 000 transfers per second. `make nightly` runs this test on an otherwise idle
+/// machine.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run with --ignored"]
 async fn followers_execute_full_blocks_once() {
@@ -536,7 +540,7 @@ async fn followers_execute_full_blocks_once() {
     let ether = U256::from(1_000_000_000_000_000_000_u64);
     let funds = senders.iter().map(|key| Fund { address: key.address(), balance: ether }).collect();
     let mut rig = Rig::with(program, 3, funds).await;
-    rig.members.reach(ENOUGH).await;
+    rig.members.reach(SETTLE_BLOCKS).await;
     let (leader, first) = (rig.members.leader().await, rig.members.height().await);
     let mut before = vec![];
     for member in 0..3 {

@@ -1,5 +1,6 @@
-//! The engine is slow, hangs, fails, is ahead, behind, elsewhere, or has met a block it cannot
-//! execute: the stated behaviour, a supervisor that tells the truth about it, and recovery.
+//! Tests a node whose engine is slow, hangs, fails, diverges from the chain, or cannot execute a block.
+//!
+//! Each test checks the node's reaction, the supervisor's report, and the recovery.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ fn plan(machine: &Machine, script: &Script) -> Plan {
     Plan { execution, ..Plan::on(machine.clone(), Power::default()) }
 }
 
-/// Everything works: a transaction gets through, everything reaches DA, nobody is called.
+/// Asserts that a transaction is executed, all blocks reach DA, and no alarm is raised.
 async fn check_working(node: &Node, machine: &Machine) {
     let before = node.tip().height;
     node.submit_and_wait(&format!("working{before}=1"), Level::Executed).await.expect("executed");
@@ -29,7 +30,7 @@ async fn check_working(node: &Node, machine: &Machine) {
     check_chain(machine);
 }
 
-/// Waits until the supervisor reports that this node cannot produce, for this reason.
+/// Waits until the supervisor reports an ineligibility reason that contains `expected`.
 async fn wait_for_reason(node: &Node, expected: &str) {
     for _ in 0..100_000 {
         let view = node.supervisor().await;
@@ -42,20 +43,20 @@ async fn wait_for_reason(node: &Node, expected: &str) {
     panic!("no reason with {expected:?}: {:?}", node.supervisor().await);
 }
 
-/// The reason while the script makes calls fail.
+/// Returns the reason that is reported while the script fails engine calls.
 fn unavailable() -> String {
     EngineError::Unavailable("scripted".to_owned()).to_string()
 }
 
-/// Whether a text names a state root and what the scripted engine has instead.
+/// Returns whether `text` contains both a correct state root and the scripted engine's wrong root.
 fn names_both_roots(text: &str) -> bool {
     let words = text.split(|letter: char| !letter.is_ascii_hexdigit()).filter(|word| word.len() == 64);
     let roots: Vec<Vec<u8>> = words.filter_map(|word| hex::decode(word).ok()).collect();
     roots.iter().any(|right| roots.iter().any(|other| Hash::of(right).0[..] == other[..]))
 }
 
-/// Lives on a machine until a height, and is killed as soon as that is executed.
-fn live(machine: &Machine, script: &Script, seed: u64, height: u64) {
+/// Runs a node until it has executed `height`, and then cuts the power.
+fn run_until_executed(machine: &Machine, script: &Script, seed: u64, height: u64) {
     let (machine, script) = (machine.clone(), script.clone());
     sim_run(seed, move || async move {
         let power = Power::default();
@@ -141,7 +142,7 @@ fn a_temporary_engine_outage_only_pauses_production() {
     });
 }
 
-/// Whoever notices the failure is stopped because of it: somebody else has to ask again.
+/// The failure stops the producer that noticed it, so another actor must poll the engine for recovery.
 #[test]
 fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
     for call in ["filter_txs", "position", "set_final", "execute_block"] {
@@ -166,14 +167,14 @@ fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
     }
 }
 
-/// After the crash the engine has executed what the store has yet to apply again from its log:
-/// that is no reason to take anything back.
+/// After the crash, the engine is ahead of the store, which has yet to reapply its log. The engine must not
+/// be rolled back.
 #[test]
 fn after_a_crash_an_engine_ahead_keeps_its_committed_blocks() {
-    // Whether the last applied block is on disk depends on what was written after it.
+    // Search for a crash that loses applied blocks. They survive if a later write synced them.
     let crashed = (12..40).find_map(|height| {
         let (machine, script) = (Machine::new(16), Script::default());
-        live(&machine, &script, 16, height);
+        run_until_executed(&machine, &script, 16, height);
         machine.lose_power(Keep::None);
         machine.engine_disk.crash(Keep::All);
         let store_tip = machine.open().reader().tip().height;
@@ -193,9 +194,9 @@ fn after_a_crash_an_engine_ahead_keeps_its_committed_blocks() {
 #[test]
 fn an_engine_from_another_store_rolls_back_to_the_committed_tip() {
     let (elsewhere, script) = (Machine::new(18), Script::default());
-    live(&elsewhere, &script, 18, 15);
+    run_until_executed(&elsewhere, &script, 18, 15);
     elsewhere.engine_disk.crash(Keep::All);
-    // The same chain by name, genesis and key; its store is new.
+    // This machine has the same chain name, genesis and key, but an empty store.
     let mut machine = Machine::new(18);
     machine.engine_disk = elsewhere.engine_disk;
     sim_run(19, move || async move {
@@ -209,7 +210,7 @@ fn an_engine_from_another_store_rolls_back_to_the_committed_tip() {
 #[test]
 fn an_engine_that_falsely_reports_a_rollback_stops_the_node() {
     let (elsewhere, script) = (Machine::new(34), Script::default());
-    live(&elsewhere, &script, 34, 15);
+    run_until_executed(&elsewhere, &script, 34, 15);
     elsewhere.engine_disk.crash(Keep::All);
     let mut machine = Machine::new(34);
     machine.engine_disk = elsewhere.engine_disk;
@@ -230,9 +231,9 @@ fn an_engine_that_falsely_reports_a_rollback_stops_the_node() {
 #[test]
 fn an_engine_with_a_different_block_is_rolled_back_and_replayed() {
     let (elsewhere, foreign) = (Machine::new(20), Script::default());
-    live(&elsewhere, &foreign, 21, 6);
+    run_until_executed(&elsewhere, &foreign, 21, 6);
     let (mut machine, script) = (Machine::new(20), Script::default());
-    live(&machine, &script, 20, 15);
+    run_until_executed(&machine, &script, 20, 15);
     elsewhere.engine_disk.crash(Keep::All);
     machine.lose_power(Keep::All);
     machine.engine_disk = elsewhere.engine_disk;
@@ -240,7 +241,7 @@ fn an_engine_with_a_different_block_is_rolled_back_and_replayed() {
         let script = Script::default();
         let node = Node::start(&plan(&machine, &script));
         node.submit_and_wait("after=1", Level::Executed).await.expect("executed");
-        // The first blocks without transactions may be the same on both.
+        // The first empty blocks may be identical in both chains.
         let lowest = script.rolled_back().last().copied().expect("rolled back");
         assert_eq!(script.executed().first(), Some(&lowest.next()), "replayed from there");
         check_working(&node, &machine).await;
@@ -250,10 +251,10 @@ fn an_engine_with_a_different_block_is_rolled_back_and_replayed() {
 #[test]
 fn a_lagging_engine_is_replayed_before_production_starts() {
     let (machine, script) = (Machine::new(23), Script::default());
-    live(&machine, &script, 23, 20);
+    run_until_executed(&machine, &script, 23, 20);
     machine.lose_power(Keep::All);
     let tip = machine.open().reader().tip().height;
-    // An engine that never synced lost everything.
+    // The engine never synced, so it loses everything.
     machine.engine_disk.crash(Keep::None);
     sim_run(24, move || async move {
         let script = Script::default();
@@ -265,7 +266,7 @@ fn a_lagging_engine_is_replayed_before_production_starts() {
     });
 }
 
-/// The recorded answers of before must not hide that the engine does not have them any more.
+/// Cached engine replies must not hide that the engine has lost its state.
 #[test]
 fn an_engine_restarted_without_its_state_is_replayed() {
     for lazy in [false, true] {
@@ -287,7 +288,7 @@ fn an_engine_restarted_without_its_state_is_replayed() {
 #[test]
 fn a_different_state_root_at_startup_stops_the_node() {
     let (machine, script) = (Machine::new(26), Script::default());
-    live(&machine, &script, 26, 10);
+    run_until_executed(&machine, &script, 26, 10);
     machine.lose_power(Keep::All);
     let chain = machine.open().reader().header(Height(5)).expect("readable").expect("there").app_hash;
     machine.engine_disk.crash(Keep::None);
@@ -309,7 +310,8 @@ fn a_different_state_root_at_startup_stops_the_node() {
 
 #[test]
 fn another_root_in_the_middle_stops_the_node() {
-    // Idle: nobody but the watch would notice. Busy: the next block carries the other root.
+    // On an idle node, only the periodic check detects the wrong root. On a busy node, the next block
+    // contains it.
     for lazy in [true, false] {
         sim_run(28, move || async move {
             let (machine, script) = (Machine::new(28), Script::default());
@@ -328,7 +330,8 @@ fn another_root_in_the_middle_stops_the_node() {
 
 const POISON: &str = "poison=1";
 
-/// Produces until the poison block is committed and has stopped production. Returns its height, and the reason.
+/// Produces until a poison block, which the engine cannot execute, has stopped production. Returns its height
+/// and the reported reason.
 async fn poisoned(node: &Node, machine: &Machine, script: &Script) -> (Height, String) {
     node.reach(5).await;
     script.poison(Some(POISON));
@@ -394,7 +397,7 @@ fn the_reaper_moves_each_pooled_tx_into_the_chain_exactly_once() {
             machine.oracle.attempt(&baton_messages::types::Tx(text.clone().into()));
             script.into_pool(text);
         }
-        // What is in the pool stays listed until it is executed: it is handed over many times.
+        // The pool lists a transaction until it is executed, so the reaper submits it many times.
         for text in &texts {
             node.submit_and_wait(text, Level::Executed).await.expect("known and executed");
         }

@@ -1,4 +1,4 @@
-//! Hostile histories of an Ethereum chain: no coin is lost, no nonce left out, and nothing runs twice.
+//! Tests that an Ethereum chain under random faults loses no coin, skips no nonce and runs nothing twice.
 
 use sim::evm::EvmChain;
 use sim::history::History;

@@ -1,4 +1,4 @@
-//! A full node of an Ethereum chain behind a public URL: it executes blocks, and forwards transactions to a member.
+//! Tests an Ethereum full node as a public endpoint that forwards transactions to a member.
 
 use alloy_primitives::{Address, U256};
 use baton_evm::dev::{FIRST_KEY, Key};
@@ -9,7 +9,7 @@ use sim::process::{Follower, Site, free_ports};
 
 const CHAIN: u64 = 4_343;
 
-/// Sends a request with these headers; the status and the answer.
+/// Sends a JSON-RPC request with these headers, and returns the status and the body.
 async fn ask(url: &str, headers: HeaderMap, method: &str, params: Value) -> (u16, Value) {
     let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
     let client = reqwest::Client::builder().no_proxy().build().expect("a client");
@@ -42,7 +42,7 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
         let raw = key.transfer(CHAIN, nonce, Address::ZERO, U256::ONE, 10_000_000_000);
         let receipt = ask("eth_sendRawTransactionSync", json!([raw, "0x7530"])).await;
         assert_eq!(receipt["result"]["status"], "0x1", "{receipt}\n{}", full.tail());
-        // The next read at this node sees it.
+        // The next read from this node reflects the transaction.
         for tag in ["latest", "pending"] {
             let count = ask("eth_getTransactionCount", json!([key.address(), tag])).await;
             assert_eq!(count["result"], format!("{:#x}", nonce + 1), "{tag}");
@@ -52,7 +52,7 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
     let refused = ask("eth_sendRawTransaction", json!([old])).await;
     assert_eq!(refused["error"]["message"], "nonce too low: next nonce 3, tx nonce 0");
 
-    // What a full node forwarded is not forwarded again.
+    // A request that a full node has already forwarded is not forwarded again.
     let marked =
         HeaderMap::from_iter([(HeaderName::from_static("baton-forwarded"), HeaderValue::from_static("1"))]);
     let (_, refused) = self::ask(&url, marked, "eth_sendRawTransaction", json!([old])).await;

@@ -1,4 +1,4 @@
-//! An Ethereum chain of real processes whose leaders are killed while a hundred accounts send money through all members.
+//! Tests an Ethereum cluster whose leaders are killed while 100 accounts send transfers through all members.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -14,15 +14,15 @@ use sim::process::{Devnet, free_ports, pid};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-/// The chain id of a devnet.
+/// Chain ID of a devnet.
 pub(super) const CHAIN: u64 = 31_337;
 const ACCOUNTS: u64 = 100;
 pub(super) const FEE: u128 = 10_000_000_000;
-/// Leaders that are killed in a short run; `BATON_FAILOVERS` sets more.
+/// Default number of leader kills. `BATON_FAILOVERS` overrides it.
 const ROUNDS: usize = 3;
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Ethereum's JSON-RPC of the members.
+/// A client for the members' Ethereum JSON-RPC endpoints.
 #[derive(Clone)]
 pub(super) struct Eth {
     pub(super) http: reqwest::Client,
@@ -30,7 +30,7 @@ pub(super) struct Eth {
 }
 
 impl Eth {
-    /// The answer of a member; `None` when it does not answer.
+    /// Calls a method on one member. Returns `None` if the member does not reply.
     pub(super) async fn ask(
         &self,
         member: usize,
@@ -59,19 +59,19 @@ impl Eth {
         }
     }
 
-    /// Sends a transaction, as a wallet does: until a member has taken it, whichever that is.
+    /// Sends a transaction to one member after another until it is accepted, as a wallet would.
     pub(super) async fn send(&self, first: usize, raw: &alloy_primitives::Bytes) {
         for member in first.. {
             match self.ask(member % self.urls.len(), "eth_sendRawTransaction", json!([raw])).await {
                 Some(Ok(_)) => return,
-                // It was taken, and the answer was lost.
+                // An earlier attempt succeeded, but its reply was lost.
                 Some(Err(error)) if error == "already known" || error.starts_with("nonce too low") => return,
                 Some(Err(_)) | None => sleep(Duration::from_millis(50)).await,
             }
         }
     }
 
-    /// Whether an account has sent so many.
+    /// Returns whether an account's transaction count equals `count`.
     pub(super) async fn has_sent(&self, member: usize, who: Address, count: u64) -> bool {
         self.number(member, "eth_getTransactionCount", json!([who, "latest"])).await == count
     }
@@ -85,7 +85,7 @@ pub(super) async fn until<F: Future<Output = bool>>(what: &str, holds: impl Fn()
     }
 }
 
-/// Who leads, by what the members say.
+/// Waits for a member that reports itself as leader, and returns its name.
 async fn leader(http: &reqwest::Client, nodes: &BTreeMap<String, Value>) -> String {
     loop {
         for (name, node) in nodes {

@@ -1,4 +1,4 @@
-//! Full nodes as real processes: they follow a single node and a cluster from DA.
+//! Tests full nodes as real processes that follow a single node or a cluster.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 const FAST: [&str; 4] = ["--evnode.node.block_time", "100ms", "--evnode.da.block_time", "1s"];
 const FOLLOW: [&str; 2] = ["--evnode.da.block_time", "1s"];
 
-/// Both have the same header at every height that the follower has, and that is many.
+/// Asserts that `followed` is a prefix of `chain` with at least `at_least` blocks.
 fn same(followed: &[(Height, Hash)], chain: &[(Height, Hash)], at_least: usize) {
     assert!(followed.len() >= at_least, "{} blocks were followed", followed.len());
     assert_eq!(followed, &chain[..followed.len()]);
@@ -27,11 +27,11 @@ async fn a_full_node_follows_a_single_node_from_da_across_restarts() {
     assert_eq!(code, 200, "{why}");
     let mut follower = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     follower.start();
-    // The third block is asked for below.
+    // Block 3 is requested below.
     follower.reach(site.height().await.max(3)).await;
     assert_eq!(follower.kv("/kv?key=before").await, (200, "1".to_owned()));
 
-    // Its RPC answers as the other's does.
+    // The full node's RPC returns the same block as the sequencer's.
     let request = json!({"height": "3"});
     let ours = follower.store_service("GetBlock", &request).await;
     assert_eq!(ours["block"], site.store_service("GetBlock", &request).await["block"]);
@@ -72,7 +72,7 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     let site = Site::new(&["--evnode.node.block_time", "10ms", "--evnode.da.block_time", "1s"]).await;
     let node = site.started().await;
     let load = Load::over(&[site.kv_url()], &site.oracle, 2, Duration::from_millis(20));
-    // As long as it makes blocks at all: how fast depends on what else the machine does.
+    // Require only progress, because the rate depends on the machine's load.
     let mut height = 0;
     while height < 1_000 {
         site.until("more blocks", || async { site.height().await > height }).await;
@@ -84,7 +84,7 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     let goal = 1_000;
     let mut follower = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     follower.start();
-    // Killed in the middle, and on it goes.
+    // Kill the full node during the catch-up. It must resume.
     follower
         .until("some blocks", || async { follower.status().await["tip"]["height"].as_u64() > Some(200) })
         .await;
@@ -95,14 +95,14 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     assert!(metrics.contains("blocks_left") && metrics.contains("seconds_left"), "{metrics}");
     follower.terminate().await;
 
-    // One that is not killed says when it begins and when it is done, however soon that is.
+    // An uninterrupted node logs the start and the end of its catch-up, however short it is.
     let mut another = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     another.start();
     another.reach(goal).await;
-    let is_told = |fields: &[&str]| is_logged(&another.log(), "INFO", "baton_actors::syncer::follow", fields);
+    let is_reported = |fields: &[&str]| is_logged(&another.log(), "INFO", "baton_actors::syncer::follow", fields);
     let end = [" blocks=", " spent=", " blocks_per_second="];
-    another.until("the end of the catch-up", || async { is_told(&end) }).await;
-    assert!(is_told(&[" blocks_left=", " da_left="]), "{}", another.tail());
+    another.until("the end of the catch-up", || async { is_reported(&end) }).await;
+    assert!(is_reported(&[" blocks_left=", " da_left="]), "{}", another.tail());
     another.terminate().await;
     assert_eq!(node.terminate().await, Some(0));
     let chain = hashes(&site.home, &site.genesis());
@@ -110,8 +110,8 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     same(&another.hashes(), &chain, 1_000);
 }
 
-/// It is connected to one member only, which does not lead: what the leader tells comes over the
-/// members, who know each other without being told by anybody.
+/// The full node's only peer is a follower. The members connect to each other without configuration, and
+/// relay the leader's gossip.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_receives_leader_gossip_through_another_member() {
     let mut members = Members::new(Wish::of(3, &[&FAST[..], &CALM_FLAGS].concat())).await;
@@ -124,7 +124,8 @@ async fn a_full_node_receives_leader_gossip_through_another_member() {
     let mut follower = Follower::of(&members.home(0).genesis(), &place, &[]).await;
     follower.start();
     follower.execute(members.height_of(leader).await + 20).await;
-    // Blocks alone would not show it: they can be asked of the member. Nobody but the leader tells.
+    // The full node could have fetched the blocks from its peer, so check for gossip. Only the leader
+    // publishes it.
     follower
         .until("gossip of the leader", || async {
             follower.metrics().await.lines().any(|line| {
@@ -179,14 +180,14 @@ async fn a_store_of_another_mode_or_chain_is_refused_with_a_reason() {
     site.until("blocks", || async { site.height().await > 2 }).await;
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
-    // The producer's home, told to follow.
+    // Start the producer's home in full-node mode.
     let mut producer = site.start(&[("BATON_NODE_AGGREGATOR", "false".to_owned())]);
     let ended = producer.ended(PATIENCE).await.expect("it does not run");
     assert_eq!(ended.code(), Some(78), "{}", site.tail());
     let refused = FollowError::HasLog.to_string();
     assert!(last_line(&site.log()).contains(&refused), "{}", site.tail());
 
-    // The follower's store under the producer's settings.
+    // Start the producer with the full node's store.
     let mut follower = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     follower.start();
     follower.reach(2).await;
@@ -198,7 +199,7 @@ async fn a_store_of_another_mode_or_chain_is_refused_with_a_reason() {
     assert_eq!(ended.code(), Some(78), "{}", site.tail());
     assert!(last_line(&site.log()).contains("node.catchup_timeout"), "{}", site.tail());
 
-    // Another chain's genesis over the follower's store.
+    // Start the full node with another chain's genesis.
     std::fs::rename(site.home.store(), follower.home.store()).expect("the same file system");
     let genesis = std::fs::read_to_string(follower.home.genesis()).expect("init took it over");
     let other = genesis.replace("\"chaos\"", "\"other\"");

@@ -1,4 +1,4 @@
-//! Full nodes that follow a chain from peers alone, as real processes over real connections.
+//! Tests full nodes that sync only from peers, with real processes and connections.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use serde_json::json;
 use sim::process::{Follower, Load, Members, Site, TIMES, Wish, hashes};
 use tokio::time::{Instant, sleep};
 
-/// Blocks that a full node lacks in a short run; `BATON_BEHIND` sets more.
+/// Default number of blocks that the full node lacks. `BATON_BEHIND` overrides it.
 const BEHIND: u64 = 3_000;
-/// Blocks of so many transactions of so many bytes: one kilobyte, as `BATON_TXS` and `BATON_TX_BYTES` say.
+/// Default transactions per block and bytes per transaction. `BATON_TXS` and `BATON_TX_BYTES` override them.
 const SHAPE: (u32, u32) = (10, 100);
 
 fn number(name: &str) -> Option<u64> {
@@ -25,7 +25,7 @@ async fn executed(follower: &Follower) -> u64 {
     follower.status().await["follow"]["executed"].as_u64().unwrap_or_default()
 }
 
-/// Seconds that an engine alone takes for the same blocks, one after the other.
+/// Returns the seconds that a standalone engine takes to execute the same blocks.
 async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     let genesis = site.genesis();
     let source = Store::open(open_options(&site.home, &genesis)).expect("the node has stopped");
@@ -52,8 +52,8 @@ async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     took.as_secs_f64()
 }
 
-/// The gate is coarse, and a share of what an engine alone does in the same run, because the machine does
-/// other things as well. What is printed is what counts (docs/benchmarks.md).
+/// The machine may be busy, so the threshold is only a tenth of a standalone engine's rate in the same run.
+/// The printed figures are the benchmark result (`docs/benchmarks.md`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let behind = number("BATON_BEHIND").unwrap_or(BEHIND);
@@ -62,7 +62,7 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let (txs, tx_bytes) = (shape("BATON_TXS", SHAPE.0), shape("BATON_TX_BYTES", SHAPE.1));
     let mut site = Site::new(&["--evnode.node.block_time", "100ms"]).await;
     site.generate(behind, txs, tx_bytes).await;
-    // Nothing goes to DA meanwhile, and nothing comes from there.
+    // Stop DA, so that the peer is the only source of blocks.
     site.take_da().kill().await;
     let node = site.started().await;
     let peer = site.peer_address().await;
@@ -73,7 +73,7 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let (mut first, mut most) = (None, 0);
     let height = loop {
         let (height, memory) = (executed(&follower).await, follower.footprint().memory);
-        // Once everything that is needed has been touched.
+        // Take the memory baseline after the warm-up.
         if height >= behind / 4 {
             first.get_or_insert(memory);
         }
@@ -111,14 +111,14 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     assert!(most < first + (64 << 20), "memory grows: {} MiB, then {} MiB", mib(first), mib(most));
 }
 
-/// In a short run; `BATON_KILLS` sets more, twenty in the long command.
+/// Default number of leader kills. `BATON_KILLS` overrides it, and the long run uses 20.
 const KILLS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_gossiping_full_node_sees_one_chain_across_leader_kills() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    // It hears of blocks from peers alone. Every member dials it and tells it what there is to tell; it
-    // knows one of them by name, and not where that one is.
+    // The full node syncs only from peers. Its configured peer has a member's ID but a dead address, so it
+    // relies on the members to dial it.
     let key = baton::keys::node_key(members.home(0)).expect("init made one");
     let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton::p2p::peer_id(&key));
     let mut observer = Follower::of(&members.home(0).genesis(), &[("--evnode.p2p.peers", &peer)], &[]).await;

@@ -1,4 +1,4 @@
-//! Full nodes that begin with a snapshot of the engine's state, as real processes.
+//! Tests, with real processes, full nodes that start from a snapshot of the engine's state.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use baton_storage::Store;
 use sim::process::{Follower, Load, Members, Wish, baton};
 use tokio::process::Command;
 
-/// Snapshots are written all the time, and taken by nodes that are a few blocks behind.
+/// Flags that make snapshots frequent, and make nodes use them when only 20 blocks behind.
 const SNAPSHOTS: [&str; 4] = ["--evnode.snapshot.interval", "40", "--evnode.snapshot.join_blocks", "20"];
 
-/// Long election time-outs: a busy machine must not change the leader here.
+/// Flags with long election timeouts, so that a busy machine causes no failover.
 const CALM: [&str; 10] = [
     "--evnode.node.block_time",
     "100ms",
@@ -26,7 +26,7 @@ const CALM: [&str; 10] = [
     "6s",
 ];
 
-/// What the store of a full node that has stopped holds: the removed heights and the tip.
+/// Returns the pruned height and the tip of a stopped full node.
 fn held(follower: &Follower) -> (Height, Height) {
     let genesis = baton::genesis::load(&follower.home.genesis()).expect("init took it over");
     let store = Store::open(open_options(&follower.home, &genesis)).expect("the store opens");
@@ -36,13 +36,13 @@ fn held(follower: &Follower) -> (Height, Height) {
     held
 }
 
-/// Whether a snapshot in this folder is complete.
+/// Returns whether this directory holds a complete snapshot.
 fn offers_one(snapshots: &Path) -> bool {
     let kept = std::fs::read_dir(snapshots).into_iter().flatten().flatten();
     kept.into_iter().any(|snapshot| snapshot.path().join("next").exists())
 }
 
-/// Snapshots that a full node has taken, and those that it has refused.
+/// Returns the numbers of snapshots that a full node has installed and refused.
 async fn taken(follower: &Follower) -> (u64, u64) {
     let metrics = follower.metrics().await;
     let count = |name: &str| {
@@ -61,9 +61,10 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
     let load = Load::over(&members.kv_urls(), &members.oracle, 2, Duration::from_millis(20));
     let folder = |height: u64| members.home(0).snapshots().join(height.to_string());
     members.until("a complete snapshot", || async { folder(80).join("next").exists() }).await;
-    // The new node asks this member, and is level before it would ask again.
+    // Member 1 must have a snapshot at the new node's first request, because the node would catch up before a
+    // second request.
     members.until("one to offer", || async { offers_one(&members.home(1).snapshots()) }).await;
-    // Two later ones take its place.
+    // Copy the snapshot before two newer ones replace it.
     let copy = members.home(0).root().join("copy");
     let copied = std::process::Command::new("cp").arg("-a").arg(folder(80)).arg(&copy).status();
     assert!(copied.is_ok_and(|status| status.success()));
@@ -79,7 +80,7 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
     load.stop().await;
     assert_eq!(taken(&late).await.1, 0);
 
-    // The same from a copy on the disk: this one takes no other, and has DA alone.
+    // Restore a second node from the copy. This node downloads no snapshot, and syncs only from DA.
     let alone = ["--evnode.snapshot.join_blocks", "0"];
     let mut restored = Follower::new(&genesis, &da, &alone).await;
     let mut restore = Command::new(baton());

@@ -1,5 +1,4 @@
-//! Full nodes in virtual time: they follow what a node or a cluster puts on DA, whatever else lies
-//! there and whenever their power goes off.
+//! Tests full nodes in virtual time, with forged blobs, dishonest peers, forks and power failures.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +20,8 @@ use sim::{
     listed_seeds, root_of, sim_run,
 };
 
-/// A machine whose node made so many blocks, with transactions in every third, all on DA.
+/// Returns the machine of a node that has produced `blocks` blocks and posted them to DA. Every third block
+/// has a transaction.
 fn produced(seed: u64, blocks: u64) -> Machine {
     let machine = Machine::new(seed);
     let made = machine.clone();
@@ -42,7 +42,7 @@ fn included(machine: &Machine) -> Height {
     machine.open().reader().da_progress().included
 }
 
-/// Follows until the height is here.
+/// Runs a full node up to `height`, and asserts that it is healthy.
 fn follow(plan: FollowPlan, height: Height) {
     sim_run(3, move || async move {
         let node = FollowingNode::start(&plan).await.expect("the power stays on");
@@ -111,7 +111,7 @@ fn blob(namespace: &str, data: Vec<u8>) -> Blob {
     Blob { namespace: Namespace::of(namespace), data: data.into() }
 }
 
-/// An envelope over a header, signed by the key of a machine.
+/// Returns a DA blob with `header`, signed with the machine's key.
 fn envelope(machine: &Machine, header: Header) -> Blob {
     let key = machine.key();
     let [payload, _] = header.signature_payloads();
@@ -130,7 +130,7 @@ fn what_strangers_write_into_the_namespaces_changes_nothing() {
     let machine = produced(11, 12);
     let stranger = Machine::new(12);
     let goal = included(&machine);
-    // Before everything else: garbage, foreign signatures, the proposer's name with another's key.
+    // Put garbage, foreign signatures, and the proposer's address with a foreign key before the valid blobs.
     let real = block(&machine, 3);
     let forged = Header { proposer_address: stranger.signer().address, ..real.header().clone() };
     let borrowed = Header { time: Timestamp(real.header().time.0 + 1), ..real.header().clone() };
@@ -159,8 +159,8 @@ fn what_strangers_write_into_the_namespaces_changes_nothing() {
     check_follows(&follower, &machine);
 }
 
-/// The proposer's name and a time that comes in a year, written by anybody: read again until then,
-/// it would be all that is ever read.
+/// Anyone can post a header with the proposer's address and a timestamp one year ahead. Rereading it until
+/// that time would block all other DA reads.
 #[test]
 fn a_forged_future_header_does_not_block_reading_da() {
     let machine = produced(12, 12);
@@ -170,7 +170,7 @@ fn a_forged_future_header_does_not_block_reading_da() {
         let header = block(&machine, height).header().clone();
         let header = Header { time: header.time.plus(year), ..header };
         let signature = Bytes::from_static(&[7; 64]);
-        // Without an envelope: there was none so far.
+        // A header without an envelope is allowed until the first envelope appears.
         blob("headers", SignedHeader { header, signature, signer: machine.signer() }.encode())
     };
     machine.ledger.prepend(vec![forged(1), forged(2), forged(9)]);
@@ -182,12 +182,12 @@ fn a_forged_future_header_does_not_block_reading_da() {
         assert_eq!(node.metrics.retriever.rereads.get(), 0);
     });
     check_follows(&follower, &machine);
-    // The envelopes that came then are remembered: what is written without one is foreign.
+    // The node records the first envelope, and treats later headers without one as foreign.
     let strict_from = follower.open().reader().follow().expect("it follows").strict_from;
     assert!(strict_from.is_some_and(|from| from > DaHeight(1)), "{strict_from:?}");
 }
 
-/// Judges what is offered as from DA or from peers, without either.
+/// Offers headers and data directly to the syncer, as if they came from DA or from peers.
 async fn offer(node: &FollowingNode, pieces: Vec<(Piece, Origin)>, read: Option<DaRead>) -> Taken {
     let candidates = pieces.into_iter().map(|(piece, origin)| Candidate { piece, origin }).collect();
     node.wired.offer.send(Offer { candidates, read }).await.expect("the syncer lives")
@@ -201,7 +201,7 @@ fn data_of(peers: &Neighbours, height: u64) -> Piece {
     Piece::Data(Arc::new(peers.data(Height(height)).data))
 }
 
-/// Peers give all blocks up to a height.
+/// Offers all blocks up to `up_to` from an honest peer.
 async fn give(node: &FollowingNode, peers: &Neighbours, up_to: u64) {
     for height in 1..=up_to {
         let pieces = [header_of(peers, height), data_of(peers, height)];
@@ -224,7 +224,7 @@ fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
         let read = |next| Some(DaRead { next: DaHeight(next), head: DaHeight(99), strict_from: None });
         let on_da =
             |signed: SignedHeader, at| vec![(Piece::Header(Arc::new(signed)), Origin::Da(DaHeight(at)))];
-        // One that is included with its header.
+        // Pick an empty block, which counts as included once its header is on DA.
         let empty = (1..10).find(|height| peers.data(Height(*height)).data.txs.is_empty());
         let height = empty.expect("two of three are empty");
         for height in 1..height {
@@ -238,7 +238,7 @@ fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
             let signature = Bytes::from_static(&[7; 64]);
             SignedHeader { signature, ..signed.clone() }
         };
-        // While it waits, and when it is in the chain.
+        // The invalid signature is rejected both for a pending header and for a stored header.
         let second = peers.header(Height(height + 1)).signed;
         offer(&node, vec![(header_of(&peers, height + 1), peer("honest"))], None).await;
         let taken = offer(&node, on_da(none(&second), 4), read(5)).await;
@@ -255,7 +255,8 @@ fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
     });
 }
 
-/// The right transactions after made-up ones: nothing but the block before tells them apart.
+/// The forged data has the right transactions. Only the previous block's data hash distinguishes it from the
+/// real data.
 #[test]
 fn data_that_peers_made_up_stop_a_follower_at_no_height() {
     let machine = produced(15, 12);
@@ -291,7 +292,7 @@ fn data_that_peers_made_up_stop_a_follower_at_no_height() {
     });
 }
 
-/// Peers and DA offer at the same time: only who reads DA can go back.
+/// Peers and DA both make offers, but only the DA retriever can act on a request to reread.
 #[test]
 fn the_order_to_read_again_waits_for_who_reads() {
     let machine = produced(16, 12);
@@ -310,17 +311,17 @@ fn the_order_to_read_again_waits_for_who_reads() {
         node.until("the blocks before", |node| node.tip().height >= Height(5)).await;
         assert_eq!(offer(&node, vec![], None).await.reread, None, "a peer's blocks are not on DA");
         assert_eq!(offer(&node, vec![], read(9)).await.reread, Some(DaHeight(7)));
-        // Until it comes again, a crash must not pass over it.
+        // The stored cursor stays at that DA height until it is reread, so a crash cannot skip it.
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(node.reader().follow().expect("it follows").cursor, DaHeight(7));
-        // Who was told may not have listened any more: it is said until somebody reads there.
+        // The retriever may miss a reply, so the request is repeated until the height is reread.
         assert_eq!(offer(&node, vec![], read(9)).await.reread, Some(DaHeight(7)));
         assert_eq!(offer(&node, vec![], read(8)).await.reread, None, "7 was read again");
         assert_eq!(offer(&node, vec![], read(9)).await.reread, None, "once");
     });
 }
 
-/// A hint shows what lies far ahead, and something of it is wanted: what lies before it is not read yet.
+/// A hint reveals a needed header far ahead on DA. The cursor must not skip the unread DA heights before it.
 #[test]
 fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
     let machine = produced(16, 12);
@@ -335,7 +336,7 @@ fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
             let read = |next| Some(DaRead { next: DaHeight(next), head: DaHeight(99), strict_from: None });
             let mut far = peers.header(Height(6)).signed;
             if early {
-                // A minute and a bit: the clock here is behind.
+                // The timestamp is 65 seconds ahead, as if the local clock were slow.
                 far.header.time = node.wired.reader.genesis().start_time.plus(Duration::from_secs(65));
                 far.signature = source.sign(&far.header.encode());
             }
@@ -351,7 +352,8 @@ fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
     }
 }
 
-/// A clock that is set back finds the chain's own blocks in the future: that they are on DA counts all the same.
+/// After the clock is set back, stored blocks appear to be in the future. Their inclusion on DA must still
+/// count.
 #[test]
 fn what_is_in_the_chain_is_seen_on_da_whatever_the_clock_says() {
     let machine = produced(16, 12);
@@ -374,7 +376,7 @@ fn what_is_in_the_chain_is_seen_on_da_whatever_the_clock_says() {
     });
 }
 
-/// No time makes a second header of a height the chain's.
+/// A conflicting header cannot become valid later.
 #[test]
 fn a_second_future_header_for_a_known_height_is_a_fork() {
     let machine = produced(16, 12);
@@ -395,8 +397,8 @@ fn a_second_future_header_for_a_known_height_is_a_fork() {
     });
 }
 
-/// While DA is read, which may take hours, the last block is told all the same: a sequencer that is restored from
-/// this node, or that waits for its own execution, would lack it.
+/// A DA scan can take hours. The last known block must be executed and reported in the meantime, because a
+/// sequencer that is being restored needs that block.
 #[test]
 fn the_last_block_that_is_known_is_told_also_while_catching_up() {
     let machine = produced(17, 12);
@@ -416,8 +418,8 @@ fn the_last_block_that_is_known_is_told_also_while_catching_up() {
     });
 }
 
-/// A header that carries legacy fields, or could, has a twin: the same payload, and so the same signature, under
-/// another hash. Anybody can make one, and nobody has signed twice.
+/// A header that has, or could have, legacy fields has a twin: an encoding with the same signed payload but a
+/// different hash. Anyone can create the twin, so it is no evidence of double-signing.
 #[test]
 fn another_encoding_of_a_signed_header_is_no_second_header() {
     let machine = produced(19, 12);
@@ -439,7 +441,8 @@ fn another_encoding_of_a_signed_header_is_no_second_header() {
     });
 }
 
-/// Anybody may give the twin first. It waits until the next header, which names its parent.
+/// Any peer can send the twin first. The header stays pending until the next header identifies its parent by
+/// hash.
 #[test]
 fn the_next_header_decides_which_encoding_of_its_parent_counts() {
     let machine = produced(19, 12);
@@ -475,7 +478,7 @@ fn the_next_header_decides_which_encoding_of_its_parent_counts() {
     }
 }
 
-/// A chain that goes on with another's heights.
+/// The chain continues the heights of an earlier chain.
 #[test]
 fn a_chain_whose_first_height_is_far_up_is_followed_from_there() {
     let mut machine = Machine::new(18);
@@ -521,7 +524,7 @@ fn two_headers_for_one_height_are_reported_and_stop_finality() {
         assert_eq!(node.alarms(), [""; 0], "the node stays up");
         node.until("the rest of the chain", |node| node.tip().height >= height).await;
     });
-    // It is known after a restart, and what comes afterwards is followed and not final.
+    // The evidence survives a restart. Later blocks are followed but do not become final.
     let later = follower.clone();
     let before = later.open().reader().da_progress().included;
     sim_run(2, move || async move {
@@ -665,7 +668,7 @@ fn gossip_is_spread_only_when_it_is_new_and_right() {
         let mut foreign = peers.data(height);
         foreign.data.txs.push(Tx(Bytes::from_static(b"evil=1")));
         assert_eq!(judge(Item::Data(Arc::new(foreign))).await, Verdict::Reject);
-        // What comes in order enters the chain at once.
+        // Blocks that arrive in order enter the chain at once.
         for height in (1..=height.0).map(Height) {
             judge(Item::Header(Arc::new(peers.header(height)))).await;
             judge(Item::Data(Arc::new(peers.data(height)))).await;

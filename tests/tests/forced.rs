@@ -1,4 +1,4 @@
-//! Forced inclusion with real processes: a user, a node, and a full node that sees to it.
+//! Tests forced inclusion with real processes: a sequencer, and a full node that enforces it.
 
 use std::collections::BTreeMap;
 
@@ -8,29 +8,29 @@ use baton_storage::{Namespaces, Store};
 use sim::process::{Child, Follower, Site};
 
 const FAST: [&str; 4] = ["--evnode.node.block_time", "100ms", "--evnode.da.block_time", "1s"];
-/// What makes a proposer take what is forced, and a full node see to it.
+/// The setting that makes a proposer include forced transactions, and makes a full node check them.
 const HONEST: (&str, &str) = ("BATON_DA_FORCED_INCLUSION_NAMESPACE", "forced");
 
-/// Starts a proposer that leaves nothing out, and waits until it makes blocks.
+/// Starts an honest proposer, and waits until it is ready.
 async fn started(site: &Site) -> Child {
     let node = site.start(&[(HONEST.0, HONEST.1.to_owned())]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     node
 }
 
-/// A user puts transactions on DA.
+/// Posts forced transactions to DA.
 async fn force(site: &Site, txs: &[&str]) {
     site.force("forced", txs).await;
 }
 
-/// Whether a node answers, and has executed what sets a key.
+/// Returns whether the node responds and has set `key` to 1.
 async fn has(node: &Follower, key: &str) -> bool {
     !node.status().await.is_null() && node.kv(&format!("/kv?key={key}")).await == (200, "1".to_owned())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
-    // The DA server makes a block for each submission, and there is one a second besides.
+    // The DA server makes one block per submission, plus one per second.
     let site = Site::made_with(&FAST, &["--forced-inclusion-epoch", "50"]).await;
     let mut node = started(&site).await;
     let checks = [(HONEST.0, HONEST.1.to_owned())];
@@ -52,7 +52,7 @@ async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
     assert_eq!(full.left_out().await, Some(0.0));
     full.until("readiness", || async { full.unready().await.is_empty() }).await;
 
-    // The same node without the setting is a proposer that censors.
+    // Without the setting, the same node is a censoring proposer.
     node.terminate().await;
     let store = Store::open(open_options(&site.home, &site.genesis())).expect("the store opens");
     let namespaces = store.namespaces().expect("readable").expect("it was used");
@@ -63,7 +63,8 @@ async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
     full.until("the alarm", || async { full.left_out().await == Some(1.0) }).await;
     full.until("its reason", || async { !full.unready().await.is_empty() }).await;
     assert!(has(&full, "forced3").await, "it answers what it knows");
-    // Somebody decides to go on with this chain: without the check past what was found, then with it.
+    // To accept the chain anyway, the operator disables the check until the node has passed the omission, and
+    // then enables it again.
     let halted = full.status().await["tip"]["height"].as_u64().expect("it has blocks");
     full.terminate().await;
     full.start();

@@ -1,4 +1,4 @@
-//! The guides: what they tell operators to type is typed here.
+//! Runs the commands in the operator guides.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -16,10 +16,10 @@ fn the_guides_commands_create_a_cluster_that_survives_failover() {
         .stdin(Stdio::null())
         .output()
         .expect("bash is there");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    let stderr_text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr_text}");
     let shown = String::from_utf8_lossy(&output.stdout);
-    assert!(HEADINGS.iter().all(|heading| shown.contains(heading)), "nobody looked at the cluster: {said}");
+    assert!(HEADINGS.iter().all(|heading| shown.contains(heading)), "nobody looked at the cluster: {stderr_text}");
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn the_guides_commands_move_an_ev_node_chain_to_a_cluster() {
         .stdin(Stdio::null())
         .output()
         .expect("bash is there");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    assert!(said.contains("move the chain"), "{said}");
+    let stderr_text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr_text}");
+    assert!(stderr_text.contains("move the chain"), "{stderr_text}");
 }

@@ -1,4 +1,4 @@
-//! Garbage on every port and in every field of a running node.
+//! Tests a running node with malformed input on every port and in every field.
 
 use std::time::Duration;
 
@@ -18,15 +18,15 @@ const JSON: &str = "content-type: application/json\r\n";
 const PROTO: &str = "content-type: application/proto\r\n";
 const GRPC_WEB: &str = "content-type: application/grpc-web\r\n";
 
-/// For an answer that must come.
-const ANSWER: Duration = Duration::from_secs(20);
-/// After which nothing more is expected of what need not be answered.
+/// Timeout for a required response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time to wait for an optional response.
 const SILENCE: Duration = Duration::from_millis(200);
 
-/// Method, path, headers, body, the status, and a part of the answer.
+/// Method, path, headers, body, expected status, and an expected part of the response.
 type RpcCall<'a> = (&'a str, &'a str, &'a str, &'a [u8], u16, &'a str);
 
-/// A node with all its ports.
+/// A node with all its ports enabled.
 struct Target {
     site: Site,
     node: Child,
@@ -66,7 +66,7 @@ impl Target {
         [self.rpc(), self.kv(), self.metrics.clone(), self.da()]
     }
 
-    /// The node makes blocks and takes transactions, DA takes blobs, and nothing panicked.
+    /// Asserts that the node still executes transactions and posts to DA, and has not panicked.
     async fn check(self) {
         self.site.until("readiness", || async { self.site.unready().await.is_empty() }).await;
         let (code, answer) = self.site.post("after=all", "executed").await;
@@ -82,11 +82,10 @@ fn address(url: &str) -> String {
     url.trim_start_matches("http://").to_owned()
 }
 
-/// Sends bytes and reads what is answered, until the other side closes or has been silent for so
-/// long.
-async fn talk(address: &str, bytes: &[u8], patience: Duration) -> Vec<u8> {
+/// Sends `bytes`, and reads until the server closes the connection or sends nothing for `patience`.
+async fn exchange(address: &str, bytes: &[u8], patience: Duration) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).await.expect("the port is open");
-    // The other side may have heard enough.
+    // The server may close the connection early.
     let _ = timeout(Duration::from_secs(5), stream.write_all(bytes)).await;
     let mut answer = vec![];
     let mut chunk = vec![0; 1 << 16];
@@ -96,7 +95,7 @@ async fn talk(address: &str, bytes: &[u8], patience: Duration) -> Vec<u8> {
     answer
 }
 
-/// The status of an answer in HTTP/1.1; `None` when there is none.
+/// Returns the status of an HTTP/1.1 response, if there is one.
 fn status(answer: &[u8]) -> Option<u16> {
     let line = answer.strip_prefix(b"HTTP/1.1 ")?.get(..3)?;
     std::str::from_utf8(line).ok()?.parse().ok()
@@ -107,10 +106,10 @@ async fn ask(address: &str, method: &str, path: &str, headers: &str, body: &[u8]
     let head = format!(
         "{method} {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\ncontent-length: {length}\r\n"
     );
-    talk(address, &[head.as_bytes(), headers.as_bytes(), b"\r\n", body].concat(), ANSWER).await
+    exchange(address, &[head.as_bytes(), headers.as_bytes(), b"\r\n", body].concat(), RESPONSE_TIMEOUT).await
 }
 
-/// Bytes that look like nothing, the same ones for the same seed.
+/// Returns pseudo-random bytes that depend only on the seed.
 fn noise(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let next = || {
@@ -122,7 +121,7 @@ fn noise(seed: u64, length: usize) -> Vec<u8> {
     std::iter::repeat_with(next).take(length).collect()
 }
 
-/// What is no HTTP at all, or no more than its beginning.
+/// Returns requests that are malformed, truncated or not HTTP.
 fn noises(seed: u64) -> Vec<Vec<u8>> {
     let many_headers: String = (0..2_000).map(|number| format!("h{number}: x\r\n")).collect();
     vec![
@@ -138,7 +137,7 @@ fn noises(seed: u64) -> Vec<Vec<u8>> {
             .to_vec(),
         b"POST /tx HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n5\r\nab".to_vec(),
         [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".as_slice(), &noise(seed + 3, 300)].concat(),
-        // HTTP/2 frames: a length that lies, a stream nobody opened, settings without sense.
+        // HTTP/2 frames with a wrong length, an unopened stream, and invalid settings.
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\x01\x05\x00\x00\x00\x01".to_vec(),
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0\0\0\x04\0\0\0\0\0\x07abcd".to_vec(),
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\0\x05\xff\xff\xff\xff".to_vec(),
@@ -148,10 +147,10 @@ fn noises(seed: u64) -> Vec<Vec<u8>> {
     ]
 }
 
-/// Sends all the noise to a port; none of it is a success, and none is called the node's fault.
+/// Sends all malformed requests to a port, and asserts that every response is a 4xx.
 async fn make_noise(address: &str, seed: u64) {
     for bytes in noises(seed) {
-        let answer = talk(address, &bytes, SILENCE).await;
+        let answer = exchange(address, &bytes, SILENCE).await;
         if let Some(status) = status(&answer) {
             let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
             assert!((400..500).contains(&status), "{address} answered {status} to {start:?}");
@@ -162,7 +161,7 @@ async fn make_noise(address: &str, seed: u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn noise_on_every_port_does_no_harm_and_takes_nothing() {
     let target = Target::new().await;
-    // The first rounds fill what is kept for later: buffers, tables, arenas.
+    // The first rounds warm up buffers, tables and arenas.
     let round = async |seed: u64| {
         let ports = target.ports();
         futures::future::join_all(ports.iter().map(|port| make_noise(port, seed))).await;
@@ -179,7 +178,7 @@ async fn noise_on_every_port_does_no_harm_and_takes_nothing() {
         .site
         .until("all connections to be closed", || async {
             let (node, da) = (Footprint::of(target.node.pid()), Footprint::of(target.site.da().pid()));
-            // The store opens a file now and then; three thousand connections would be seen.
+            // The slack covers files that the store opens. It cannot hide a leak of 3 000 connections.
             node.files <= before.files + 16 && da.files <= da_before.files + 4
         })
         .await;
@@ -227,7 +226,7 @@ async fn bad_calls_of_the_rpc_services_are_refused_by_name() {
             400,
             "invalid_argument",
         ),
-        // ev-node says that a missing block is an internal error, and clients know it.
+        // ev-node reports a missing block as an internal error, and its clients rely on that.
         ("POST", GET_BLOCK, JSON, b"{\"height\":\"18446744073709551615\"}", 500, "internal"),
         ("POST", GET_BLOCK, JSON, b"{\"hash\":\"AA==\"}", 500, "internal"),
         ("POST", GET_METADATA, JSON, b"{\"key\":\"\\u0000\\ud800\"}", 400, "invalid_argument"),
@@ -246,7 +245,7 @@ async fn bad_calls_of_the_rpc_services_are_refused_by_name() {
             400,
             "invalid_argument",
         ),
-        // gRPC has its own status in a 200: 3 is a bad argument, 8 is too much.
+        // gRPC reports its own status inside a 200: 3 is `INVALID_ARGUMENT`, 8 is `RESOURCE_EXHAUSTED`.
         ("POST", GET_BLOCK, GRPC_WEB, b"\0\xff\xff\xff\xff\x01", 200, "grpc-status: 8"),
         ("POST", GET_BLOCK, GRPC_WEB, b"\0\0\0\0\x09\x08", 200, "grpc-status: 3"),
         ("POST", GET_BLOCK, GRPC_WEB, b"\0\0", 200, "grpc-status: 3"),
@@ -265,7 +264,7 @@ async fn bad_calls_of_the_rpc_services_are_refused_by_name() {
         let body = noise(seed, 1 + usize::try_from(seed).expect("small") % 200);
         for headers in [JSON, PROTO] {
             let answer = ask(&rpc, "POST", GET_METADATA, headers, &body).await;
-            // By chance it may even be a request.
+            // Random bytes can form a valid request, which gives a 404.
             assert!(
                 matches!(status(&answer), Some(400 | 404)),
                 "{body:?}: {}",
@@ -317,7 +316,7 @@ async fn bad_transactions_and_keys_are_refused_by_name() {
         assert_eq!(status(&answer), Some(*wanted), "{method} {path:.60}: {text}");
         assert!(text.contains(part), "{method} {path:.60}: {text}");
     }
-    // The same transaction has one place, however often it is sent and by how many.
+    // Concurrent posts of one transaction all get the same position in the chain.
     let posts = futures::future::join_all((0..50).map(|_| target.site.post("the same=1", "committed"))).await;
     let places: std::collections::BTreeSet<(u16, String)> = posts.into_iter().collect();
     assert_eq!(places.len(), 1, "{places:?}");
@@ -361,7 +360,7 @@ async fn bad_requests_to_the_dev_da_layer_are_refused_by_name() {
         let text = String::from_utf8_lossy(&answer);
         assert!(text.contains("\"error\"") && text.contains(part), "{request:.80}: {text}");
     }
-    // The same over WebSocket: garbage in frames, and frames that lie.
+    // Repeat over WebSocket, with garbage payloads and wrong frame headers.
     let upgrade = "GET / HTTP/1.1\r\nhost: da\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
         sec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
     let frames: [&[u8]; 8] = [
@@ -375,16 +374,16 @@ async fn bad_requests_to_the_dev_da_layer_are_refused_by_name() {
         b"\x88\x81\0\0\0\0a",
     ];
     for frame in frames {
-        let answer = talk(&da, &[upgrade.as_bytes(), frame].concat(), SILENCE).await;
+        let answer = exchange(&da, &[upgrade.as_bytes(), frame].concat(), SILENCE).await;
         assert_eq!(status(&answer), Some(101), "{frame:?}");
     }
     for seed in 0..50 {
-        talk(&da, &[upgrade.as_bytes(), &noise(seed, 200)].concat(), SILENCE).await;
+        exchange(&da, &[upgrade.as_bytes(), &noise(seed, 200)].concat(), SILENCE).await;
     }
     target.check().await;
 }
 
-/// Opens that many connections, says half of something on each, and keeps them.
+/// Opens `count` connections, sends the partial request `half` on each, and returns them still open.
 async fn open(address: &str, count: usize, half: &str) -> Vec<TcpStream> {
     let mut streams = vec![];
     for _ in 0..count {
@@ -397,7 +396,7 @@ async fn open(address: &str, count: usize, half: &str) -> Vec<TcpStream> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_never_finish_hold_up_nobody_else() {
-    // A node that is started with few files takes what it may have.
+    // A node that starts with a low open-file limit raises it to the hard limit.
     let hard = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: Some(512), maximum: hard }).expect("a lower limit");
     let target = Target::new().await;
@@ -432,10 +431,10 @@ async fn clients_that_never_finish_hold_up_nobody_else() {
     assert_eq!(code, 200, "{answer}");
     drop(slow);
 
-    // One port is full: it says so, and the others do not notice.
+    // A port at its connection limit replies 503, and the other ports are unaffected.
     let limit = Limits::default().within(files).connections;
     let full = open(&target.rpc(), limit + 20, "GET /health").await;
-    let refused = talk(&target.rpc(), b"", ANSWER).await;
+    let refused = exchange(&target.rpc(), b"", RESPONSE_TIMEOUT).await;
     assert_eq!(status(&refused), Some(503), "{}", String::from_utf8_lossy(&refused));
     let (code, answer) = target.site.post("beside=a full port", "executed").await;
     assert_eq!(code, 200, "{answer}");
@@ -443,7 +442,7 @@ async fn clients_that_never_finish_hold_up_nobody_else() {
     target.check().await;
 }
 
-/// `/store` and blocks are large: clients that ask for much and read nothing fill no memory.
+/// `/store` and blocks are large. Clients that request them and never read must not exhaust memory.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_read_no_answers_take_a_bounded_amount_of_memory() {
     let target = Target::new().await;
@@ -457,8 +456,8 @@ async fn clients_that_read_no_answers_take_a_bounded_amount_of_memory() {
     assert!(status(&whole) == Some(200) && whole.len() > 7_000_000);
     let before = Footprint::of(target.node.pid());
     let unread = open(&target.kv(), 200, "GET /store HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    // All of it would be 1.4 GB. Answers of 128 MiB wait; one in the making takes a few times its
-    // size, and the allocator keeps some.
+    // All responses together would take 1.4 GB. The limit allows for 128 MiB of queued responses, a few times
+    // the size of the response being built, and memory that the allocator retains.
     let most = before.memory + (600 << 20);
     for _ in 0..50 {
         let now = Footprint::of(target.node.pid());

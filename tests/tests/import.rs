@@ -1,5 +1,6 @@
-//! From a single sequencer to a cluster, as real processes. Where ev-node is not there, a Baton node
-//! of its own stands in for the old sequencer: its home has the same files.
+//! Tests the migration from a single sequencer to a cluster, with real processes.
+//!
+//! Some tests use a Baton node in place of ev-node as the old sequencer, because its home has the same files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +23,7 @@ use tokio::time::{Instant, sleep};
 
 const FAST: [&str; 4] = ["--evnode.node.block_time", "100ms", "--evnode.da.block_time", "1s"];
 
-/// The machines that the chain moves to.
+/// The nodes that the chain migrates to.
 struct Target {
     directory: TempDir,
     port: u16,
@@ -59,7 +60,7 @@ impl Target {
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
 
-    /// Runs a command on a home. Returns its code, and stdout and stderr together.
+    /// Runs a command on a home. Returns the exit code, and stdout followed by stderr.
     async fn command(&self, number: u16, words: &[&str]) -> (i32, String) {
         let output = Command::new(baton())
             .args(words)
@@ -73,14 +74,14 @@ impl Target {
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Starts a node with its addresses and these flags.
+    /// Starts a node with its addresses and the given flags.
     fn start(&self, number: u16, flags: &[&str]) -> Child {
         let home = self.home(number).root().display().to_string();
         let (rpc, kv) = (self.address(number, 0), self.address(number, 1));
         let passphrase = self.passphrase.display().to_string();
         let fixed = ["start", "--home", &home, "--rpc.address", &rpc, "--kv-endpoint", &kv];
         let fixed = [&fixed[..], &["--signer.passphrase_file", &passphrase]].concat();
-        // All of them are on one machine.
+        // The nodes share one machine, so each takes a free port.
         let fixed = [&fixed[..], &["--p2p.listen_address", "/ip4/127.0.0.1/tcp/0"]].concat();
         let args: Vec<String> = fixed.iter().chain(flags).map(|word| (*word).to_owned()).collect();
         Child::start("target", &args, &[], &self.log(number))
@@ -119,7 +120,7 @@ impl Target {
     }
 }
 
-/// Every file below a directory but those of a database, with what is in it.
+/// Returns the contents of the files directly inside a directory.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).expect("readable").flatten() {
@@ -145,8 +146,8 @@ fn words(args: &[String]) -> Vec<&str> {
     args.iter().map(String::as_str).collect()
 }
 
-/// The old sequencer makes no block any more, and everything is on DA: its last height.
-async fn rest(site: &Site) -> u64 {
+/// Pauses the old sequencer, waits until all its blocks are on DA, and returns its last height.
+async fn pause_and_drain(site: &Site) -> u64 {
     let output = Command::new(baton()).args(["pause", "--home"]).arg(site.home.root()).output().await;
     assert!(output.expect("the program can be started").status.success());
     site.until("everything on DA", || async {
@@ -191,21 +192,21 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     };
     site.until("the transfer", &sent).await;
 
-    // As an EVM chain of ev-node looks: it needs to know the client.
+    // This directory marks an ev-node EVM chain, whose import requires the client's flags.
     fs::create_dir_all(site.home.data().join("evm-single")).expect("it can be made");
     let passphrase = site.home.root().with_file_name("passphrase");
     let target = Target::new(&passphrase);
     let import = import_args(&site.home, &passphrase);
-    let (code, said) = target.command(0, &words(&import)).await;
-    assert!(code == 78 && said.contains("--engine.kind engine-api"), "{said}");
-    let (code, said) = target.command(0, &[&words(&import)[..], &flags].concat()).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = target.command(0, &words(&import)).await;
+    assert!(code == 78 && printed.contains("--engine.kind engine-api"), "{printed}");
+    let (code, printed) = target.command(0, &[&words(&import)[..], &flags].concat()).await;
+    assert_eq!(code, 0, "{printed}");
 
-    // The new node reads the client of the old one, and changes nothing there.
+    // The new node reads the old node's client without modifying it.
     let own = [&flags[..], &["--eth.address", &new_address, "--da.block_time", "1s"]].concat();
     let follower = target.start(0, &own);
     target.until("the follower to follow", || async { target.height(0).await > 3 }).await;
-    let last = rest(&site).await;
+    let last = pause_and_drain(&site).await;
     assert_eq!(old.terminate().await, Some(0));
     target.until("the old chain's last block", || async { target.height(0).await >= last }).await;
     assert_eq!(follower.terminate().await, Some(0));
@@ -213,8 +214,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     assert_eq!(height, last, "nobody else has moved the client");
 
     fs::rename(site.home.signer(), site.home.signer().with_extension("retired")).expect("it is there");
-    let (code, said) = target.command(0, &["import", "--finish", "--at", &last.to_string()]).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = target.command(0, &["import", "--finish", "--at", &last.to_string()]).await;
+    assert_eq!(code, 0, "{printed}");
     let node = target.start(0, &own);
     target.until("the chain to go on", || async { geth.height().await > last + 3 }).await;
     assert_eq!(geth.hash(last).await, before, "the client keeps its data");
@@ -222,8 +223,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// The chain of ev-node's own EVM app: a full node with another client follows it, and a node of ours continues it with
-/// the client and the data that ev-node used.
+/// A full node with its own client follows a chain of ev-node's EVM app. A Baton node then continues the
+/// chain with the client and data that ev-node used.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let check = "a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over";
@@ -246,7 +247,7 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let (first, secret, url) = (geth.hash(0).await.expect("block 0"), geth.secret(), ev_reth.url());
     let client = ["--evm.eth-url", &url, "--evm.engine-url", &url, "--evm.jwt-secret-file", &secret];
     let chain = ["--evm.genesis-hash", &first, "--evm.fee-recipient", FEES];
-    // The DA layer is ours; its site's node never starts.
+    // The site provides only the DA server. Its node is never started.
     let site = Site::new(&[]).await;
     let da_url = site.da_url();
     let da = ["--da.address", &da_url, "--da.namespace", "interop"];
@@ -282,19 +283,20 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let ours =
         [&client[..], &chain, &da, &["--engine.kind", "engine-api", "--evm.dialect", "evolve"]].concat();
     let import = import_args(&old_home, &old.passphrase());
-    let (code, said) = target.command(0, &[&words(&import)[..], &ours].concat()).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = target.command(0, &[&words(&import)[..], &ours].concat()).await;
+    assert_eq!(code, 0, "{printed}");
     let flags = ["--eth.address", &address, "--da.block_time", "1s"];
     let follower = target.start(0, &flags);
     target.until("the follower to follow", || async { target.height(0).await > 5 }).await;
 
-    // It makes no blocks any more, and posts those that it has.
+    // In lazy mode, ev-node produces no more blocks but still posts the existing ones.
     old.stop().await;
     old.start_with(&["--evnode.node.lazy_mode", "--evnode.node.lazy_block_interval", "24h"]).await;
     target
         .until("the last block", || async {
             let last = geth.height().await;
-            // A block that was due at the restart comes within this time; a later one would make the import fail.
+            // A block that was due at the restart arrives within this time. A later block would make the
+            // import fail.
             sleep(Duration::from_secs(3)).await;
             last == old.height().await && last == target.height(0).await
         })
@@ -303,8 +305,8 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     old.stop().await;
     assert_eq!(follower.terminate().await, Some(0));
     fs::rename(old_home.signer(), old_home.signer().with_extension("retired")).expect("it is there");
-    let (code, said) = target.command(0, &["import", "--finish", "--at", &last.to_string()]).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = target.command(0, &["import", "--finish", "--at", &last.to_string()]).await;
+    assert_eq!(code, 0, "{printed}");
     let before = geth.hash(last).await;
     let node = target.start(0, &flags);
     target.until("the chain to go on", || async { geth.height().await > last + 3 }).await;
@@ -328,8 +330,8 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
     let before = files(&site.home.root().join("config"));
 
     let import = import_args(&site.home, &passphrase);
-    let (code, said) = target.command(0, &words(&import)).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = target.command(0, &words(&import)).await;
+    assert_eq!(code, 0, "{printed}");
     let guard = site.home.guard();
     let unchanged = |found: BTreeMap<PathBuf, Vec<u8>>| -> BTreeMap<_, _> {
         found.into_iter().filter(|(path, _)| *path != guard).collect()
@@ -339,26 +341,26 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
         unchanged(before),
         "nothing of the old home is changed"
     );
-    let (code, said) = target.command(0, &words(&import)).await;
-    assert_eq!(code, 78, "{said}");
-    assert!(said.contains("--finish"), "{said}");
+    let (code, printed) = target.command(0, &words(&import)).await;
+    assert_eq!(code, 78, "{printed}");
+    assert!(printed.contains("--finish"), "{printed}");
 
-    // Whatever the settings say, a home that follows never produces.
+    // An imported home must not produce before the import is finished, regardless of its settings.
     let mut eager = target.start(0, &["--node.aggregator=true"]);
     assert_eq!(eager.ended(PATIENCE).await.and_then(|end| end.code()), Some(78));
     assert!(target.tail(0).contains("baton import --finish"), "{}", target.tail(0));
 
     let follower = target.start(0, &["--da.block_time", "1s"]);
     target.until("the follower to follow", || async { target.height(0).await > 10 }).await;
-    let (code, said) = target.command(0, &["import", "--finish", "--at", "10"]).await;
-    assert_eq!(code, 75, "the node runs: {said}");
+    let (code, printed) = target.command(0, &["import", "--finish", "--at", "10"]).await;
+    assert_eq!(code, 75, "the node runs: {printed}");
     assert_eq!(follower.terminate().await, Some(0));
-    let (code, said) = target.command(0, &["import", "--finish", "--at", "10"]).await;
-    assert_eq!(code, 78, "{said}");
+    let (code, printed) = target.command(0, &["import", "--finish", "--at", "10"]).await;
+    assert_eq!(code, 78, "{printed}");
     let database = site.home.store().display().to_string();
-    assert!(said.contains(&database), "M1: the old sequencer runs: {said}");
+    assert!(printed.contains(&database), "M1: the old sequencer runs: {printed}");
 
-    let last = rest(&site).await;
+    let last = pause_and_drain(&site).await;
     assert_eq!(old.terminate().await, Some(0));
     let follower = target.start(0, &["--da.block_time", "1s"]);
     target.until("the old chain's last block", || async { target.height(0).await >= last }).await;
@@ -370,20 +372,20 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
     for (height, refusal) in
         [(before, Refusal::Ahead { tip, height: before }), (after, Refusal::Behind { tip, height: after })]
     {
-        let (code, said) = target.command(0, &["import", "--finish", "--at", &height.to_string()]).await;
-        assert_eq!(code, 78, "{said}");
-        assert!(said.contains(&refusal.to_string()), "{said}");
+        let (code, printed) = target.command(0, &["import", "--finish", "--at", &height.to_string()]).await;
+        assert_eq!(code, 78, "{printed}");
+        assert!(printed.contains(&refusal.to_string()), "{printed}");
     }
-    let (code, said) = target.command(0, &["import", "--finish", "--at", &at]).await;
-    assert_eq!(code, 78, "{said}");
-    assert!(said.contains(&site.home.signer().display().to_string()), "M1: {said}");
+    let (code, printed) = target.command(0, &["import", "--finish", "--at", &at]).await;
+    assert_eq!(code, 78, "{printed}");
+    assert!(printed.contains(&site.home.signer().display().to_string()), "M1: {printed}");
     fs::rename(site.home.signer(), site.home.signer().with_extension("retired")).expect("it is there");
     for _ in 0..2 {
-        let (code, said) = target.command(0, &["import", "--finish", "--at", &at]).await;
-        assert_eq!(code, 0, "it can be done again: {said}");
+        let (code, printed) = target.command(0, &["import", "--finish", "--at", &at]).await;
+        assert_eq!(code, 0, "it can be done again: {printed}");
     }
 
-    // It goes on where the old one stopped, alone first.
+    // The new node continues from the old sequencer's last block, first as the only voter.
     let cluster = target.address(0, 2);
     let own = ["--node.block_time", "100ms", "--da.block_time", "1s", "--raft.enable"];
     let own = [&own[..], &["--raft.raft_addr", &cluster, "--raft.tls.insecure_loopback"]].concat();
@@ -405,8 +407,8 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
         let member = [&member[..], &["--raft.tls.insecure_loopback", "--da.address", &da]].concat();
         let namespaces = target_namespaces(&first);
         let names = ["--da.namespace", &namespaces[0], "--da.data_namespace", &namespaces[1]];
-        let (code, said) = target.command(number, &[&member[..], &names].concat()).await;
-        assert_eq!(code, 0, "{said}");
+        let (code, printed) = target.command(number, &[&member[..], &names].concat()).await;
+        assert_eq!(code, 0, "{printed}");
         assert!(target.home(number).import_record().exists(), "M3: it waits for the same block");
         nodes.push(target.start(number, &["--node.block_time", "100ms", "--da.block_time", "1s"]));
     }
@@ -421,7 +423,7 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
         })
         .await;
 
-    // The machine that took over dies, and the chain goes on.
+    // The chain continues after the node that took over is killed.
     let before = target.height(1).await;
     nodes.remove(0).kill().await;
     target.until("a new leader", || async { target.is_leader(1).await || target.is_leader(2).await }).await;
@@ -441,7 +443,7 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
     }
 }
 
-/// The namespaces of a home, as its configuration has them.
+/// Returns the header and data namespaces from a home's configuration.
 fn target_namespaces(home: &Home) -> [String; 2] {
     let text = fs::read_to_string(home.config()).expect("there is one");
     let value = |key: &str| {
@@ -460,10 +462,10 @@ async fn what_cannot_be_imported_is_refused_and_nothing_is_made() {
     let refused = |number: u16, named: &str| {
         let (target, import, named) = (&target, import_args(&site.home, &passphrase), named.to_owned());
         async move {
-            let (code, said) = target.command(number, &words(&import)).await;
-            assert!(code == 78 || code == 64, "{code}: {said}");
-            assert!(said.contains(&named), "{named}: {said}");
-            assert!(!target.home(number).store().exists(), "{said}");
+            let (code, printed) = target.command(number, &words(&import)).await;
+            assert!(code == 78 || code == 64, "{code}: {printed}");
+            assert!(printed.contains(&named), "{named}: {printed}");
+            assert!(!target.home(number).store().exists(), "{printed}");
         }
     };
     let config = site.home.config();
@@ -490,13 +492,13 @@ async fn what_cannot_be_imported_is_refused_and_nothing_is_made() {
     let output = output.expect("the program can be started");
     assert_eq!(output.status.code(), Some(64), "{}", String::from_utf8_lossy(&output.stderr));
 
-    // A home that was cut short is completed, and never becomes another chain's beginning.
-    let (code, said) = target.command(0, &words(&import_args(&site.home, &passphrase))).await;
-    assert_eq!(code, 0, "{said}");
+    // An interrupted import can be completed, and `init` must not start a new chain in its home.
+    let (code, printed) = target.command(0, &words(&import_args(&site.home, &passphrase))).await;
+    assert_eq!(code, 0, "{printed}");
     fs::remove_dir_all(target.home(0).store()).expect("it is there");
-    let (code, said) = target.command(0, &["init"]).await;
-    assert_eq!(code, 78, "{said}");
-    assert!(said.contains("baton import"), "M4: {said}");
-    let (code, said) = target.command(0, &words(&import_args(&site.home, &passphrase))).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = target.command(0, &["init"]).await;
+    assert_eq!(code, 78, "{printed}");
+    assert!(printed.contains("baton import"), "M4: {printed}");
+    let (code, printed) = target.command(0, &words(&import_args(&site.home, &passphrase))).await;
+    assert_eq!(code, 0, "{printed}");
 }

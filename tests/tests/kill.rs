@@ -1,4 +1,4 @@
-//! A real node is killed at every fail point and at random moments, and loses nothing.
+//! Tests that a real node loses nothing when it is killed at every fail point and at random times.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;
@@ -16,14 +16,14 @@ use sim::process::{
 };
 use tokio::time::{Instant, sleep};
 
-/// Kills at each fail point, at least; more with `BATON_KILLS`.
+/// Default number of kills per fail point. `BATON_KILLS` overrides it.
 const KILLS: usize = 2;
-/// The counts at which a place kills, in turn: early in a life and in full swing.
+/// The hit count at which a fail point kills, by round. The values cover both startup and steady operation.
 const COUNTS: [u64; 5] = [1, 9, 3, 20, 2];
-/// How long a node may run before it must have come to the place that kills it.
+/// Time within which a node must reach the fail point.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Blocks every 20 ms, an election at once, snapshots and purges all the time.
+/// Flags for 20 ms blocks, fast elections, and frequent snapshots and log purges.
 const FAST: [&str; 14] = [
     "--evnode.node.block_time",
     "20ms",
@@ -41,21 +41,21 @@ const FAST: [&str; 14] = [
     "4",
 ];
 
-/// As often as the chain's DA layer has blocks.
+/// Flags that make a full node poll DA at the chain's DA block time.
 const FOLLOWING: [&str; 2] = ["--evnode.da.block_time", "400ms"];
 
-/// How often a place is passed in one life, which decides how a node is brought to it.
+/// The phase in which a node hits a fail point. It determines how the test triggers that point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pass {
-    /// All the time, under load.
+    /// Continuously under load.
     Often,
-    /// Once, when a node starts.
+    /// Once, at startup.
     AtStart,
-    /// Once, when a node stops.
+    /// Once, at shutdown.
     AtStop,
-    /// When a store whose disk has failed is opened again.
+    /// When the store is reopened after a disk failure.
     AtReopening,
-    /// All the time, by a node that follows a chain.
+    /// Continuously on a full node.
     Following,
 }
 
@@ -69,7 +69,7 @@ fn pass_of(place: &str) -> Pass {
     }
 }
 
-/// One life: it ends at this place, when it is passed for the count-th time. Says whether it did.
+/// Runs the node until its `count`-th hit of the fail point `place` kills it. Returns `false` on a timeout.
 async fn die_at(site: &Site, place: &str, count: u64) -> bool {
     let pass = pass_of(place);
     let count = if pass == Pass::Often { count } else { 1 };
@@ -79,7 +79,7 @@ async fn die_at(site: &Site, place: &str, count: u64) -> bool {
     }
     let mut node = site.start(&env);
     if pass == Pass::AtStop {
-        live(site, &mut node, Duration::from_millis(300)).await;
+        run_for(site, &mut node, Duration::from_millis(300)).await;
         node.signal(Signal::TERM);
     }
     match node.ended(WITHIN).await {
@@ -94,8 +94,8 @@ async fn die_at(site: &Site, place: &str, count: u64) -> bool {
     }
 }
 
-/// Lets a node start and run for a while.
-async fn live(site: &Site, node: &mut Child, time: Duration) {
+/// Waits until the node responds, and then lets it run for `time`.
+async fn run_for(site: &Site, node: &mut Child, time: Duration) {
     let began = Instant::now();
     while site.status().await.is_none() {
         assert_eq!(node.has_ended(), None, "{}", site.tail());
@@ -105,8 +105,8 @@ async fn live(site: &Site, node: &mut Child, time: Duration) {
     sleep(time).await;
 }
 
-/// The check of issue and design: every place, several times each, and random moments between;
-/// then everything comes to rest, and store, DA layer, guard, record and clients must agree.
+/// Kills the node several times at every fail point, and at random times in between. Afterwards the store,
+/// DA, guard, audit record and client acknowledgements must agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_killed_at_fail_points_or_random_moments_loses_nothing() {
     let mut places = fail_points();
@@ -129,7 +129,7 @@ async fn a_node_killed_at_fail_points_or_random_moments_loses_nothing() {
                 let mut node = site.start(&[]);
                 let time = Duration::from_millis(rand::random::<u64>() % 400);
                 match rand::random() {
-                    true => live(&site, &mut node, time).await,
+                    true => run_for(&site, &mut node, time).await,
                     false => sleep(time).await,
                 }
                 node.kill().await;
@@ -211,7 +211,7 @@ async fn told_to_stop_at_any_moment_it_exits_with_0() {
     let site = Site::new(&FAST).await;
     for _ in 0..15 {
         let mut node = site.start(&[]);
-        live(&site, &mut node, Duration::from_millis(rand::random::<u64>() % 200)).await;
+        run_for(&site, &mut node, Duration::from_millis(rand::random::<u64>() % 200)).await;
         assert_eq!(node.terminate().await, Some(0), "{}", site.tail());
         let is_warned = is_logged(&site.log(), "WARN", "baton_actors::p2p", &[]);
         assert!(!is_warned, "leaving the network is no fault:\n{}", site.tail());
@@ -219,7 +219,7 @@ async fn told_to_stop_at_any_moment_it_exits_with_0() {
     }
 }
 
-/// As with a log driver that stands still: nothing of the node waits for it, neither while it runs nor at its end.
+/// Simulates a stalled log driver. Neither production nor shutdown may wait for it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_nobody_reads_stops_neither_the_blocks_nor_the_end() {
     let site = Site::new(&FAST).await;
@@ -290,7 +290,7 @@ async fn a_store_in_use_and_a_taken_port_are_worth_another_try() {
     let node = site.started().await;
     let second = site.start(&[]).ended(PATIENCE).await;
     assert_eq!(second.and_then(|status| status.code()), Some(75), "{}", site.tail());
-    // The first node writes to the same log.
+    // The first node writes to the same log, so the message may not be the last line.
     assert!(site.tail().contains(&OpenError::InUse(site.home.store()).to_string()), "{}", site.tail());
     assert_eq!(node.terminate().await, Some(0));
 
@@ -306,7 +306,7 @@ async fn a_store_in_use_and_a_taken_port_are_worth_another_try() {
     assert_eq!(node.terminate().await, Some(0), "the port is free again");
 }
 
-/// Whether the checks find something wrong.
+/// Returns whether the final verification fails.
 async fn is_refused(site: &Site) -> bool {
     std::panic::AssertUnwindSafe(verify(site)).catch_unwind().await.is_err()
 }

@@ -1,5 +1,4 @@
-//! Light nodes in virtual time: they keep headers, believe nobody but the proposer's signature, and stop
-//! when the proposer contradicts itself.
+//! Tests light nodes in virtual time: they store only headers signed by the proposer, and halt on a fork.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +21,8 @@ use sim::{
     listed_seeds, sim_run,
 };
 
-/// A machine whose node made so many blocks, with transactions in every third, all on DA.
+/// Returns the machine of a node that has produced `blocks` blocks and posted them to DA. Every third block
+/// has a transaction.
 fn produced(seed: u64, blocks: u64) -> Machine {
     let machine = Machine::new(seed);
     let made = machine.clone();
@@ -39,12 +39,13 @@ fn produced(seed: u64, blocks: u64) -> Machine {
     machine
 }
 
-/// A light node that nobody gives anything.
+/// Returns the plan of a light node without peers or DA.
 fn light(machine: &Machine) -> FollowPlan {
     FollowPlan { light: true, reads_da: false, ..FollowPlan::on(machine.clone(), Power::default()) }
 }
 
-/// The same headers, signed, at every height up to the tip, and no data at any.
+/// Asserts that the light node has the producer's signed header at every height, and no block data. Returns
+/// its tip height.
 fn check_headers(light: &Machine, producer: &Machine) -> Height {
     light.disk.set_hook(None);
     let (ours, theirs) = (light.open().reader(), producer.open().reader());
@@ -90,7 +91,7 @@ fn a_light_node_gets_headers_only_and_reports_dishonest_peers() {
     }
 }
 
-/// The headers on DA, and nothing from where the data are.
+/// The node reads only the header namespace.
 #[test]
 fn a_light_node_can_follow_headers_from_da_alone() {
     let machine = Machine::new(52);
@@ -187,7 +188,7 @@ fn signed(machine: &Machine, header: Header) -> SignedHeader {
     }
 }
 
-/// A header of the proposer that differs from the chain's at a height.
+/// Returns a header signed by the proposer that conflicts with the chain at `height`.
 fn sibling(machine: &Machine, height: u64) -> SignedHeader {
     let reader = machine.open().reader();
     let real = reader.header(Height(height)).expect("readable").expect("there");
@@ -264,7 +265,7 @@ fn a_proposer_header_with_another_parent_is_evidence_of_a_fork() {
         let node = FollowingNode::start(&plan).await.expect("on");
         offer(&node, headers(&peers, 1..=4)).await;
         let real = peers.header(Height(5)).signed.header;
-        // Also with no parent at all: the first header alone has none.
+        // An empty parent hash is a fork too, because only the first header has no parent.
         let elsewhere = Header { last_header_hash: Bytes::new(), ..real };
         offer(&node, vec![Piece::Header(Arc::new(signed(&source, elsewhere)))]).await;
         node.until("evidence", |node| node.reader().evidence().len() == 1).await;
@@ -292,7 +293,7 @@ fn what_is_not_the_proposers_or_goes_back_in_time_never_enters() {
         for judged in offer(&node, wrong.into()).await.judged {
             assert!(matches!(judged, Judged::Invalid(_)), "{judged:?}");
         }
-        // The proposer itself may be wrong: its header is dropped, and does not stand in the way.
+        // An invalid header from the proposer is dropped, and does not block the valid header.
         let before = peers.header(Height(3)).signed.header.time;
         let late = signed(&source, Header { time: Timestamp(before.0 - 1), ..real.header.clone() });
         offer(&node, vec![Piece::Header(Arc::new(late))]).await;
@@ -327,7 +328,7 @@ fn a_light_node_forwards_only_new_valid_headers_and_no_data() {
     });
 }
 
-/// A producer, a light node that knows it, and one that knows the other light node only.
+/// The topology is a line: the producer, a light node, and a second light node.
 #[test]
 fn light_nodes_receive_gossip_and_serve_headers_to_each_other() {
     let machine = Machine::new(61);
@@ -350,7 +351,7 @@ fn light_nodes_receive_gossip_and_serve_headers_to_each_other() {
         let near = start(&first, "near").await;
         net.connect("producer", "near");
         near.until("history", |near| near.tip().height >= Height(9)).await;
-        // It comes later, and has nobody but a light node to ask.
+        // The second node joins later, and its only peer is a light node.
         let far = start(&second, "far").await;
         net.connect("near", "far");
         far.until("history", |far| far.tip().height >= near.tip().height).await;

@@ -1,4 +1,4 @@
-//! Light nodes as real processes: of a single node, of a cluster whose leaders are killed, of ev-node.
+//! Tests light nodes as real processes that follow a single node, a cluster with failovers, or ev-node.
 
 use std::time::Duration;
 
@@ -22,8 +22,7 @@ async fn reach(light: &Follower, height: u64) {
     light.until("a header", || async { tip(light).await >= height }).await;
 }
 
-/// The hash of every header in the store of a light node that has stopped; each is signed, and no
-/// body is there.
+/// Returns the header hashes of a stopped light node. Asserts that each header is signed and has no body.
 fn header_hashes(home: &Home, genesis: &Genesis) -> Vec<(Height, Hash)> {
     let store = Store::open(open_options(home, genesis)).expect("the store opens");
     let reader = store.reader();
@@ -60,7 +59,7 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
     let goal = site.height().await;
     reach(&light, goal).await;
 
-    // What it says of itself.
+    // Check status, role and metrics.
     light.until("readiness", || async { light.unready().await.is_empty() }).await;
     let status = light.status().await;
     let follow = &status["follow"];
@@ -73,7 +72,8 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
         metrics.lines().find(|line| line.contains("blocks_synchronized_total") && line.contains("p2p"));
     assert!(headers.is_some_and(|line| !line.ends_with(" 0")), "{metrics}");
 
-    // A block without its data, by height and by hash; the state in the newest header; one store.
+    // The RPC serves blocks without data, by height and by hash. It derives the state from the newest header,
+    // and lists only a header store.
     let theirs = site.store_service("GetBlock", &json!({"height": "5"})).await;
     let ours = light.store_service("GetBlock", &json!({"height": "5"})).await;
     assert_eq!(ours["block"]["header"], theirs["block"]["header"]);
@@ -92,7 +92,7 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
     let labels: Vec<_> = stores["stores"].as_array().expect("stores").iter().map(|it| &it["label"]).collect();
     assert_eq!(labels, [&json!("Header Store")], "{stores}");
 
-    // Another one has nobody but the first to ask.
+    // A second light node has the first as its only peer.
     let near = light.peer_address();
     let mut far = Follower::of(&genesis, &[("--evnode.p2p.peers", &near)], &LIGHT).await;
     far.start();
@@ -102,7 +102,7 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
     far.terminate().await;
     light.terminate().await;
 
-    // Headers for good: it never becomes a node of whole blocks, nor the other way round.
+    // A header-only store can never become a full store, or vice versa.
     let whole = light.refused(&["--evnode.node.light=false"]).await;
     assert!(whole.contains(&FollowError::HeadersOnly.to_string()), "{whole}");
     site.drain().await;
@@ -119,7 +119,7 @@ async fn a_light_node_of_a_cluster_sees_one_chain_across_leader_kills() {
     let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton::p2p::peer_id(&key));
     let genesis = members.home(0).genesis();
     let mut light = Follower::of(&genesis, &[("--evnode.p2p.peers", &peer)], &LIGHT).await;
-    // Every member dials it, and tells it what there is to tell.
+    // Every member dials the light node and gossips to it.
     let env = [("BATON_P2P_PEERS", light.peer_address())];
     light.start();
     for number in 0..3 {
@@ -160,7 +160,7 @@ async fn a_light_node_follows_ev_node_across_restarts() {
     let Some(program) = EvNode::program() else {
         return skip(check, "ev-node", "BATON_EVNODE does not name ev-node's testapp");
     };
-    // The DA layer is ours; its site's node never starts.
+    // The site provides only the DA server. Its node is never started.
     let site = Site::new(&[]).await;
     let url = site.da_url();
     let pace = [
@@ -194,7 +194,7 @@ async fn a_light_node_follows_ev_node_across_restarts() {
         assert!(theirs.is_object(), "height {height}");
         assert_eq!(ours["block"]["header"], theirs["header"], "height {height}");
     }
-    // ev-node serves what it says, and says nothing against the light node.
+    // The light node must have found no evidence of a fork.
     let status = light.status().await;
     assert_eq!(status["follow"]["evidence"], json!(0), "{status}");
     light.terminate().await;

@@ -1,5 +1,4 @@
-//! `/metrics` of a running node: valid to the last byte, and everything that the documentation
-//! promises.
+//! Tests that a running node's `/metrics` is valid and contains every documented metric.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +7,7 @@ use std::time::Duration;
 
 use sim::process::{Follower, Footprint, Load, Scrape, Site};
 
-/// Every name of a metric in the documentation; one that ends in `_` is the beginning of names.
+/// Collects the metric names in the documentation. A name that ends in `_` is a prefix.
 fn documented(directory: &Path, found: &mut BTreeSet<String>) {
     for entry in fs::read_dir(directory).expect("the documentation is here") {
         let path = entry.expect("an entry").path();
@@ -27,7 +26,7 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
 async fn what_is_scraped_is_valid_complete_and_plausible() {
     let site = Site::new(&["--node.block_time", "50ms", "--da.block_time", "300ms"]).await;
     let node = site.start(&[]);
-    // Valid from the first answer on, ready or not.
+    // The output must be valid even before the node is ready.
     site.until("an answer", || async { site.status().await.is_some() }).await;
     site.scrape().await;
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
@@ -43,7 +42,7 @@ async fn what_is_scraped_is_valid_complete_and_plausible() {
         scrape.series().all(|(_, labels)| labels.get("chain_id").is_some_and(|id| id == "chaos"));
     assert!(all_of_this_chain, "a series without the chain's name");
 
-    // Some things only a node that follows has.
+    // Some metrics exist only on full nodes.
     let mut follower = Follower::new(&site.home.genesis(), &site.da_url(), &[]).await;
     follower.start();
     follower.execute(site.height().await).await;
@@ -64,7 +63,7 @@ async fn what_is_scraped_is_valid_complete_and_plausible() {
         assert!(exists, "the documentation promises {name}");
     }
 
-    // What is measured is what others see, too.
+    // The values must agree with independent measurements.
     let value = |name: &str| scrape.value(name).unwrap_or_else(|| panic!("{name} is missing"));
     let footprint = Footprint::of(node.pid());
     let memory = value("process_resident_memory_bytes");

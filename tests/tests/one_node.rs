@@ -1,4 +1,4 @@
-//! One node in virtual time: what it promises when nothing goes wrong, and when the power does.
+//! Tests a single node in virtual time, in normal operation and under power failures.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -176,22 +176,22 @@ fn a_full_queue_refuses_and_loses_nothing() {
     });
 }
 
-/// One life: load until the power goes off, or for so long.
-fn live(machine: &Machine, life: u64, cut: Cut) -> Power {
-    live_with(machine, life, cut, |_| {})
+/// Runs the node once under load, until the power is cut or the load has finished.
+fn run_once(machine: &Machine, boot: u64, cut: Cut) -> Power {
+    run_once_with(machine, boot, cut, |_| {})
 }
 
-fn live_with(machine: &Machine, life: u64, cut: Cut, adjust: fn(&mut Wiring)) -> Power {
+fn run_once_with(machine: &Machine, boot: u64, cut: Cut, adjust: fn(&mut Wiring)) -> Power {
     let power = Power::new(cut);
     let (machine, switch) = (machine.clone(), power.clone());
-    sim_run(life, move || async move {
+    sim_run(boot, move || async move {
         let node = Node::start(&Plan { adjust: Some(Box::new(adjust)), ..Plan::on(machine, switch.clone()) });
         for number in 0..12 {
             if switch.is_off() {
                 break;
             }
             let level = if number % 3 == 0 { Level::Executed } else { Level::Committed };
-            let text = format!("l{life}n{number}=v");
+            let text = format!("l{boot}n{number}=v");
             match number % 4 {
                 0 => drop(node.submit_and_wait(&text, level).await),
                 _ => drop(node.submit(&text).await),
@@ -205,8 +205,8 @@ fn live_with(machine: &Machine, life: u64, cut: Cut, adjust: fn(&mut Wiring)) ->
     power
 }
 
-/// The last life: nothing happens to it, and everything comes to rest.
-fn rest(machine: &Machine) {
+/// Runs the node a last time without faults, drains it, and checks the chain.
+fn run_and_check(machine: &Machine) {
     let resting = machine.clone();
     sim_run(99, move || async move {
         let node = Node::start(&Plan::on(resting.clone(), Power::default()));
@@ -227,11 +227,11 @@ fn keep(random: &mut StdRng) -> Keep {
     }
 }
 
-/// The main check of issue and design: the power goes off instead of any effect, un-synced
-/// writes are lost, and again in the next life; then the chain, DA, guard and clients agree.
+/// Cuts the power at each side effect in turn, losing unsynced writes, and cuts it again in the next run.
+/// Afterwards the chain, DA, guard and client acknowledgements must agree.
 #[test]
 fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
-    let undisturbed = live(&Machine::new(0), 1, Cut::Never);
+    let undisturbed = run_once(&Machine::new(0), 1, Cut::Never);
     let effects = undisturbed.effects();
     for name in ["disk.write", "disk.synced", "da.submit", "da.submitted", "guard.write", "guard.written"] {
         assert!(undisturbed.seen().contains_key(name), "no effect {name} in an undisturbed life");
@@ -240,27 +240,27 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     listed_seeds(test, effects, |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let machine = Machine::new(seed);
-        // The first cuts walk through every effect of a life, the second ones are anywhere.
-        live(&machine, 1, Cut::AtEffect(1 + seed % effects));
+        // The seeds step the first cut through every side effect. The second cut is random.
+        run_once(&machine, 1, Cut::AtEffect(1 + seed % effects));
         machine.lose_power(keep(&mut random));
-        live(&machine, 2, Cut::AtEffect(1 + random.next_u64() % effects));
+        run_once(&machine, 2, Cut::AtEffect(1 + random.next_u64() % effects));
         machine.lose_power(keep(&mut random));
-        rest(&machine);
+        run_and_check(&machine);
     });
 }
 
-/// The last life does not sign ahead: the block time may have been changed.
+/// The last run does not sign ahead, as if the block time had been changed.
 #[test]
 fn a_crash_while_signing_ahead_leaves_no_block_unsigned() {
-    let effects = live_with(&Machine::new(0), 1, Cut::Never, sign_ahead).effects();
+    let effects = run_once_with(&Machine::new(0), 1, Cut::Never, sign_ahead).effects();
     let mut signed_again = 0;
     for seed in 0..effects {
         let (mut random, machine) = (StdRng::seed_from_u64(seed), Machine::new(seed));
-        for (life, effect) in [(1, seed), (2, random.next_u64() % effects)] {
-            live_with(&machine, life, Cut::AtEffect(1 + effect), sign_ahead);
+        for (boot, effect) in [(1, seed), (2, random.next_u64() % effects)] {
+            run_once_with(&machine, boot, Cut::AtEffect(1 + effect), sign_ahead);
             machine.lose_power(keep(&mut random));
         }
-        rest(&machine);
+        run_and_check(&machine);
         for line in machine.audit.lines() {
             signed_again += usize::from(matches!(line.event, Event::SignedAgain { .. }));
         }

@@ -1,5 +1,4 @@
-//! Three real nodes, as an operator sees them: the devnet's events, commands over the socket, what
-//! every port refuses, the record of events, the names in dashboard and alert rules.
+//! Tests a real cluster's operator interface: events, admin commands, audit journal, dashboard and alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,11 +18,11 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
-/// A devnet of three nodes that make blocks.
+/// A running devnet, usually of three nodes.
 struct Site {
     directory: TempDir,
     devnet: Devnet,
-    /// What each node said when it listened, by its name.
+    /// Each node's listening event, by node name.
     nodes: BTreeMap<String, Value>,
     client: Client,
 }
@@ -59,7 +58,7 @@ impl Site {
         Some((answer.status().as_u16(), answer.text().await.ok()?))
     }
 
-    /// The node that calls itself leader; there is one, or there will be.
+    /// Waits for a node that reports itself as leader, and returns its name.
     async fn leader(&self) -> String {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -77,7 +76,7 @@ impl Site {
         self.nodes.keys().find(|other| *other != name).expect("there are three").clone()
     }
 
-    /// Runs a command on a node. Returns its code, and stdout and stderr together.
+    /// Runs a command on a node. Returns the exit code, and stdout followed by stderr.
     async fn command(&self, name: &str, args: &[&str]) -> (i32, String) {
         let output = Command::new(baton())
             .args(args)
@@ -91,7 +90,7 @@ impl Site {
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Gives the leader a command until it ends with this code, and says who that was.
+    /// Repeats a command on the current leader until it exits with `code`. Returns that leader's name.
     async fn order(&self, args: &[&str], code: i32) -> String {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -103,41 +102,41 @@ impl Site {
         }
     }
 
-    /// Gives a node a command. Says whether it ended with this code, or is to be tried again: an election may have
-    /// come in between.
+    /// Runs a command on a node. Returns `true` if it exits with `code`, and `false` after a temporary
+    /// failure such as an election.
     async fn ends_with(&self, name: &str, args: &[&str], code: i32) -> bool {
-        let (ended, said) = self.command(name, args).await;
-        assert!(ended == code || ended == 75, "{args:?} ended with {ended}: {said}");
+        let (ended, printed) = self.command(name, args).await;
+        assert!(ended == code || ended == 75, "{args:?} ended with {ended}: {printed}");
         if ended != code {
             sleep(Duration::from_millis(100)).await;
         }
         ended == code
     }
 
-    /// Hands leadership over, again when an election comes in between. Says from whom to whom.
+    /// Hands off leadership, retrying if an election interferes. Returns the old and the new leader.
     async fn hand_over(&self) -> (String, String) {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let from = self.leader().await;
             let to = self.other_than(&from);
-            let (code, said) = self.command(&from, &["handoff", "--to", &to]).await;
+            let (code, printed) = self.command(&from, &["handoff", "--to", &to]).await;
             if code == 0 && self.leader().await == to {
                 return (from, to);
             }
-            assert!([0, 75].contains(&code) && Instant::now() < deadline, "{code}: {said}");
+            assert!([0, 75].contains(&code) && Instant::now() < deadline, "{code}: {printed}");
         }
     }
 
-    /// Gives a command to a member that does not lead, until it says who does.
+    /// Repeats a command on a follower until the refusal names the leader.
     async fn is_referred(&self, args: &[&str]) {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let leader = self.leader().await;
-            let (code, said) = self.command(&self.other_than(&leader), args).await;
-            if code == 75 && said.contains(&leader) {
+            let (code, printed) = self.command(&self.other_than(&leader), args).await;
+            if code == 75 && printed.contains(&leader) {
                 return;
             }
-            assert!(Instant::now() < deadline, "{args:?} ended with {code}: {said}");
+            assert!(Instant::now() < deadline, "{args:?} ended with {code}: {printed}");
         }
     }
 
@@ -159,7 +158,7 @@ impl Site {
         }
     }
 
-    /// Posts a transaction and waits until it was executed there.
+    /// Posts a transaction and waits until that node has executed it.
     async fn post(&self, name: &str, tx: &str) {
         let url = format!("{}/tx?wait=executed", self.nodes[name]["kv"].as_str().expect("a URL"));
         let deadline = Instant::now() + PATIENCE;
@@ -181,7 +180,7 @@ impl Site {
     }
 }
 
-/// What members say of a status that everybody is in it and could take over.
+/// Returns whether a cluster status lists three eligible voters.
 fn all_are_well(status: &Value) -> bool {
     let members = status["members"].as_array().map_or(&[][..], Vec::as_slice);
     members.len() == 3 && members.iter().all(|member| member["voter"] == true && member["eligible"] == true)
@@ -196,34 +195,34 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
         site.post(name, &format!("{name}=1")).await;
     }
 
-    // Whoever does not lead says who does.
+    // A follower refers the operator to the leader.
     site.is_referred(&["handoff"]).await;
     site.is_referred(&["cluster", "remove", "nobody"]).await;
 
-    // An election right after it takes its place in what is told: then it is handed over again.
+    // An election right after the hand-off replaces it in the devnet's events. In that case, hand off again.
     let deadline = Instant::now() + PATIENCE;
     let from = loop {
         let (from, to) = site.hand_over().await;
-        let told = site.devnet.failover_from(&from).await;
-        assert!(told["gap_ms"].as_u64().is_some(), "{told}");
-        if told["name"] == *to {
+        let failover = site.devnet.failover_from(&from).await;
+        assert!(failover["gap_ms"].as_u64().is_some(), "{failover}");
+        if failover["name"] == *to {
             break from;
         }
-        assert!(Instant::now() < deadline, "to {to}: {told}");
+        assert!(Instant::now() < deadline, "to {to}: {failover}");
     };
 
     let can_pause = |status: &Value| status["command_version"].as_u64() >= Some(PAUSE_VERSION.into());
     site.until_cluster(&from, "entries that can say a pause", can_pause).await;
     let paused = site.order(&["pause", "--reason", "a look"], 0).await;
     site.until_cluster(&paused, "the pause", |status| status["pause"].is_string()).await;
-    // Nobody calls itself leader meanwhile.
+    // No node reports itself as leader during a pause, so address the node directly.
     let deadline = Instant::now() + PATIENCE;
     while !site.ends_with(&paused, &["resume"], 0).await {
         assert!(Instant::now() < deadline, "it does not resume");
     }
     site.until_cluster(&paused, "its end", |status| status["pause"].is_null()).await;
 
-    // A change that somebody has overtaken, and one that is against the rules.
+    // Refuse a change with the wrong membership version, and an invalid change.
     let version = site.cluster(&paused).await["version"].as_u64().expect("a version");
     let old = (version + 1).to_string();
     site.order(&["cluster", "demote", &from, "--version", &old], 75).await;
@@ -250,7 +249,8 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.end().await;
 }
 
-/// One hash per height over all members; the commands are on record where they were given.
+/// Asserts that the members' journals agree on one hash per height, and that the node `paused` recorded the
+/// pause command.
 async fn check_records(site: &Site, paused: &str) {
     let mut hashes: BTreeMap<Height, BTreeSet<Hash>> = BTreeMap::new();
     for name in site.nodes.keys() {
@@ -283,7 +283,7 @@ async fn check_records(site: &Site, paused: &str) {
     assert!(forked.is_empty(), "{forked:?}");
 }
 
-/// Sends every port of every node what could be taken for a command.
+/// Sends requests that resemble admin commands to every port of every node.
 async fn send_commands_to_every_port(site: &Site) {
     let words = [
         "handoff",
@@ -325,7 +325,7 @@ async fn send_commands_to_every_port(site: &Site) {
                 assert!(answer.expect("an answer").status().is_client_error(), "{base}{path}");
             }
         }
-        // The cluster's port speaks to members only, and the words of the socket are no handshake.
+        // The cluster port serves only members, and an admin command is not a valid handshake.
         let raft = node["raft"].as_str().expect("a URL").trim_start_matches("tcp://");
         let mut stream = tokio::net::TcpStream::connect(raft).await.expect("the port is open");
         let _refused = tokio::io::AsyncWriteExt::write_all(&mut stream, format!("{body}\n").as_bytes()).await;
@@ -347,7 +347,7 @@ async fn no_network_port_accepts_commands_or_changes_the_cluster() {
         send_commands_to_every_port(&site).await;
         let after = site.cluster(&leader).await;
         assert_eq!((&after["version"], &after["paused"]), (&before["version"], &before["paused"]));
-        // A busy machine can have elections of its own, but not each time.
+        // A busy machine can cause an unrelated election, but not on every attempt.
         if (&after["term"], &after["leader"]) == (&before["term"], &before["leader"]) {
             break;
         }
@@ -360,7 +360,7 @@ async fn no_network_port_accepts_commands_or_changes_the_cluster() {
     site.end().await;
 }
 
-/// Every metric that is named in a text.
+/// Returns all metric names in a text.
 fn named(text: &str) -> BTreeSet<String> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     let metric = |word: &&str| {
@@ -385,7 +385,7 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
     for name in site.nodes.keys() {
         site.post(name, &format!("{name}=1")).await;
     }
-    // What only one who stood, led or was led exports.
+    // Some metrics appear only after a node has been candidate, leader or follower.
     site.hand_over().await;
     let place = [("--p2p.peers", &*peer_address(&site.client, &site.url(&leader)).await)];
     let mut follower = Follower::of(&Home::new(site.home(&leader)).genesis(), &place, &[]).await;
@@ -399,8 +399,7 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
         let suffixes = ["", "_total", "_bucket", "_sum", "_count", "_info"];
         suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|family| families.contains(family))
     };
-    // A family with labels is exported from its first sample on: a leader's first answer from a
-    // member, for example.
+    // A labelled family appears only with its first sample, such as a member's first reply to the leader.
     let until = Instant::now() + PATIENCE;
     let missing = loop {
         for name in site.nodes.keys() {
@@ -420,7 +419,7 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
     site.end().await;
 }
 
-/// A node beside a devnet, made with `baton init --member` and started with `--join`.
+/// Creates a node outside the devnet with `baton init --member --join`, and starts it.
 async fn joiner(site: &Path, first: &Value, name: &str, port: u16) -> tokio::process::Child {
     let home = site.join(name).display().to_string();
     let first_home = first["home"].as_str().expect("a home");
@@ -476,18 +475,18 @@ async fn a_single_node_grows_to_three_voters_and_shrinks_by_command() {
     let status = site.until_cluster("node1", "two learners that are level", learners).await;
     let version = status["version"].as_u64().expect("a version").to_string();
 
-    let (code, said) = site.command("node1", &["cluster", "promote", "node2"]).await;
-    assert_eq!(code, 64, "two voters are worse than one: {said}");
+    let (code, printed) = site.command("node1", &["cluster", "promote", "node2"]).await;
+    assert_eq!(code, 64, "two voters are worse than one: {printed}");
     let promote = ["cluster", "promote", "node2", "node3", "--version", &version];
-    let (code, said) = site.command("node1", &promote).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, printed) = site.command("node1", &promote).await;
+    assert_eq!(code, 0, "{printed}");
     site.until_cluster("node1", "three voters that are well", all_are_well).await;
     site.post("node1", "grown=yes").await;
-    let (code, said) = site.command("node1", &promote).await;
-    assert_eq!(code, 75, "the version is over: {said}");
+    let (code, printed) = site.command("node1", &promote).await;
+    assert_eq!(code, 75, "the version is over: {printed}");
 
-    let (code, said) = site.command("node1", &["cluster", "remove", "node3"]).await;
-    assert_eq!(code, 64, "two voters would be left: {said}");
+    let (code, printed) = site.command("node1", &["cluster", "remove", "node3"]).await;
+    assert_eq!(code, 64, "two voters would be left: {printed}");
     assert_eq!(site.command("node1", &["cluster", "demote", "node3", "--force"]).await.0, 0);
     assert_eq!(site.command("node1", &["cluster", "remove", "node3"]).await.0, 0);
     assert_eq!(site.command("node1", &["cluster", "demote", "node2"]).await.0, 0);
@@ -509,23 +508,24 @@ async fn the_leaders_reaper_feeds_an_engine_pool_into_the_chain() {
         let answer = site.client.post(url).body(tx.to_owned()).send().await.expect("it answers");
         (answer.status().as_u16(), answer.text().await.unwrap_or_default())
     };
-    let (code, said) = post(&leader, "a=1", "?wait=executed&timeout=5s").await;
-    assert_eq!(code, 200, "{said}");
-    let first: Value = serde_json::from_str(&said).expect("JSON");
-    assert!(first["height"].as_u64().is_some_and(|height| height > 0), "{said}");
-    // As ev-node's testapp, and once however often it is posted.
+    let (code, printed) = post(&leader, "a=1", "?wait=executed&timeout=5s").await;
+    assert_eq!(code, 200, "{printed}");
+    let first: Value = serde_json::from_str(&printed).expect("JSON");
+    assert!(first["height"].as_u64().is_some_and(|height| height > 0), "{printed}");
+    // Without `wait`, the reply is 202, as in ev-node's testapp. A repeated transaction is included only
+    // once.
     assert_eq!(post(&leader, "b=1", "").await.0, 202);
-    let (code, said) = post(&leader, "b=1", "?wait=committed&timeout=5s").await;
-    assert_eq!(code, 200, "{said}");
-    let (code, said) = post(&leader, "a=1", "?wait=committed&timeout=5s").await;
-    let again: Value = serde_json::from_str(&said).expect("JSON");
-    assert_eq!((code, &again["height"], &again["index"]), (200, &first["height"], &first["index"]), "{said}");
-    let (code, said) = post(&leader, "c=1", "?wait=accepted").await;
-    assert!(code == 400 && said.contains("engine.kv_pool"), "{said}");
+    let (code, printed) = post(&leader, "b=1", "?wait=committed&timeout=5s").await;
+    assert_eq!(code, 200, "{printed}");
+    let (code, printed) = post(&leader, "a=1", "?wait=committed&timeout=5s").await;
+    let again: Value = serde_json::from_str(&printed).expect("JSON");
+    assert_eq!((code, &again["height"], &again["index"]), (200, &first["height"], &first["index"]), "{printed}");
+    let (code, printed) = post(&leader, "c=1", "?wait=accepted").await;
+    assert!(code == 400 && printed.contains("engine.kv_pool"), "{printed}");
     let follower = site.nodes.keys().find(|name| **name != leader).expect("another");
-    let (code, said) = post(follower, "d=1", "?wait=committed&timeout=5s").await;
-    let answer: Value = serde_json::from_str(&said).expect("JSON");
-    assert_eq!((code, &answer["leader"]["name"]), (503, &json!(leader)), "{said}");
+    let (code, printed) = post(follower, "d=1", "?wait=committed&timeout=5s").await;
+    let answer: Value = serde_json::from_str(&printed).expect("JSON");
+    assert_eq!((code, &answer["leader"]["name"]), (503, &json!(leader)), "{printed}");
     let metrics = site.get(&leader, "/metrics").await.expect("it answers").1;
     let moved = metrics.lines().find(|line| line.starts_with("evnode_reaper_moved_total")).expect("counted");
     assert!(!moved.ends_with(" 0"), "{moved}");

@@ -1,5 +1,4 @@
-//! The peer-to-peer actor in virtual time: what it tells, whom it believes, what it gives away, and
-//! what hostile peers get out of it.
+//! Tests the p2p actor in virtual time: gossip, fetching, serving, and defence against hostile peers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +23,7 @@ use tokio::time::Instant;
 
 const NOW: Timestamp = Timestamp(1_700_000_100_000_000_000);
 
-/// A node: its chain, which it signs for real, and the actor over it.
+/// A p2p actor and its chain, which has valid signatures.
 struct Node {
     stage: Stage,
     p2p: Addr<P2p>,
@@ -39,18 +38,18 @@ fn world() -> World {
 }
 
 impl Node {
-    /// A member, which judges by its own store.
+    /// Starts a member, which validates gossip against its own store.
     fn member(net: &P2pNet, id: &str, blocks: u64) -> Self {
         Self::start(net, id, blocks, false, |config| config)
     }
 
-    /// The same in a cluster with another one.
+    /// Starts a member whose cluster also contains `other`.
     fn member_beside(net: &P2pNet, id: &str, blocks: u64, other: &'static str) -> Self {
         let (members, _) = probe(move |_: &MeetMembers| vec![format!("/memory/{other}/p2p/{other}")]);
         Self::linked(net, id, blocks, Links { members: Some(members), ..Links::default() }, |config| config)
     }
 
-    /// A node whose syncer accepts everything that reaches it.
+    /// Starts a full node whose syncer accepts all gossip.
     fn follower(net: &P2pNet, id: &str) -> Self {
         Self::start(net, id, 0, true, |config| config)
     }
@@ -107,7 +106,7 @@ fn signed(stage: &Stage, height: u64) -> SignedHeader {
     stage.reader().signed_header(Height(height), &stage.signer()).expect("readable").expect("signed")
 }
 
-/// One block more, with its real signature.
+/// Appends one block with a valid signature.
 fn grow(stage: &Stage) {
     stage.grow(1);
     let block = block(stage, stage.tip().height.0);
@@ -131,7 +130,7 @@ async fn pass(milliseconds: u64) {
     tokio::time::sleep(Duration::from_millis(milliseconds)).await;
 }
 
-/// Answers as an honest peer with this chain.
+/// Returns an honest peer's response from this chain.
 fn honest(stage: &Stage, service: Service, request: &HeaderRequest) -> Vec<HeaderResponse> {
     let newest = stage.tip().height.0;
     let (from, count) = match request {
@@ -150,8 +149,8 @@ fn honest(stage: &Stage, service: Service, request: &HeaderRequest) -> Vec<Heade
     if items.is_empty() { vec![HeaderResponse::not_found()] } else { items }
 }
 
-/// The answers of an honest peer, computed before: scripts are not bound to a thread.
-fn library(
+/// Returns a handler with precomputed honest responses, because peer scripts must be `Send`.
+fn precomputed(
     stage: &Stage,
     up_to: u64,
 ) -> impl Fn(Service, &HeaderRequest) -> Vec<HeaderResponse> + Send + 'static {
@@ -191,7 +190,8 @@ fn a_block_is_told_header_first_and_only_once_it_stands() {
         assert_eq!(told, Ok(()));
         pass(10).await;
         let published = net.published();
-        // The two before may not have been told by the leader before.
+        // The two preceding blocks are published too, because the previous leader may not have published
+        // them.
         let heights: Vec<_> = published
             .iter()
             .map(|(_, service, bytes)| match service {
@@ -260,17 +260,17 @@ fn gossip_of_the_leader_is_relayed_by_other_members() {
                 pass(100).await;
             }
             pass(1000).await;
-            let heard: Vec<_> = follower
+            let received: Vec<_> = follower
                 .gossiped
                 .take()
                 .iter()
-                .map(|heard| (heard.item.service(), heard.item.height().0))
+                .map(|received| (received.item.service(), received.item.height().0))
                 .collect();
             for height in 1..=5 {
-                assert!(heard.contains(&(Service::Headers, height)), "{height}: {heard:?}");
-                assert!(heard.contains(&(Service::Data, height)), "{height}: {heard:?}");
+                assert!(received.contains(&(Service::Headers, height)), "{height}: {received:?}");
+                assert!(received.contains(&(Service::Data, height)), "{height}: {received:?}");
             }
-            assert_eq!(heard.len(), 10, "nothing comes twice: {heard:?}");
+            assert_eq!(received.len(), 10, "nothing comes twice: {received:?}");
             assert_eq!(net.bans(), []);
         });
     });
@@ -295,8 +295,8 @@ fn members_gossip_among_themselves_only_for_others() {
         net.connect("member", "follower");
         pass(100).await;
         assert!(publish(4).await > 0);
-        let heard = |heard: &[Gossiped]| heard.iter().any(|heard| heard.item.height() == Height(4));
-        assert!(heard(&follower.gossiped.take()), "over the member that does not lead");
+        let received = |received: &[Gossiped]| received.iter().any(|received| received.item.height() == Height(4));
+        assert!(received(&follower.gossiped.take()), "over the member that does not lead");
 
         net.leave("follower");
         pass(1000).await;
@@ -304,7 +304,7 @@ fn members_gossip_among_themselves_only_for_others() {
     });
 }
 
-/// A witness has no key, and can give away no header before it knows whose key signs.
+/// A witness has no key, and cannot serve headers until it learns the signer's public key from gossip.
 #[test]
 fn a_witness_hears_gossip_until_it_knows_the_signer() {
     sim_run(4, || async {
@@ -317,10 +317,10 @@ fn a_witness_hears_gossip_until_it_knows_the_signer() {
             Config { signer, ..config }
         });
         pass(2000).await;
-        for (height, heard) in [(3, true), (4, false)] {
+        for (height, received) in [(3, true), (4, false)] {
             assert_eq!(leader.p2p.send(leader.publish(GRANT, height)).await.expect("it runs"), Ok(()));
             pass(1000).await;
-            assert_eq!(!net.published().is_empty(), heard, "height {height}");
+            assert_eq!(!net.published().is_empty(), received, "height {height}");
         }
     });
 }
@@ -333,7 +333,7 @@ fn a_range_comes_from_several_peers_and_is_whole() {
             let chain = Stage::new();
             (0..300).for_each(|_| grow(&chain));
             for name in ["a", "b", "c"] {
-                let answers = library(&chain, 300);
+                let answers = precomputed(&chain, 300);
                 net.script(name, move |service, request| {
                     Some((Duration::from_millis(30), Ok(answers(service, request))))
                 });
@@ -360,7 +360,7 @@ fn a_range_comes_from_several_peers_and_is_whole() {
     });
 }
 
-/// One honest peer among those who lie, are silent, or have nothing.
+/// The other peers send wrong data, never reply, or have no blocks.
 #[test]
 fn one_honest_peer_among_hostile_ones_is_enough() {
     seeds(0..5, |seed| {
@@ -369,13 +369,13 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
             let chain = Stage::new();
             (0..200).for_each(|_| grow(&chain));
             let soon = Duration::from_millis(5);
-            let answers = library(&chain, 200);
+            let answers = precomputed(&chain, 200);
             net.script("honest", move |service, request| {
                 Some((Duration::from_millis(200), Ok(answers(service, request))))
             });
             let garbage = HeaderResponse::item(Bytes::from_static(b"garbage"));
             net.script("garbage", move |_, _| Some((soon, Ok(vec![garbage.clone()]))));
-            let answers = library(&chain, 200);
+            let answers = precomputed(&chain, 200);
             net.script("gaps", move |service, request| {
                 let mut items = answers(service, request);
                 if items.len() > 2 {
@@ -383,7 +383,7 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
                 }
                 Some((soon, Ok(items)))
             });
-            let answers = library(&chain, 200);
+            let answers = precomputed(&chain, 200);
             net.script("siblings", move |service, request| {
                 let mut items = answers(service, request);
                 if service == Service::Headers && items.len() > 1 {
@@ -393,7 +393,7 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
                 }
                 Some((soon, Ok(items)))
             });
-            let answers = library(&chain, 200);
+            let answers = precomputed(&chain, 200);
             net.script("foreign", move |service, request| {
                 let foreign = |item: &HeaderResponse| {
                     let mut header = P2pSignedHeader::decode(&item.body).unwrap_or_default();
@@ -416,8 +416,8 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
                 let asked = follower.p2p.send(FetchHeaders { from: Height(next), count: 200 }).await;
                 if let Ok(Ok(headers)) = asked {
                     for given in headers {
-                        // What one peer gives in one answer is linked: a sibling at its beginning shows
-                        // to whoever knows the block before.
+                        // The headers in one response are linked, so a conflicting first header is detectable
+                        // from the previous block.
                         let header = &given.item.signed;
                         if header.validate(NOW).is_err() {
                             let reason = "a forged header".to_owned();
@@ -449,7 +449,8 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
     });
 }
 
-/// More than was asked for, of a chain that is right: it would be of no use, and asked for for ever.
+/// A peer returns valid headers, but more than requested. The response is unusable, so without a ban the
+/// request would repeat forever.
 #[test]
 fn a_peer_that_sends_more_than_requested_is_banned_and_replaced() {
     sim_run(18, || async {
@@ -457,12 +458,12 @@ fn a_peer_that_sends_more_than_requested_is_banned_and_replaced() {
         let chain = Stage::new();
         (0..64).for_each(|_| grow(&chain));
         let soon = Duration::from_millis(1);
-        let answers = library(&chain, 64);
+        let answers = precomputed(&chain, 64);
         net.script("greedy", move |service, _| {
             let all = HeaderRequest::Range { from: Height(1), amount: 64 };
             Some((soon, Ok(answers(service, &all))))
         });
-        let answers = library(&chain, 64);
+        let answers = precomputed(&chain, 64);
         net.script("honest", move |service, request| {
             Some((Duration::from_millis(500), Ok(answers(service, request))))
         });
@@ -523,7 +524,7 @@ fn hostile_gossip_is_not_forwarded_and_its_sender_is_banned() {
             assert!(verdicts.iter().all(|(.., verdict)| *verdict == Verdict::Reject), "{name}: {verdicts:?}");
             assert!(net.bans().contains(&(PeerId::from("member"), PeerId::from(name))), "{name}");
         }
-        // It still does what it is for.
+        // The member still accepts valid gossip.
         net.script("friend", |_, _| None);
         net.connect("member", "friend");
         pass(50).await;
@@ -533,8 +534,7 @@ fn hostile_gossip_is_not_forwarded_and_its_sender_is_banned() {
     });
 }
 
-/// ev-node's nodes forward headers without looking at their signatures, and data without their
-/// headers.
+/// ev-node forwards headers without checking their signatures, and data without checking it against a header.
 #[test]
 fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
     sim_run(16, || async {
@@ -570,7 +570,8 @@ fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
         assert_eq!(net.bans(), [(PeerId::from("member"), PeerId::from("forger"))]);
         let info = member.p2p.send(GetNetInfo).await.expect("it runs");
         assert_eq!(info.peers.iter().map(|peer| peer.score).collect::<Vec<_>>(), [0], "{info:?}");
-        // What every node looks at before it forwards anything is the forwarder's fault.
+        // The forwarder is penalised for a message that fails the checks which every node runs before
+        // forwarding.
         for _ in 0..4 {
             net.relay("stranger", "relay", "member", Service::Headers, Bytes::from_static(b"garbage"));
             pass(50).await;
@@ -579,7 +580,7 @@ fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
     });
 }
 
-/// A publisher is a key that anybody makes, so nobody is hurt by what is held against it.
+/// Anyone can create a new publisher key, so penalties for publishers do not deter an attacker.
 #[test]
 fn checks_of_forged_messages_from_new_publishers_are_limited() {
     sim_run(18, || async {
@@ -607,7 +608,7 @@ fn checks_of_forged_messages_from_new_publishers_are_limited() {
         pass(50).await;
         let accepted = (PeerId::from("friend"), Service::Headers, Verdict::Accept);
         assert_eq!(net.verdicts(), [accepted], "others are heard");
-        // Whoever forwarded it may be a node of ev-node: it is not blamed, and heard again.
+        // The forwarder may be an ev-node peer, so it is not penalised and its later messages are accepted.
         let info = member.p2p.send(GetNetInfo).await.expect("it runs");
         assert!(info.peers.iter().all(|peer| peer.score >= 0), "{info:?}");
         assert_eq!(net.bans(), []);
@@ -618,7 +619,7 @@ fn checks_of_forged_messages_from_new_publishers_are_limited() {
     });
 }
 
-/// ev-node's nodes publish without looking at the size, and reset the stream when more comes.
+/// ev-node publishes messages of any size, but resets a stream on which it receives an oversized message.
 #[test]
 fn a_message_too_large_to_forward_is_ignored_without_penalty() {
     sim_run(17, || async {
@@ -686,8 +687,7 @@ fn two_signed_headers_at_one_height_raise_a_fork_alarm() {
     });
 }
 
-/// Each message that a member forwards goes to every peer: what came once does not go out again
-/// because somebody says it in other words.
+/// A member forwards each message to every peer, so a re-encoded duplicate must not be forwarded again.
 #[test]
 fn a_header_is_forwarded_once_even_if_encoded_differently() {
     sim_run(14, || async {
@@ -704,7 +704,7 @@ fn a_header_is_forwarded_once_even_if_encoded_differently() {
         legacy.last_commit_hash = Bytes::from_static(&[7; 32]);
         old.signature = member.stage.machine.sign(&old.header.legacy_payload());
         let mut same = old.clone();
-        // What a missing one stands for: hash and signature are the same.
+        // A missing consensus hash is equivalent to zeros, so the header's hash and signature do not change.
         same.header.legacy.as_mut().expect("it has them").consensus_hash = Bytes::from_static(&[0; 32]);
         assert_eq!(same.header.hash(), old.header.hash());
         let mut verdicts = vec![];
@@ -771,8 +771,8 @@ fn a_flooding_peer_is_rate_limited_without_affecting_others() {
         }
         net.gossip("friend", "follower", Service::Data, data_item(&chain, 1).encode());
         pass(200).await;
-        let heard = follower.gossiped.take();
-        assert_eq!(heard.len(), 2, "copies are not asked about, and a friend is heard");
+        let received = follower.gossiped.take();
+        assert_eq!(received.len(), 2, "copies are not asked about, and a friend is heard");
         let info = follower.p2p.send(GetNetInfo).await.expect("it runs");
         let score = |name: &str| info.peers.iter().find(|peer| &*peer.id.0 == name).expect("connected").score;
         assert!(score("flood") < 0 && score("friend") > 0, "{info:?}");

@@ -1,4 +1,4 @@
-//! The page of a real cluster in a real browser: through failovers, without a quorum, and with hostile text.
+//! Tests a cluster's status page in a real browser, with failovers, a lost quorum, and markup in user data.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,13 +17,14 @@ use sim::skip;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-/// Leaders that are killed in a short run; `BATON_FAILOVERS` sets more.
+/// Default number of leader kills. `BATON_FAILOVERS` overrides it.
 const ROUNDS: usize = 3;
-/// The chain id of the chain with a full node.
+/// Chain ID in the full-node test.
 const CHAIN: u64 = 4_344;
-/// The page must be right after so long. The machine may be busy with other tests: the figures are printed.
-const LATE: u64 = 5_000;
-/// Writes down every change of what the page claims, with the time.
+/// Milliseconds within which the page must be correct. The limit allows for a busy machine, and the test
+/// prints the measured times.
+const MAX_DELAY_MS: u64 = 5_000;
+/// A script that records each change of the displayed state, with its time.
 const WATCH: &str = r"
     window.claims = [];
     const claim = () => {
@@ -36,13 +37,13 @@ const WATCH: &str = r"
     claim();
 ";
 
-/// The name of the DA server's process.
+/// Process name of the DA server.
 const DA: &str = "da";
 
-/// A devnet and what its processes are.
+/// A devnet and its processes.
 struct Net {
     devnet: Devnet,
-    /// The nodes, and the DA server.
+    /// The nodes and the DA server, by name.
     processes: BTreeMap<String, Value>,
     again: Vec<Child>,
     http: reqwest::Client,
@@ -80,7 +81,7 @@ impl Net {
         }
     }
 
-    /// Who leads and has made a block, as a node sees it, and the term.
+    /// Returns the leader and term that a node reports, if that leader has produced a block.
     async fn leader(&self, name: &str) -> Option<(String, u64)> {
         let status = self.get(name, "/status").await;
         let leader = &status["raft"]["leader"];
@@ -88,7 +89,7 @@ impl Net {
         Some((leader["name"].as_str().filter(|_| has_made_one)?.to_owned(), leader["term"].as_u64()?))
     }
 
-    /// Waits until a node sees a leader of a later term that has made a block.
+    /// Waits until a node reports a leader that has produced a block in a term above `term`.
     async fn led_after(&self, name: &str, term: u64) -> (String, u64) {
         let since = Instant::now();
         loop {
@@ -110,7 +111,7 @@ impl Net {
         }
     }
 
-    /// Starts a killed node with the command that the devnet names.
+    /// Restarts a killed process with the command from its exit event.
     async fn restart(&mut self, exited: &Value) {
         let command = exited["restart"].as_str().expect("the event names the command");
         let mut again = Command::new("sh");
@@ -127,7 +128,7 @@ fn now() -> u64 {
     u64::try_from(since.as_millis()).expect("before the year 500 million")
 }
 
-/// Waits until an expression holds in the page, and says what the page looks like when it does not.
+/// Waits until a JavaScript expression is true. Panics with the page's text on a timeout.
 async fn until(browser: &mut Browser, what: &str, holds: &str) {
     let since = Instant::now();
     while browser.evaluate(holds).await != json!(true) {
@@ -138,7 +139,8 @@ async fn until(browser: &mut Browser, what: &str, holds: &str) {
     }
 }
 
-/// When the page first claimed this at or after a time; what it claimed already counts as at once.
+/// Returns the milliseconds from `from` until the displayed state first satisfied `holds`, or 0 if it already
+/// did.
 async fn claimed(browser: &mut Browser, from: u64, holds: &str) -> u64 {
     let find = format!(
         "(() => {{ const before = claims.findLast((claim) => claim.at <= {from});
@@ -165,7 +167,7 @@ fn browser(check: &str) -> Option<PathBuf> {
 
 async fn picture(browser: &mut Browser, name: &str) {
     if let Some(place) = std::env::var_os("BATON_PICTURES") {
-        // For the eye: the page draws its last minute.
+        // Give the page time to draw its last minute, for a better screenshot.
         sleep(Duration::from_secs(2)).await;
         browser.screenshot(&PathBuf::from(place).join(format!("{name}.png"))).await;
     }
@@ -187,7 +189,7 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
         let at = now();
         let (exited, was_served) = (net.kill(&leader).await, leader == served);
         if was_served {
-            // The page says at once that it is old, and is right again soon after the node is back.
+            // The page must mark itself as stale at once, and recover soon after the node returns.
             noticed.push(claimed(&mut browser, at, "claim.old").await);
             net.restart(&exited).await;
         }
@@ -208,7 +210,7 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
         .await;
     }
     println!("the page was right {followed:?} ms after each of {rounds} failovers, old after {noticed:?} ms");
-    assert!(followed.iter().chain(&noticed).all(|after| *after < LATE), "{followed:?} {noticed:?}");
+    assert!(followed.iter().chain(&noticed).all(|after| *after < MAX_DELAY_MS), "{followed:?} {noticed:?}");
     picture(&mut browser, "healthy").await;
 
     let exited = net.kill(DA).await;
@@ -220,7 +222,7 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
     let back = "document.getElementById('state').className === 'good'";
     until(&mut browser, "DA is back", back).await;
 
-    // Each member, while the others are down.
+    // Check each member's page while the other members are down.
     for alone in net.nodes() {
         browser.open(&net.url(&alone, "http")).await;
         let works = "document.getElementById('spare')?.classList.contains('good')";
@@ -258,7 +260,7 @@ async fn the_page_reads_aloud_loads_nothing_and_shows_text_as_text() {
         heard.iter().find(|(role, name, _)| role != "RootWebArea" && !name.is_empty()).expect("some text");
     assert!(first.0 == "heading" && first.1.contains(|letter: char| letter.is_ascii_digit()), "{first:?}");
     assert!(heard.iter().any(|(role, _, live)| role == "status" && live == "polite"), "{heard:?}");
-    // What a screen reader says changes with the state, not with each block.
+    // The screen-reader text changes with the state, not with each block.
     let count = "window.said = []; new MutationObserver(() => { said.push(document.getElementById('spoken').textContent); }).observe(document.getElementById('spoken'), \
                  { childList: true, characterData: true, subtree: true })";
     browser.evaluate(count).await;
@@ -268,7 +270,7 @@ async fn the_page_reads_aloud_loads_nothing_and_shows_text_as_text() {
     let said = said.as_array().expect("a list");
     assert!(said.windows(2).all(|pair| pair[0] != pair[1]), "a new block is no news: {said:?}");
 
-    // A key and a value that would be markup, and a search for them.
+    // Store a key and a value that look like markup, and search for the key.
     let (key, value) = ("<h1><img>", "<script>document.title=2</script>");
     let url = format!("{}/tx?wait=executed", net.url("node1", "kv"));
     let answer = net.http.post(url).body(format!("{key}={value}")).send().await.expect("it answers");
@@ -298,13 +300,13 @@ async fn the_page_reads_aloud_loads_nothing_and_shows_text_as_text() {
     browser.close().await;
 }
 
-/// A field of a sheet of the explorer.
+/// Returns a field of an explorer sheet, which is the detail view of one object.
 fn field(sheet: &Value, name: &str) -> Value {
     let mut fields = sheet["fields"].as_array().into_iter().flatten();
     fields.find(|field| field[0] == name).map(|field| field[1].clone()).unwrap_or_default()
 }
 
-/// What a field of a sheet says, once its step is done.
+/// Waits until a sheet's field has the state "done", and returns its text.
 async fn done(net: &Net, path: &str, name: &str) -> String {
     let since = Instant::now();
     loop {
@@ -380,7 +382,7 @@ async fn a_full_nodes_page_shows_calls_and_logs_of_contracts() {
     full.start();
     full.execute(1).await;
 
-    // A contract that logs 42 under topic 7, and calls another account.
+    // This contract logs 42 under topic 7, and calls another account.
     let code = "602a600052600760206000a16000600060006000600060775af150";
     let code = creation(&hex::decode(code).expect("a constant is hexadecimal"));
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
@@ -425,7 +427,7 @@ async fn a_full_nodes_page_shows_calls_and_logs_of_contracts() {
     }
     picture(&mut browser, "calls").await;
 
-    // A chain that stands still does not look healthy.
+    // A stalled chain must not look healthy.
     node.terminate().await;
     until(&mut browser, "the chain stands still", &is_at("bad")).await;
     assert_eq!(browser.problems, [""; 0]);

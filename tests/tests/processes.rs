@@ -1,4 +1,4 @@
-//! Everything that runs real processes. One program: each links the whole node.
+//! All tests that run real processes. They share one binary, because each test binary links the whole node.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 mod any_language;

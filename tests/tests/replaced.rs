@@ -1,7 +1,7 @@
-//! Hostile histories in which one actor is replaced. A correct replacement passes, and a faulty one is caught.
+//! Tests that randomised histories accept a correct replacement of an actor, and catch a faulty one.
 //!
-//! Most replacements are new instances of the built-in actors, with their own metrics, disks and audit logs. A check that
-//! looked behind the ports would find nothing there.
+//! Most replacements are new instances of the built-in actors, with their own metrics, disks and audit logs.
+//! The checks can therefore observe them only through their ports.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ fn passes(adjust: impl Fn(&mut Wiring) + Clone + Send + 'static) {
     }
 }
 
-/// Returns the text of the promise that a calm history breaks.
+/// Returns the description of the promise that a fault-free history breaks.
 fn broken_by(adjust: impl Fn(&mut Wiring) + Send + 'static) -> String {
     History::calm(1).run_with(move |_, wiring| adjust(wiring)).broken.expect("the fault is caught").text
 }

@@ -1,4 +1,4 @@
-//! Memory under more load than a node can take; `scripts/soak.sh` is the long run of the same.
+//! Tests memory use under overload with a short run of `scripts/soak.sh`.
 
 use std::path::Path;
 use std::process::Output;
@@ -8,7 +8,7 @@ use sim::process::{baton, free_ports};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Runs the script. Queue and replay window are small, so that they are full within seconds.
+/// Runs the script with a small queue and replay window, which fill up within seconds.
 async fn soak(settings: &[(&str, &str)]) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/soak.sh");
     let port = free_ports(14).to_string();
@@ -24,8 +24,8 @@ async fn soak(settings: &[(&str, &str)]) -> Output {
 
 #[tokio::test]
 async fn memory_does_not_grow_under_overload() {
-    // Ten transactions are room enough for a block and few enough for the slowest machine to post more. So
-    // large, they fill caches and write buffers within the 80 MB before the base.
+    // A block holds ten transactions, so even the slowest machine can overload the node. Transactions of this
+    // size fill the caches and write buffers within the 80 MB written before the baseline.
     let load = [("SOAK_BLOCK_BYTES", "200000"), ("SOAK_TX_BYTES", "20000"), ("SOAK_TIMES", "3")];
     let window = [
         ("SOAK_SECONDS", "40"),

@@ -1,5 +1,7 @@
-//! The disk fails under a running node, for a while or for good (P8, P9): Raft stops, the view
-//! says why, the store is opened again in place, and nothing acknowledged is lost.
+//! Tests temporary and permanent disk failures under a running node (P8, P9).
+//!
+//! Raft must stop and report the cause, the store must be reopened in place, and no acknowledged data may be
+//! lost.
 
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ fn io() -> StoreError {
     StoreError::Io("scripted".to_owned())
 }
 
-/// Waits until the supervisor names Raft as the reason, with this error of the store.
+/// Waits until the supervisor reports a Raft failure with this store error.
 async fn wait_for_raft_trouble(node: &Node, error: &str) {
     for _ in 0..100_000 {
         let view = node.supervisor().await;
@@ -58,7 +60,7 @@ async fn until_accepted(node: &Node, text: &str) {
     panic!("{text} is not accepted: {:?}", node.supervisor().await);
 }
 
-/// One fault of the disk for ten seconds.
+/// Fails one kind of disk operation for ten seconds, and checks the recovery.
 fn fault(seed: u64, effect: &'static str, error: StoreError, keep: Keep) {
     let reason = error.to_string();
     sim_run(seed, move || async move {
@@ -82,7 +84,7 @@ fn fault(seed: u64, effect: &'static str, error: StoreError, keep: Keep) {
         power.heal();
         until_accepted(&node, "refused=1").await;
         check_working(&node, &machine).await;
-        // And what was promised holds after a crash on top of it.
+        // The promises must also hold after a subsequent crash.
         power.cut();
         machine.lose_power(Keep::None);
         check_chain(&machine);
@@ -127,8 +129,8 @@ fn a_broken_disk_is_tried_again_with_growing_pauses() {
     });
 }
 
-/// A removal from the queue that the reopening lost must not bring a transaction back when the
-/// replay window has gone on and the node is restarted.
+/// Reopening the store can lose a removal from the queue. The transaction must not run again after it has
+/// left the replay window and the node has restarted.
 #[test]
 fn a_tx_whose_queue_removal_was_lost_does_not_run_twice() {
     let machine = Machine::new(48);
@@ -170,7 +172,7 @@ fn corruption_ends_the_node_and_says_what_is_damaged() {
         node.until("an alarm", |node| !node.alarms().is_empty()).await;
         assert!(node.alarms()[0].contains("scripted"), "{:?}", node.alarms());
         wait_for_raft_trouble(&node, &damage.to_string()).await;
-        // A damaged store is not tried again, although it would open now.
+        // A corrupt store is not reopened, even though it would open now.
         power.heal();
         let stuck = node.tip().height;
         tokio::time::sleep(Duration::from_secs(30)).await;
@@ -197,8 +199,7 @@ fn damage_that_a_reader_meets_ends_the_node_too() {
     });
 }
 
-/// Faults of any kind at any moment, some with losses, with clients all the while and a power
-/// cut at the end.
+/// Injects random disk faults under load, some of which lose writes, and ends with a power failure.
 #[test]
 fn whatever_fails_whenever_nothing_acknowledged_is_lost() {
     listed_seeds("whatever_fails_whenever_nothing_acknowledged_is_lost", 40, |seed| {

@@ -1,4 +1,4 @@
-//! Each actor of a node, swapped for another before it starts. `docs/testing.md` shows these.
+//! Tests that each actor of a node can be replaced before startup. `docs/testing.md` uses these examples.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a trace shows of a failover.
+//! Tests that tracing spans link each block to the failover that began its term.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -10,15 +10,15 @@ use tracing::{Subscriber, subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::{LookupSpan, Registry};
 
-/// A span: its name, its numbers, and the spans it is a part of or follows from.
+/// A recorded span: its name, its numeric fields, and the spans that it is a child of or follows from.
 #[derive(Clone, Debug, Default)]
-struct Seen {
+struct RecordedSpan {
     name: &'static str,
     numbers: BTreeMap<&'static str, u64>,
     causes: Vec<usize>,
 }
 
-impl Visit for Seen {
+impl Visit for RecordedSpan {
     fn record_u64(&mut self, field: &Field, value: u64) {
         self.numbers.insert(field.name(), value);
     }
@@ -27,25 +27,25 @@ impl Visit for Seen {
 }
 
 #[derive(Debug, Default)]
-struct All {
-    seen: Vec<Seen>,
-    /// Where the spans that are open are; an id is used again when its span is closed.
+struct Recording {
+    seen: Vec<RecordedSpan>,
+    /// Index of each open span. An ID is reused after its span closes.
     open: HashMap<Id, usize>,
 }
 
-/// Remembers every span.
+/// A tracing layer that records every span.
 #[derive(Clone, Debug, Default)]
-struct Spans(Arc<Mutex<All>>);
+struct Spans(Arc<Mutex<Recording>>);
 
 impl Spans {
-    fn all(&self) -> MutexGuard<'_, All> {
+    fn all(&self) -> MutexGuard<'_, Recording> {
         self.0.lock().expect("nobody panics with it")
     }
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let mut seen = Seen { name: attributes.metadata().name(), ..Seen::default() };
+        let mut seen = RecordedSpan { name: attributes.metadata().name(), ..RecordedSpan::default() };
         attributes.record(&mut seen);
         let mut all = self.all();
         let parent = context.span(id).and_then(|span| span.parent()).map(|parent| parent.id());
@@ -74,7 +74,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
 
 #[test]
 fn each_block_of_a_term_is_traced_to_its_failover() {
-    // Another test that asked first for a span that nobody wanted to see would decide that nobody does.
+    // Runs in its own process: `tracing` caches interest per call site, so another test could disable these
+    // spans.
     if !is_alone("trace::each_block_of_a_term_is_traced_to_its_failover") {
         return;
     }
@@ -94,7 +95,7 @@ fn each_block_of_a_term_is_traced_to_its_failover() {
         cluster.come_to_rest();
     });
     let spans = &spans.all().seen;
-    let blocks: Vec<&Seen> = spans.iter().filter(|span| span.name == "block").collect();
+    let blocks: Vec<&RecordedSpan> = spans.iter().filter(|span| span.name == "block").collect();
     assert!(blocks.len() > 20, "{} blocks", blocks.len());
     let mut terms = BTreeMap::<u64, usize>::new();
     for block in blocks {

@@ -1,4 +1,4 @@
-//! The app of docs/guides/your-app.md, built as a reader of the page does: outside of the workspace, from a git URL.
+//! Tests the app of `docs/guides/your-app.md`, built outside the workspace from a Git URL.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! Asks a node everything that ev-node's Rust client can ask, and prints the answers as JSON in the
-//! shape of the node's own JSON API, so that they can be compared.
+//! Calls every method of ev-node's Rust client on a node, and prints the responses as JSON.
 //!
-//!     ev-client-probe <rpc url> <height> <header hash in hex> <metadata key>
+//! The output has the shape of the node's JSON API, so that the two can be compared.
+//!
+//! Usage: `ev-client-probe <rpc url> <height> <header hash in hex> <metadata key>`
 
 use std::error::Error;
 use std::time::Duration;
@@ -23,7 +24,7 @@ async fn main() -> Result<(), Failure> {
     let client = Client::connect(url.clone()).await?;
     let mut answers = Map::new();
     ask_store(&mut answers, &StoreClient::new(&client), height, hash, key).await?;
-    // The other two ways to connect.
+    // Also cover the other two ways to connect.
     let built = Client::builder().endpoint(url.clone()).timeout(Duration::from_secs(10)).build().await?;
     ask_network(&mut answers, &P2PClient::new(&built)).await?;
     let configured = Client::connect_with_config(url.clone(), |endpoint| endpoint.tcp_nodelay(true)).await?;
@@ -154,7 +155,7 @@ fn version(version: v1::Version) -> Value {
     json!(object([("block", number(version.block)), ("app", number(version.app))]))
 }
 
-/// The fields of a state that the client on crates.io has, too.
+/// Converts the state fields that both client versions have.
 fn state(state: v1::State) -> Value {
     let time = state.last_block_time.unwrap_or_default();
     object([
@@ -168,7 +169,7 @@ fn state(state: v1::State) -> Value {
     ])
 }
 
-/// The code of an error that is expected.
+/// Returns the status code of an expected error.
 fn refused<T>(answer: Result<T, ClientError>) -> Value {
     match answer {
         Ok(_) => Value::Null,
@@ -177,7 +178,7 @@ fn refused<T>(answer: Result<T, ClientError>) -> Value {
     }
 }
 
-/// An object without what protojson leaves out: zero, and nothing.
+/// Builds a JSON object without the null and empty values that protojson omits.
 fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
     let is_set = |value: &Value| match value {
         Value::Null => false,

@@ -1,4 +1,7 @@
-//! One actor among probes: what it says, in which order, and what it never does.
+//! Tests of single actors, with probes in place of the other actors.
+//!
+//! A probe is a scripted actor that records the messages it receives. A `Stage` is an in-memory store with a
+//! chain that the test controls.
 
 mod the_da_retriever;
 mod the_da_submitter;
@@ -73,27 +76,27 @@ async fn pass(milliseconds: u64) {
     tokio::time::sleep(Duration::from_millis(milliseconds)).await;
 }
 
-/// A clock that stands still.
-struct Still;
+/// A clock that never advances.
+struct FrozenClock;
 
-impl Clock for Still {
+impl Clock for FrozenClock {
     fn now(&self) -> Timestamp {
         Timestamp(1_700_000_000_000_000_000)
     }
 }
 
 fn world() -> World {
-    World::new(Arc::new(Still), 1)
+    World::new(Arc::new(FrozenClock), 1)
 }
 
-/// Waits for ever.
-struct NeverAnswers;
+/// An actor that never replies.
+struct NeverReplies;
 
-impl Actor for NeverAnswers {
+impl Actor for NeverReplies {
     type Context = Context<Self>;
 }
 
-impl actix::Handler<AwaitTxs> for NeverAnswers {
+impl actix::Handler<AwaitTxs> for NeverReplies {
     type Result = actix::ResponseFuture<()>;
 
     fn handle(&mut self, _: AwaitTxs, _: &mut Context<Self>) -> Self::Result {
@@ -101,7 +104,7 @@ impl actix::Handler<AwaitTxs> for NeverAnswers {
     }
 }
 
-impl actix::Handler<AwaitForced> for NeverAnswers {
+impl actix::Handler<AwaitForced> for NeverReplies {
     type Result = actix::ResponseFuture<()>;
 
     fn handle(&mut self, _: AwaitForced, _: &mut Context<Self>) -> Self::Result {
@@ -109,8 +112,7 @@ impl actix::Handler<AwaitForced> for NeverAnswers {
     }
 }
 
-/// The stage of a member that has three blocks of its own and a snapshot of ten, and its twin
-/// that has all ten.
+/// Returns two stages: one with blocks 1 to 3 and a snapshot at height 10, and one with all ten blocks.
 async fn with_a_gap() -> (Stage, Stage) {
     let (whole, stage) = (Stage::new(), Stage::new());
     whole.grow(10);
@@ -119,7 +121,7 @@ async fn with_a_gap() -> (Stage, Stage) {
     (stage, whole)
 }
 
-/// A member goes on from a snapshot of another one.
+/// Installs a snapshot of `whole` on `stage`.
 async fn install(stage: &Stage, whole: &Stage) {
     let head = whole.store.writer(Box::new(|_| {})).build_head().expect("a snapshot");
     stage.store.writer(Box::new(|_| {})).install_head(head).await.expect("the same chain");
@@ -132,7 +134,7 @@ async fn fill(stage: &Stage, whole: &Stage, heights: std::ops::RangeInclusive<u6
     stage.store.filler().backfill(&blocks).await.expect("the wanted blocks");
 }
 
-/// Clones of a disk are the same disk: the stage's tests rely on it.
+/// The other tests rely on clones of a disk sharing their contents.
 #[test]
 fn a_stage_keeps_its_chain_on_its_disk() {
     let stage = Stage::new();

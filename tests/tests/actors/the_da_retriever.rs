@@ -1,4 +1,4 @@
-//! The DA retriever on a narrow line, among peers that hint without end.
+//! Tests the DA retriever with slow connections, floods of peer hints, and a DA layer that is reset.
 
 use actix::{Handler, ResponseFuture};
 use baton_actors::da_retriever::{self, DaRetriever};
@@ -7,27 +7,27 @@ use baton_messages::follow::{DaHint, Offer, RetrievalChanged, Taken};
 
 use super::*;
 
-/// A DA node that takes its time for each answer.
+/// A DA node that takes 50 ms for each reply.
 #[derive(Clone, Default)]
-struct Line {
-    /// Questions that are open.
+struct SlowDa {
+    /// Number of requests in flight.
     open: Rc<Cell<usize>>,
-    /// The most at a time, since that was looked at last.
+    /// Highest value of `open` since the test last reset this field.
     most: Rc<Cell<usize>>,
-    /// Answers come only one at a time: others take too long.
+    /// Whether concurrent requests time out, as on a connection with little bandwidth.
     narrow: bool,
-    /// Bytes of each DA block.
+    /// Size of each DA block, in bytes.
     bytes: usize,
 }
 
-impl Actor for Line {
+impl Actor for SlowDa {
     type Context = Context<Self>;
 }
 
-impl Handler<GetBlobs> for Line {
+impl Handler<GetBlobs> for SlowDa {
     type Result = ResponseFuture<Result<Vec<Blob>, DaError>>;
 
-    fn handle(&mut self, asked: GetBlobs, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, request: GetBlobs, _: &mut Context<Self>) -> Self::Result {
         let Self { open, most, narrow, bytes } = self.clone();
         let before = open.replace(open.get() + 1);
         most.set(most.get().max(before + 1));
@@ -38,19 +38,19 @@ impl Handler<GetBlobs> for Line {
             if narrow && !alone {
                 return Err(DaError::Unavailable("no answer in time".to_owned()));
             }
-            Ok(vec![Blob { namespace: asked.namespaces[0], data: vec![7; bytes].into() }])
+            Ok(vec![Blob { namespace: request.namespaces[0], data: vec![7; bytes].into() }])
         })
     }
 }
 
-/// A syncer that takes its time.
-struct Busy(Duration, Recipient<Offer>);
+/// A syncer that delays each reply by the given time.
+struct SlowSyncer(Duration, Recipient<Offer>);
 
-impl Actor for Busy {
+impl Actor for SlowSyncer {
     type Context = Context<Self>;
 }
 
-impl Handler<Offer> for Busy {
+impl Handler<Offer> for SlowSyncer {
     type Result = ResponseFuture<Taken>;
 
     fn handle(&mut self, offer: Offer, _: &mut Context<Self>) -> Self::Result {
@@ -69,14 +69,14 @@ struct Rig {
 }
 
 impl Rig {
-    fn start(line: Line) -> Self {
+    fn start(line: SlowDa) -> Self {
         Self::before(Duration::ZERO, line)
     }
 
-    /// A retriever before a syncer that takes so long for an offer.
-    fn before(busy: Duration, line: Line) -> Self {
+    /// Starts a retriever whose syncer takes `busy` to handle each offer.
+    fn before(busy: Duration, line: SlowDa) -> Self {
         let (offer, offered) = probe(|_: &Offer| Taken::default());
-        let offer = Busy(busy, offer).start().recipient();
+        let offer = SlowSyncer(busy, offer).start().recipient();
         let (state_link, state) = probe(|_: &RetrievalChanged| ());
         let links = da_retriever::Links {
             get: line.start().recipient(),
@@ -102,7 +102,7 @@ impl Rig {
         Self { retriever, offered, state }
     }
 
-    /// Up to where DA was read in order.
+    /// Returns the next DA height of the sequential scan.
     fn next(&self) -> u64 {
         let read = self.offered.take().into_iter().filter_map(|offer| offer.read);
         read.map(|read| read.next.0).max().unwrap_or_default()
@@ -112,7 +112,7 @@ impl Rig {
 #[test]
 fn hints_without_end_do_not_keep_it_from_reading_in_order() {
     sim_run(1, || async {
-        let rig = Rig::start(Line::default());
+        let rig = Rig::start(SlowDa::default());
         for height in 0..1_000 {
             rig.retriever.do_send(DaHint(DaHeight(50_000 + height)));
             pass(20).await;
@@ -124,7 +124,7 @@ fn hints_without_end_do_not_keep_it_from_reading_in_order() {
 #[test]
 fn over_a_line_that_carries_one_answer_at_a_time_it_gets_on() {
     sim_run(1, || async {
-        let rig = Rig::start(Line { narrow: true, ..Line::default() });
+        let rig = Rig::start(SlowDa { narrow: true, ..SlowDa::default() });
         pass(60_000).await;
         assert!(rig.next() > 200);
     });
@@ -133,7 +133,7 @@ fn over_a_line_that_carries_one_answer_at_a_time_it_gets_on() {
 #[test]
 fn a_syncer_that_is_busy_is_no_trouble_of_da() {
     sim_run(1, || async {
-        let rig = Rig::before(REPLY * 2, Line::default());
+        let rig = Rig::before(REPLY * 2, SlowDa::default());
         pass(60_000).await;
         assert!(rig.offered.take().len() > 3, "it gets the same blocks again");
         assert!(rig.state.take().iter().all(|state| state.trouble.is_none()));
@@ -143,7 +143,7 @@ fn a_syncer_that_is_busy_is_no_trouble_of_da() {
 #[test]
 fn of_large_da_blocks_it_reads_one_at_a_time() {
     sim_run(1, || async {
-        let line = Line { bytes: 9 << 20, ..Line::default() };
+        let line = SlowDa { bytes: 9 << 20, ..SlowDa::default() };
         let rig = Rig::start(line.clone());
         pass(200).await;
         line.most.set(0);
@@ -153,12 +153,12 @@ fn of_large_da_blocks_it_reads_one_at_a_time() {
     });
 }
 
-/// A DA layer whose blocks hold headers of a chain.
+/// A DA layer with at most one header per DA block.
 #[derive(Clone, Default)]
-struct Chain(Rc<RefCell<Vec<Option<Blob>>>>);
+struct HeaderDa(Rc<RefCell<Vec<Option<Blob>>>>);
 
-impl Chain {
-    /// One DA block with the header of each height.
+impl HeaderDa {
+    /// Appends one DA block per height, containing the signed header of that height.
     fn post(&self, stage: &Stage, heights: std::ops::RangeInclusive<u64>) {
         for height in heights {
             let signed = stage.reader().signed_header(Height(height), &stage.signer()).expect("readable");
@@ -174,16 +174,16 @@ fn a_da_layer_that_began_anew_is_read_from_the_beginning() {
         let stage = Stage::new();
         stage.grow(30);
         (1..=30).for_each(|height| stage.sign(height));
-        let da = Chain::default();
+        let da = HeaderDa::default();
         da.post(&stage, 1..=20);
         let (offer, offered) = probe(|_: &Offer| Taken::default());
         let (held, heads) = (da.clone(), da.clone());
         let links = da_retriever::Links {
-            get: probe(move |asked: &GetBlobs| {
-                let index = usize::try_from(asked.height.0).expect("small") - 1;
+            get: probe(move |request: &GetBlobs| {
+                let index = usize::try_from(request.height.0).expect("small") - 1;
                 let block = held.0.borrow().get(index).cloned();
                 Ok(block
-                    .ok_or_else(|| DaError::FromTheFuture(asked.height.to_string()))?
+                    .ok_or_else(|| DaError::FromTheFuture(request.height.to_string()))?
                     .into_iter()
                     .collect())
             })
@@ -230,7 +230,7 @@ fn a_da_layer_that_began_anew_is_read_from_the_beginning() {
         assert_eq!(read(&offered), (1..=25).collect::<Vec<_>>());
         drop(first);
 
-        // The same while this node did not run: the store knows what was there.
+        // A reset during a restart is detected too, because the store records a header that DA held.
         let hash = stage.reader().hash(Height(5)).expect("readable").expect("there");
         let _again = start(26, Some((DaHeight(5), hash)));
         pass(10_000).await;

@@ -1,4 +1,4 @@
-//! The DA submitter above a chain and a DA layer that is a list.
+//! Tests the DA submitter against an in-memory DA layer.
 
 use actix::{Addr, Handler, ResponseFuture};
 use baton_actors::da_submitter::batching::{Batching, Strategy};
@@ -13,13 +13,13 @@ use baton_storage::{LaneNotes, Submitting};
 
 use super::*;
 
-/// A submitter above a chain of executed and signed blocks, and a DA layer that is a list.
+/// A chain of executed and signed blocks, an in-memory DA layer, and the submitter's links to both.
 struct Rig {
     stage: Stage,
     links: da_submitter::Links,
     executed: Rc<Cell<u64>>,
     on_da: Rc<RefCell<Vec<Vec<Blob>>>>,
-    /// In the order in which DA was asked: "look" or the number of blobs.
+    /// DA requests in order, with their time: "look" for a head query, or the number of submitted headers.
     asked: Rc<RefCell<Vec<(Duration, String)>>>,
     state: Probe<DaStateChanged>,
     batching: Batching,
@@ -57,7 +57,7 @@ impl Rig {
         let (holds, log) = (on_da.clone(), asked.clone());
         let (head, _) = probe(move |_: &GetDaHead| {
             log.borrow_mut().push((began.elapsed(), "look".to_owned()));
-            // It makes blocks all the time.
+            // Each query adds an empty block, so the DA layer keeps advancing.
             holds.borrow_mut().push(vec![]);
             Ok(DaHead { height: DaHeight(holds.borrow().len() as u64), ..Default::default() })
         });
@@ -121,7 +121,7 @@ impl Rig {
         child::spawn("da submitter", |_| DaSubmitter::new(config, links, metrics, world(), reader, GRANT))
     }
 
-    /// Submissions are refused by this function first; `None` lets them through.
+    /// Passes each submission to `refusal` first. The DA layer accepts the submission if it returns `None`.
     fn refuse(&mut self, refusal: impl Fn(&SubmitBlobs) -> Option<DaError> + 'static) {
         let (inner, log, began) = (self.on_da.clone(), self.asked.clone(), tokio::time::Instant::now());
         self.links.submit = probe(move |asked: &SubmitBlobs| {
@@ -137,7 +137,7 @@ impl Rig {
         .0;
     }
 
-    /// More blocks, signed and executed.
+    /// Appends signed and executed blocks.
     fn grow(&self, blocks: u64) {
         let tip = self.stage.reader().tip().height.0;
         self.stage.grow(blocks);
@@ -145,14 +145,14 @@ impl Rig {
         self.executed.set(tip + blocks);
     }
 
-    /// When headers were posted, in milliseconds, and how many at a time.
+    /// Returns the time, in milliseconds, and the blob count of each header submission.
     fn posted(&self) -> Vec<(u128, String)> {
         let asked = self.asked.borrow();
         let posts = asked.iter().filter(|(_, what)| what != "look");
         posts.map(|(at, what)| (at.as_millis(), what.clone())).collect()
     }
 
-    /// All that is on DA, in the order of its bytes.
+    /// Returns all blobs on DA, sorted by their bytes.
     fn bytes_on_da(&self) -> Vec<Bytes> {
         let mut all: Vec<Bytes> =
             self.on_da.borrow().iter().flatten().map(|blob| blob.data.clone()).collect();
@@ -242,7 +242,7 @@ fn a_new_submitter_looks_before_it_sends() {
         let first = rig.start();
         pass(1_000).await;
         first.stop().await;
-        // The same blocks on another store: what was recorded there is not known here.
+        // A second store has the same blocks, but no record of the submissions.
         let mut again = Rig::new(5, 5, 5);
         again.on_da.borrow_mut().extend(rig.on_da.borrow().iter().cloned());
         again.refuse(|_| Some(DaError::AccountSequence("must not be asked".to_owned())));
@@ -253,8 +253,8 @@ fn a_new_submitter_looks_before_it_sends() {
     });
 }
 
-/// Full nodes of ev-node forget where a header is when they read a second copy of it: nothing becomes final there
-/// any more (hazard D1).
+/// Hazard D1: an ev-node full node that reads a second copy of a header forgets the header's DA height, and
+/// stops finalising blocks.
 #[test]
 fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
     sim_run(1, || async {
@@ -265,7 +265,7 @@ fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
         let rig = Rig::new(8, 8, 8);
         let _submitter = rig.start();
         pass(20).await;
-        // It was in the pool of the DA layer, and is in a block now.
+        // The earlier leader's submission moves from the DA mempool into a DA block.
         rig.on_da.borrow_mut().extend(before.on_da.borrow().iter().cloned());
         pass(1_000).await;
         assert_eq!(rig.header_blobs(), 8, "each once");
@@ -273,12 +273,13 @@ fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
     });
 }
 
-/// Hazard D1: the leader had no quorum when DA answered, and the DA node that it asks then lacks the newest blocks.
+/// Hazard D1: the leader has no quorum when DA confirms a submission. It then queries a DA node that lacks
+/// the newest DA blocks.
 #[test]
 fn what_could_not_be_recorded_is_waited_for_and_not_sent_twice() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
-        // That node is two blocks behind.
+        // The DA node is two blocks behind.
         rig.pool_blocks = 4;
         let (recording, failed) = (rig.stage.clone(), Cell::new(false));
         rig.links.record = probe(move |asked: &Record| {
@@ -305,14 +306,14 @@ fn what_could_not_be_recorded_is_waited_for_and_not_sent_twice() {
     });
 }
 
-/// A DA layer that takes its time for each question.
-struct Slow(Recipient<GetBlobs>);
+/// A DA layer that delays each reply by 20 ms.
+struct SlowDa(Recipient<GetBlobs>);
 
-impl Actor for Slow {
+impl Actor for SlowDa {
     type Context = Context<Self>;
 }
 
-impl Handler<GetBlobs> for Slow {
+impl Handler<GetBlobs> for SlowDa {
     type Result = ResponseFuture<Result<Vec<Blob>, DaError>>;
 
     fn handle(&mut self, asked: GetBlobs, _: &mut Context<Self>) -> Self::Result {
@@ -324,28 +325,28 @@ impl Handler<GetBlobs> for Slow {
     }
 }
 
-/// Seed 19052: headers waited while one DA block after the other was searched for them, production paused for what
-/// waited, and each new leader began again.
+/// Regression test for seed 19052. Headers were held back while the submitter searched the DA blocks for
+/// them. The backlog paused production, and each new leader restarted the search.
 #[test]
 fn l1_headers_are_posted_while_da_blocks_are_still_searched() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         rig.on_da.borrow_mut().extend(vec![vec![]; 100]);
-        rig.links.get = Slow(rig.links.get).start().recipient();
+        rig.links.get = SlowDa(rig.links.get).start().recipient();
         let _submitter = rig.start();
         pass(500).await;
         assert_eq!(rig.header_blobs(), 5);
     });
 }
 
-/// A DA node that cannot read one of its blocks.
-struct Forgetful(Recipient<GetBlobs>);
+/// A DA node that cannot read DA block 50.
+struct UnreadableBlock(Recipient<GetBlobs>);
 
-impl Actor for Forgetful {
+impl Actor for UnreadableBlock {
     type Context = Context<Self>;
 }
 
-impl Handler<GetBlobs> for Forgetful {
+impl Handler<GetBlobs> for UnreadableBlock {
     type Result = ResponseFuture<Result<Vec<Blob>, DaError>>;
 
     fn handle(&mut self, asked: GetBlobs, _: &mut Context<Self>) -> Self::Result {
@@ -364,14 +365,14 @@ fn a_da_block_that_nobody_can_read_keeps_nothing_from_da() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         rig.on_da.borrow_mut().extend(vec![vec![]; 100]);
-        rig.links.get = Forgetful(rig.links.get).start().recipient();
+        rig.links.get = UnreadableBlock(rig.links.get).start().recipient();
         let _submitter = rig.start();
         pass(5_000).await;
         assert_eq!(rig.header_blobs(), 5);
     });
 }
 
-/// Its pool keeps every copy, and each is paid for once it goes on.
+/// The DA mempool keeps every copy, and each copy costs a fee when DA resumes.
 #[test]
 fn while_da_makes_no_blocks_copies_are_posted_ever_more_seldom() {
     sim_run(1, || async {
@@ -400,12 +401,12 @@ fn pauses_grow_up_to_the_da_block_time() {
         assert!(pauses.windows(2).all(|pair| pair[0] <= pair[1] + 5), "{pauses:?}");
         assert!(pauses.iter().all(|pause| (95..=2_005).contains(pause)), "{pauses:?}");
         assert!((1_990..=2_005).contains(pauses.last().expect("some")), "{pauses:?}");
-        let told = rig.state.take();
-        assert!(told.iter().any(|state| state.trouble.is_some()), "it says what is wrong");
+        let reported = rig.state.take();
+        assert!(reported.iter().any(|state| state.trouble.is_some()), "it says what is wrong");
     });
 }
 
-/// An outage is when the backlog is long: each retry would read and sign a whole batch of it.
+/// The backlog is long during an outage, so each retry would read and sign a full batch.
 #[test]
 fn while_da_is_away_nothing_is_signed_again() {
     sim_run(1, || async {
@@ -452,7 +453,7 @@ fn a_batch_waits_for_its_delay_and_goes_out_whole() {
         let _submitter = rig.start();
         pass(1_000).await;
         assert_eq!(rig.posted(), [(50, "5".to_owned())], "a new leader waits for what may be on its way");
-        // More than one submission holds.
+        // These blocks do not fit into one submission.
         rig.grow(20);
         pass(1_500).await;
         assert_eq!(rig.posted().len(), 1, "the delay is not over");
@@ -523,12 +524,13 @@ fn the_bytes_on_da_do_not_depend_on_who_posts_how() {
     });
 }
 
-/// What is noted in the log of a lane of headers.
-fn noted(rig: &Rig) -> LaneNotes {
+/// Returns the notes that the log holds for the header lane.
+fn header_notes(rig: &Rig) -> LaneNotes {
     rig.stage.reader().da_notes(Lane::Header)
 }
 
-/// Celestia's pool keeps a submission for 36 blocks. Who takes over knows whether one is under way.
+/// Celestia's mempool keeps a submission for 36 blocks. The log records whether a submission is in flight, so
+/// a new leader knows whether to wait.
 #[test]
 fn a_new_leader_waits_for_a_submission_still_in_the_da_pool() {
     sim_run(1, || async {
@@ -536,18 +538,18 @@ fn a_new_leader_waits_for_a_submission_still_in_the_da_pool() {
         rig.pool_blocks = 36;
         let submitter = rig.start();
         pass(5_000).await;
-        assert_eq!(noted(&rig).submitting, Submitting::Unknown, "the first ones are waited for in any case");
+        assert_eq!(header_notes(&rig).submitting, Submitting::Unknown, "the first ones are waited for in any case");
         rig.grow(1);
         pass(1_000).await;
         submitter.stop().await;
-        assert_eq!(noted(&rig).submitting, Submitting::No);
+        assert_eq!(header_notes(&rig).submitting, Submitting::No);
         rig.grow(1);
         let submitter = rig.start();
         pass(10).await;
         assert_eq!(rig.header_blobs(), 7, "nothing is under way: nobody waits");
         submitter.stop().await;
 
-        // The leader dies with its submission in the pool.
+        // The leader dies while its submission is in the DA mempool.
         rig.grow(1);
         let pool: Rc<RefCell<Vec<Blob>>> = Rc::default();
         let (kept, submit) = (pool.clone(), rig.links.submit.clone());
@@ -558,7 +560,7 @@ fn a_new_leader_waits_for_a_submission_still_in_the_da_pool() {
         let submitter = rig.start();
         pass(10).await;
         submitter.stop().await;
-        assert!(matches!(noted(&rig).submitting, Submitting::Since(_)));
+        assert!(matches!(header_notes(&rig).submitting, Submitting::Since(_)));
         rig.links.submit = submit;
         let _submitter = rig.start();
         pass(500).await;
@@ -589,26 +591,27 @@ fn a_submission_that_a_pool_has_lost_is_sent_again() {
     });
 }
 
-/// In memory, as `docker compose restart` leaves it; or from a backup.
+/// A DA layer loses blocks if it is restored from a backup, or if it runs in memory and
+/// `docker compose restart` restarts it.
 #[test]
 fn a_da_layer_that_began_anew_gets_everything_again() {
     sim_run(1, || async {
         let rig = Rig::new(20, 20, 20);
         let submitter = rig.start();
         pass(5_000).await;
-        assert_eq!((rig.header_blobs(), noted(&rig).lost), (20, vec![]));
+        assert_eq!((rig.header_blobs(), header_notes(&rig).lost), (20, vec![]));
         rig.on_da.borrow_mut().clear();
         rig.grow(5);
         pass(5_000).await;
         assert_eq!(rig.header_blobs(), 25, "each once");
-        assert_eq!(noted(&rig).lost, []);
+        assert_eq!(header_notes(&rig).lost, []);
         for height in [1, 20, 25] {
             let at = rig.stage.reader().da_height(Lane::Header, Height(height)).expect("readable");
             let at = usize::try_from(at.expect("recorded").0).expect("small");
             assert!(!rig.on_da.borrow()[at - 1].is_empty(), "{height} is said to be at {at}");
         }
         submitter.stop().await;
-        // While nobody looked; DA has grown beyond where it was.
+        // DA loses its blobs while no submitter runs, and its height does not drop.
         rig.on_da.borrow_mut().iter_mut().for_each(Vec::clear);
         let _submitter = rig.start();
         pass(5_000).await;
@@ -643,9 +646,9 @@ fn a_block_over_the_da_limit_is_reported_and_later_ones_shrink() {
         });
         let _submitter = rig.start();
         pass(5_000).await;
-        let told = rig.state.take().pop().expect("told");
-        let trouble = told.trouble.expect("nothing gets through");
+        let reported = rig.state.take().pop().expect("told");
+        let trouble = reported.trouble.expect("nothing gets through");
         assert!(trouble.starts_with("block 1 ") && trouble.contains("block.max_bytes"), "{trouble}");
-        assert!(told.max_block_bytes.is_some());
+        assert!(reported.max_block_bytes.is_some());
     });
 }

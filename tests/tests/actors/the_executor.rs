@@ -1,4 +1,6 @@
-//! The executor among probes.
+//! Tests the executor, with probes in place of the other actors.
+//!
+//! This module holds the shared rig. The tests are in the child modules.
 
 use baton_actors::supervisor::plan::Halt;
 use baton_messages::command::{Command, FORCED_VERSION, ForcedPosition};
@@ -7,7 +9,7 @@ use baton_messages::p2p::{PublishBlock, PublishTail};
 
 use super::*;
 
-/// An executor among probes that do their duty, and what they heard.
+/// The executor's configuration and links, with well-behaved probes that record its messages.
 struct Rig {
     stage: Stage,
     links: executor::Links,
@@ -21,7 +23,7 @@ struct Rig {
     alarms: Probe<IntegrityStop>,
 }
 
-/// The view of a signer whose guard holds this block.
+/// Returns a signer view whose guard holds the block at `height`.
 fn guard_at(stage: &Stage, height: Option<u64>) -> Recipient<GetSignerView> {
     let guarded = height.map(Height).and_then(|height| Some((height, stage.reader().hash(height).ok()??)));
     let view = SignerView { signer: stage.signer(), guarded, refusal: None };
@@ -141,12 +143,12 @@ fn it_proposes_the_next_batch_on_top_of_the_last_root() {
             assert_eq!(proposal.block.txs(), [tx(&format!("h{height}=v"))]);
             assert_eq!(proposal.grant, GRANT);
         }
-        // Two wait for a block that carries a signature.
+        // The newest blocks may still be unsigned: up to two signatures wait for a block to carry them.
         assert!(rig.signed.count() + 3 >= proposed.len(), "each is signed once it is committed");
     });
 }
 
-/// Keeps what is logged.
+/// A log writer that collects its output in memory.
 #[derive(Clone, Default)]
 struct Logged(Arc<Mutex<Vec<u8>>>);
 
@@ -162,7 +164,7 @@ impl std::io::Write for Logged {
 
 #[test]
 fn what_is_logged_about_a_block_names_its_height_and_term() {
-    // The subscriber of a single thread loses events while others come and go.
+    // Runs in its own process: a thread-local subscriber loses events while other tests add and drop theirs.
     if !is_alone("actors::the_executor::what_is_logged_about_a_block_names_its_height_and_term") {
         return;
     }
@@ -230,7 +232,7 @@ fn an_undecided_block_stays_unsigned_and_is_proposed_unchanged() {
             }
         });
         rig.links.propose = propose;
-        // Whatever comes in meanwhile does not change the block in doubt.
+        // New transactions must not change the undecided block.
         let number = Cell::new(0);
         rig.links.next_batch = probe(move |_: &NextBatch| {
             number.set(number.get() + 1);
@@ -282,8 +284,8 @@ fn with_forced_inclusion_production_waits_for_da_submission() {
         let _executor = rig.start();
         pass(2_000).await;
         assert_eq!(rig.proposed.count(), 3);
-        let said = rig.paused.take();
-        let why = said.last().and_then(|change| change.pause.clone()).expect("it says why");
+        let changes = rig.paused.take();
+        let why = changes.last().and_then(|change| change.pause.clone()).expect("it says why");
         assert!(why.starts_with("12 bytes of transactions wait for the DA layer"), "{why}");
         let (from, to) = (Height(1), Height(2));
         let submitted = Submitted { lane: Lane::Data, from, to, da_height: DaHeight(1) };
@@ -299,7 +301,7 @@ fn a_refused_proposal_makes_it_learn_the_tip() {
         let mut rig = Rig::new();
         let stage = rig.stage.clone();
         let first = Cell::new(true);
-        // Somebody else's block came first; the engine is led through it by the syncer.
+        // Another leader's block is committed first. The syncer would execute that block.
         let (propose, proposed) = probe(move |proposal: &ProposeBlock| {
             if first.replace(false) {
                 let other = stage.next_block(&root_of(Height(0)), &["other=1"]);
@@ -339,8 +341,8 @@ fn a_stale_grant_gets_nothing_committed_signed_or_executed() {
         pass(1_000).await;
         assert!(proposed.count() > 3, "it asks again: the supervisor stops it, not the refusal");
         assert_eq!((rig.signed.count(), rig.executed.count()), (0, 0));
-        let said = rig.paused.take();
-        assert!(said[0].pause.as_ref().is_some_and(|pause| pause.contains(&expected)), "{said:?}");
+        let changes = rig.paused.take();
+        assert!(changes[0].pause.as_ref().is_some_and(|pause| pause.contains(&expected)), "{changes:?}");
     });
 }
 
@@ -359,8 +361,8 @@ fn without_a_quorum_production_pauses_with_a_reason_and_resumes() {
         pass(1_000).await;
         assert!(proposed.count() > 3, "it asks again: a quorum may come back in the same term");
         assert_eq!((rig.signed.count(), rig.executed.count()), (0, 0));
-        let said: Vec<_> = rig.paused.take().into_iter().map(|change| change.pause).collect();
-        let [Some(why)] = &said[..] else { panic!("once, however often it was tried: {said:?}") };
+        let changes: Vec<_> = rig.paused.take().into_iter().map(|change| change.pause).collect();
+        let [Some(why)] = &changes[..] else { panic!("once, however often it was tried: {changes:?}") };
         assert!(why.contains(&ProposeError::NoQuorum.to_string()), "{why}");
         quorum.set(true);
         pass(500).await;
@@ -379,8 +381,8 @@ fn while_the_guard_refuses_nothing_is_proposed_and_it_says_why() {
         pass(1_000).await;
         assert_eq!(rig.proposed.count(), 0);
         assert_eq!(rig.signed.count(), 0);
-        let told = rig.paused.take();
-        assert!(told[0].pause.as_ref().is_some_and(|pause| pause.contains("missing")));
+        let reported = rig.paused.take();
+        assert!(reported[0].pause.as_ref().is_some_and(|pause| pause.contains("missing")));
     });
 }
 
@@ -388,7 +390,7 @@ fn while_the_guard_refuses_nothing_is_proposed_and_it_says_why() {
 fn an_earlier_proposal_is_settled_before_production_starts() {
     sim_run(1, || async {
         let mut rig = Rig::new();
-        // The block of an executor before this one commits while it is waited for.
+        // A block of the previous executor is committed during `Settle`.
         let (committing, signer) = (rig.stage.clone(), rig.stage.signer().address);
         rig.links.settle = probe(move |_: &Settle| {
             let genesis = committing.reader().genesis().clone();
@@ -398,12 +400,12 @@ fn an_earlier_proposal_is_settled_before_production_starts() {
             committing.committed(&Arc::new(block));
         })
         .0;
-        let (block, told) = probe(|_: &PublishBlock| Ok(()));
+        let (block, published) = probe(|_: &PublishBlock| Ok(()));
         let (tail, _) = probe(|_: &PublishTail| Ok(()));
         rig.links.publish = Some(executor::Publish { block, tail });
         let _executor = rig.start();
         pass(10).await;
-        assert_eq!(told.count(), 0, "P10: nobody hears of what this node has not executed");
+        assert_eq!(published.count(), 0, "P10: nobody hears of what this node has not executed");
         assert_eq!(rig.proposed.count(), 0, "the engine has not executed the block that was on its way");
         let signed = rig.signed.take();
         assert_eq!(signed[0].block.height(), Height(1), "its header is signed first");
@@ -435,10 +437,10 @@ fn a_signer_that_fails_pauses_production_and_recovers() {
     });
 }
 
-/// Takes long for some signatures.
+/// A signer that takes 30 ms for the heights in `slow`.
 struct SlowSigner {
     slow: std::ops::RangeInclusive<u64>,
-    /// Milliseconds for the other signatures.
+    /// Signing time for all other heights, in milliseconds.
     others: u64,
 }
 
@@ -482,7 +484,7 @@ fn signing_ahead_hides_the_signer_and_needs_no_records() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         (rig.config.block_time, rig.config.signs_ahead) = (Duration::from_millis(1), true);
-        // A commit and a signature take two milliseconds each.
+        // A commit and a signature each take 2 ms.
         rig.links.sign = SlowSigner { slow: 0..=0, others: 2 }.start().recipient();
         rig.links.propose = SlowRaft(rig.links.propose.clone()).start().recipient();
         let records;
@@ -499,7 +501,7 @@ fn signing_ahead_hides_the_signer_and_needs_no_records() {
     });
 }
 
-/// Commits after two milliseconds.
+/// Delays each proposal by 2 ms.
 struct SlowRaft(Recipient<ProposeBlock>);
 
 impl Actor for SlowRaft {
@@ -569,7 +571,7 @@ fn short_delays_are_made_up_for_and_long_ones_are_not() {
     });
 }
 
-/// The signature comes in the same moment as the end of the wait for it.
+/// The signature arrives at the same instant as the timeout for it.
 #[test]
 fn two_events_at_once_begin_one_block() {
     sim_run(1, || async {
@@ -596,7 +598,7 @@ fn a_stop_during_the_wait_for_a_signature_completes_the_due_block() {
             pass(1).await;
             made = rig.proposed.count();
         }
-        // Its signature takes three more milliseconds, and the next block is due in one.
+        // The signature takes another 3 ms, and the next block is due in 1 ms.
         pass(1).await;
         assert_eq!(rig.proposed.count(), made);
         let stop = StopProducing { reason: "scripted".to_owned() };
@@ -605,7 +607,7 @@ fn a_stop_during_the_wait_for_a_signature_completes_the_due_block() {
     });
 }
 
-/// One slow sync of the guard under fast blocks stopped the leader for a whole retry interval.
+/// Regression test: with short block times, one slow guard sync stalled the leader for a full retry interval.
 #[test]
 fn a_slow_signature_delays_blocks_by_itself_and_no_longer() {
     sim_run(1, || async {
@@ -694,8 +696,8 @@ fn a_double_signature_needs_a_person() {
     });
 }
 
-/// The next leader signs what this one left, the notary moves the guard up by what the log says, and
-/// this one, which has not heard yet that it was deposed, asks for the height below.
+/// The next leader signs a block that this leader left unsigned, and the notary advances the guard from the
+/// log. This leader does not yet know that it was deposed, and requests a signature below the guard.
 #[test]
 fn what_another_leader_has_signed_meanwhile_needs_no_person() {
     sim_run(1, || async {
@@ -752,7 +754,7 @@ fn lazy_mode_waits_for_transactions_or_the_lazy_interval() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.config.lazy = true;
-        rig.links.await_txs = NeverAnswers.start().recipient();
+        rig.links.await_txs = NeverReplies.start().recipient();
         let _executor = rig.start();
         pass(9_000).await;
         assert!(rig.proposed.count() <= 1, "{} blocks without transactions", rig.proposed.count());
@@ -815,32 +817,32 @@ fn it_says_so_when_the_sequencer_reads_for_long() {
         rig.links.next_batch = probe(move |_: &NextBatch| Batch { txs: vec![], current: !reads.get() }).0;
         let _executor = rig.start();
         pass(500).await;
-        let told = rig.paused.take();
-        assert_eq!(told.len(), 1, "once");
-        let pause = told[0].pause.as_deref();
+        let reported = rig.paused.take();
+        assert_eq!(reported.len(), 1, "once");
+        let pause = reported[0].pause.as_deref();
         assert!(pause.is_some_and(|why| why.contains("sequencer") && why.contains("height 0")), "{pause:?}");
-        assert!(told[0].due, "another leader might make the block");
+        assert!(reported[0].due, "another leader might make the block");
         behind.set(false);
         pass(50).await;
-        assert_eq!(rig.paused.take().pop().map(|told| told.pause), Some(None));
+        assert_eq!(rig.paused.take().pop().map(|reported| reported.pause), Some(None));
     });
 }
 
-/// A clock that shows so many milliseconds more than the stage's blocks did when they were made.
+/// Returns a world whose clock starts `ms` milliseconds after `START`.
 fn clock_after_blocks(ms: u64) -> World {
     World::new(Arc::new(SimClock::showing(Timestamp(START.0 + ms * 1_000_000))), 1)
 }
 
 const START: Timestamp = Timestamp(1_700_000_000_000_000_000);
 
-/// When the first block was proposed, in milliseconds, with a last header this long ago.
+/// Returns the milliseconds until the first proposal, given the age of the last header.
 fn first_proposal_after(ago_ms: i64) -> u64 {
     sim_run(1, move || async move {
         let rig = Rig::new();
         rig.stage.grow(2);
         let shows = Timestamp(rig.stage.tip().time.0.saturating_add_signed(ago_ms * 1_000_000));
         let clock = World::new(Arc::new(SimClock::showing(shows)), 1);
-        // The engine is level.
+        // The engine has executed the tip.
         let mut links = rig.links.clone();
         let reader = rig.stage.reader();
         links.position = probe(move |_: &GetPosition| {
@@ -908,7 +910,7 @@ fn a_stop_shortly_before_a_block_completes_exactly_that_block() {
     });
 }
 
-/// The supervisor waits for two seconds, whatever the block time is.
+/// The supervisor waits only two seconds for a stop, regardless of the block time.
 #[test]
 fn a_stop_long_before_a_block_does_not_wait_for_it() {
     sim_run(1, || async {
@@ -995,7 +997,7 @@ fn the_guard_learns_the_last_signature_before_it_is_checked() {
     });
 }
 
-/// A guard whose disk takes its time.
+/// A guard whose check takes one second.
 struct SlowGuard;
 
 impl Actor for SlowGuard {
@@ -1013,7 +1015,8 @@ impl Handler<CheckGuard> for SlowGuard {
     }
 }
 
-/// A guard that is behind refuses what it is asked too early, and that ended the process for a person to look at.
+/// Regression test: a lagging guard refused to sign before it had been compared with the chain. The refusal
+/// ended the process and required manual intervention.
 #[test]
 fn nothing_is_signed_before_the_guard_was_compared() {
     sim_run(1, || async {
@@ -1067,9 +1070,9 @@ fn in_a_pause_no_block_is_built_but_existing_ones_are_signed() {
         pass(3_000).await;
         assert_eq!((rig.proposed.count(), rig.stage.tip()), (made, tip), "an operator said no");
         assert_eq!(rig.executed.count(), made);
-        let told = rig.paused.take().pop().expect("it says why");
+        let reported = rig.paused.take().pop().expect("it says why");
         assert_eq!(
-            (told.pause.clone(), told.due),
+            (reported.pause.clone(), reported.due),
             (Some(Halt::Paused("a look".to_owned()).to_string()), false)
         );
         fails.set(false);
@@ -1079,7 +1082,7 @@ fn in_a_pause_no_block_is_built_but_existing_ones_are_signed() {
         rig.stage.apply(paused(None));
         pass(500).await;
         assert!(rig.proposed.count() > made + 2, "it goes on by itself");
-        assert_eq!(rig.paused.take().pop().map(|told| told.pause), Some(None));
+        assert_eq!(rig.paused.take().pop().map(|reported| reported.pause), Some(None));
     });
 }
 
@@ -1149,8 +1152,8 @@ fn an_undecided_block_committed_before_a_pause_is_executed() {
         pass(2_000).await;
         assert_eq!((proposed.count(), rig.executed.count(), rig.signed.count()), (1, 1, 1));
         assert_eq!(rig.stage.tip().height, Height(1));
-        let told = rig.paused.take().pop().and_then(|told| told.pause);
-        assert_eq!(told, Some(Halt::Paused("a look".to_owned()).to_string()));
+        let reported = rig.paused.take().pop().and_then(|reported| reported.pause);
+        assert_eq!(reported, Some(Halt::Paused("a look".to_owned()).to_string()));
     });
 }
 
@@ -1171,7 +1174,7 @@ fn a_stop_during_a_pause_does_not_wait_for_an_undecided_block() {
     });
 }
 
-/// An inbox that always shows the same, on a chain whose log can say the position.
+/// Activates forced inclusion in the log, and adds an inbox that always offers `texts`.
 fn with_forced(rig: &mut Rig, behind: Option<&str>, texts: &[&str]) {
     rig.stage.apply(Command::Activate(FORCED_VERSION));
     let at = |da_height, tx_index| ForcedPosition { da_height: DaHeight(da_height), tx_index };
@@ -1183,7 +1186,7 @@ fn with_forced(rig: &mut Rig, behind: Option<&str>, texts: &[&str]) {
         behind: behind.map(str::to_owned),
     };
     let (next, _) = probe(move |_: &NextForced| shown.clone());
-    let read = NeverAnswers.start().recipient();
+    let read = NeverReplies.start().recipient();
     rig.links.inbox = Some(executor::Inbox { next, read, every: Duration::from_secs(1) });
     rig.links.next_batch = probe(|_: &NextBatch| Batch { txs: vec![tx("q=1")], current: true }).0;
 }
@@ -1221,7 +1224,8 @@ fn the_forced_position_skips_refused_txs_but_not_postponed_ones() {
     });
 }
 
-/// What stands behind them must be in the chain in time, also where blocks are made for transactions only.
+/// Later forced transactions must meet their deadline, even in lazy mode, which only builds blocks for
+/// transactions.
 #[test]
 fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
     sim_run(36, || async {
@@ -1233,7 +1237,7 @@ fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
         let _executor = rig.start_at(clock_after_blocks(0));
         pass(500).await;
         let proposed = rig.proposed.take();
-        // The first block of a reign is made in any case.
+        // The first block of a term is always built, so check the second.
         let second = proposed.get(1).expect("it does not wait for the lazy interval");
         assert_eq!((second.block.txs(), second.forced.da_height), (&[][..], DaHeight(51)));
     });
@@ -1276,8 +1280,8 @@ fn while_an_epoch_may_be_due_blocks_hold_only_forced_txs() {
         pass(1_000).await;
         assert_eq!(rig.proposed.count(), 0);
         let paused = rig.paused.take();
-        let said = paused.last().expect("it says why");
-        assert!(said.pause.as_deref().is_some_and(|why| why.contains("scripted")) && !said.due, "{said:?}");
+        let change = paused.last().expect("it says why");
+        assert!(change.pause.as_deref().is_some_and(|why| why.contains("scripted")) && !change.due, "{change:?}");
     });
 }
 

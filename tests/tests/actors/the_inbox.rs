@@ -1,4 +1,4 @@
-//! The inbox among probes: what it shows, and what it never passes over.
+//! Tests that the inbox offers forced transactions in order and never skips a DA height.
 
 use baton_actors::inbox::{self, Inbox};
 use baton_messages::command::{BlockEntry, ForcedPosition};
@@ -7,11 +7,11 @@ use baton_messages::forced::{AwaitForced, Forced, NextForced};
 
 use super::*;
 
-/// The DA layer by script: how far it is, what lies where, and which heights cannot be read.
+/// A scripted DA layer: its head, its blobs by height, and its failures.
 #[derive(Clone, Default)]
 struct Layer {
     head: Rc<Cell<u64>>,
-    /// When its newest block was made, in seconds before now; `None`: it names no time.
+    /// Age of the newest DA block, in seconds. With `None`, the DA layer reports no block time.
     age: Rc<Cell<Option<u64>>>,
     away: Rc<Cell<bool>>,
     unreadable: Rc<Cell<u64>>,
@@ -29,12 +29,12 @@ struct Rig {
 const NAMESPACE: &str = "forced";
 
 impl Rig {
-    /// An inbox on a chain with epochs of 50 DA heights, from one on.
+    /// Starts an inbox on a chain whose epochs span 50 DA heights, starting at DA height 1.
     fn start(layer: Layer) -> Self {
         let stage = Stage::new();
         let from = layer.clone();
-        let (get, read) = probe(move |asked: &GetBlobs| {
-            let height = asked.height.0;
+        let (get, read) = probe(move |request: &GetBlobs| {
+            let height = request.height.0;
             if from.away.get() || from.unreadable.get() == height {
                 return Err(DaError::Unavailable("scripted".to_owned()));
             }
@@ -50,7 +50,7 @@ impl Rig {
         let (head, _) = probe(move |_: &GetDaHead| match from.away.get() {
             true => Err(DaError::Unavailable("scripted".to_owned())),
             false => {
-                let made = |age| Timestamp(Still.now().0 - age * 1_000_000_000);
+                let made = |age| Timestamp(FrozenClock.now().0 - age * 1_000_000_000);
                 let time = from.age.get().map_or(Timestamp(0), made);
                 Ok(DaHead { height: DaHeight(from.head.get()), time })
             }
@@ -73,7 +73,7 @@ impl Rig {
         self.inbox.send(NextForced { max_bytes: 1_000 }).await.expect("the inbox answers")
     }
 
-    /// A block that takes everything up to a position.
+    /// Commits a block that advances the forced position to `forced`.
     fn take(&self, forced: ForcedPosition) {
         let block = self.stage.next_block(&root_of(self.stage.tip().height), &[]);
         let entry = BlockEntry { term: GRANT.term, block, tail: None, forced };
@@ -109,7 +109,7 @@ fn a_finished_epoch_is_offered_until_the_log_records_it() {
         assert_eq!(texts(&rig.next().await), ["c=1"]);
         rig.take(rig.next().await.end);
         assert_eq!(texts(&rig.next().await), [""; 0]);
-        let heights: Vec<u64> = rig.read.take().iter().map(|asked| asked.height.0).collect();
+        let heights: Vec<u64> = rig.read.take().iter().map(|request| request.height.0).collect();
         assert_eq!(heights, (1..=60).collect::<Vec<_>>(), "each DA height is read once");
         assert_eq!(rig.metrics.position.get(), 51);
     });
@@ -132,7 +132,7 @@ fn an_unreadable_da_height_blocks_later_ones_and_is_reported() {
         );
         assert!(shown.end.da_height <= DaHeight(7));
         rig.layer.head.set(80);
-        // The head is not asked for while there is something to read: it is estimated.
+        // While heights remain unread, the inbox estimates the DA head instead of querying it.
         pass(25_000).await;
         let late = rig.next().await;
         assert!(late.behind.as_deref().is_some_and(|why| why.contains("scripted")), "{late:?}");
@@ -163,7 +163,8 @@ fn while_the_da_layer_does_not_answer_its_height_is_estimated() {
     });
 }
 
-/// A DA node without peers names the last block it knows, and no error, while submissions go another way.
+/// A DA node without peers keeps reporting its last block without an error, while submissions reach DA
+/// through other nodes.
 #[test]
 fn a_head_that_stands_still_is_as_old_as_its_block() {
     sim_run(5, || async {

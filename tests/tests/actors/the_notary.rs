@@ -1,8 +1,8 @@
-//! The notary among probes.
+//! Tests that the notary advances a follower's guard to the signatures in the log.
 
 use super::*;
 
-/// A notary of this stage, what the signer heard, and who hears when a person is needed.
+/// Starts a notary on `stage`, and returns probes for its signer requests and its integrity alarms.
 fn notary(
     stage: &Stage,
     answer: impl FnMut(&NoteSigned) -> Result<(), SignError> + 'static,
@@ -51,7 +51,7 @@ fn a_signature_that_could_not_be_noted_is_shown_again() {
         let asked = noted.take();
         let asked: Vec<_> =
             asked.iter().map(|asked| (asked.signed.header.height, asked.last_block)).collect();
-        // The guard may be at the last block, whose signature is not in the log yet (seed 51097).
+        // The guard may already be at the last block, whose signature is not in the log yet (seed 51097).
         assert_eq!(asked, [(Height(3), Height(5)); 2]);
         assert_eq!(alarms.count(), 0);
     });

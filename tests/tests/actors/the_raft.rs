@@ -1,4 +1,4 @@
-//! Raft as the executor and the submitter meet it: verdicts are answers.
+//! Tests Raft's replies to block proposals on a single node.
 
 use baton::wiring::producer;
 use baton_messages::types::Grant;
@@ -6,7 +6,7 @@ use sim::{Machine, Node, Plan, Power};
 
 use super::*;
 
-/// A producer that does nothing: the test is the executor.
+/// A producer that does nothing. The test acts as the executor.
 struct Idle;
 
 impl Actor for Idle {
@@ -28,7 +28,7 @@ async fn propose(node: &Node, grant: Grant, block: Arc<Block>) -> Result<Tip, Pr
     reply.map(|committed| committed.tip)
 }
 
-/// A chain like the node's, on which the test builds its blocks.
+/// Returns a stage with the node's genesis, and two conflicting blocks at height 1.
 fn blocks() -> (Stage, Arc<Block>, Arc<Block>) {
     let stage = Stage::new();
     let one = stage.next_block(&root_of(Height(0)), &["one=1"]);

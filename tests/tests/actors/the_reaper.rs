@@ -1,4 +1,4 @@
-//! The reaper between a pool and a queue.
+//! Tests that the reaper moves transactions from the engine's pool to the sequencer's queue.
 
 use super::*;
 

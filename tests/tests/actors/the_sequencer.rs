@@ -1,4 +1,4 @@
-//! The sequencer on a store of its own.
+//! Tests the sequencer's queue, replay window, forwarding and shutdown on an in-memory store.
 
 use baton_messages::sequencer::{FindTxs, HoldTxs, PostEach};
 use baton_messages::supervisor::Shutdown;
@@ -35,7 +35,7 @@ async fn batch(from: &Addr<Sequencer>, height: u64) -> Batch {
     from.send(NextBatch { height: Height(height), max_bytes: 1_000 }).await.expect("alive")
 }
 
-/// Commits what the sequencer shows, and tells it.
+/// Commits a block with these transactions, and notifies the sequencer.
 async fn commit(stage: &Stage, to: &Addr<Sequencer>, texts: &[&str]) -> Arc<Block> {
     let block = stage.next_block(&root_of(stage.tip().height), texts);
     let tip = stage.committed(&block).tip;
@@ -48,7 +48,7 @@ fn what_is_accepted_is_durable_when_the_answer_comes() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, small());
-        // Writes are seen, syncs are remembered: the answer must come after a sync.
+        // The crash below drops unsynced writes, so the reply must have followed a sync.
         submit(&sequencer, &["a=1", "b=1"]).await.expect("accepted");
         stage.machine.disk.crash(Keep::None);
         let queued = stage.machine.open().queue().load().expect("readable");
@@ -219,8 +219,8 @@ fn a_dropped_tx_leaves_the_queue_and_waiters_get_the_reason() {
         pass(1).await;
         let reason = "invalid".to_owned();
         sequencer.send(DropTxs { hashes: vec![hash], reason }).await.expect("alive");
-        let heard = waiting.await.expect("answered").expect("alive");
-        assert_eq!(heard, Err(AwaitError::Dropped("invalid".to_owned())));
+        let reply = waiting.await.expect("answered").expect("alive");
+        assert_eq!(reply, Err(AwaitError::Dropped("invalid".to_owned())));
         assert_eq!(batch(&sequencer, 1).await.txs, [tx("b=1")]);
         let again = start(&stage, small());
         assert_eq!(batch(&again, 1).await.txs, [tx("b=1")]);
@@ -306,7 +306,7 @@ async fn forwarded(to: &Addr<Sequencer>, texts: &[&str], checked: u64) -> Result
     to.send(ForwardedTxs { from: MemberId(5), txs, checked: Height(checked) }).await.expect("alive")
 }
 
-/// A sequencer whose leader answers by a function, and what the leader was sent.
+/// Starts a sequencer whose leader replies with `answer`. Also returns a probe for the forwarded batches.
 fn follower(
     stage: &Stage,
     config: sequencer::Config,
@@ -317,8 +317,8 @@ fn follower(
     (follower, sent)
 }
 
-fn takes(asked: &ForwardTxs) -> Result<Vec<Receipt>, ForwardError> {
-    Ok(asked.txs.iter().map(|tx| Receipt::Queued(tx.hash())).collect())
+fn takes(request: &ForwardTxs) -> Result<Vec<Receipt>, ForwardError> {
+    Ok(request.txs.iter().map(|tx| Receipt::Queued(tx.hash())).collect())
 }
 
 fn led_by(to: &Addr<Sequencer>, term: u64, leader: Option<MemberId>) {
@@ -327,7 +327,7 @@ fn led_by(to: &Addr<Sequencer>, term: u64, leader: Option<MemberId>) {
 
 fn texts(sent: &[ForwardTxs]) -> Vec<Vec<String>> {
     let text = |tx: &Tx| String::from_utf8(tx.0.to_vec()).expect("a text");
-    sent.iter().map(|asked| asked.txs.iter().map(text).collect()).collect()
+    sent.iter().map(|request| request.txs.iter().map(text).collect()).collect()
 }
 
 #[test]
@@ -363,8 +363,8 @@ fn a_repeat_from_before_the_replay_window_is_refused() {
     });
 }
 
-/// A node that was behind goes over many blocks while the disk takes its time: the one that holds the
-/// transaction must not have left the window when it is looked for again.
+/// A lagging node applies many blocks during a slow disk write. The block with the transaction must still be
+/// in the replay window when the sequencer checks again after the write.
 #[test]
 fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
     sim_run(1, || async {
@@ -392,7 +392,8 @@ fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
     });
 }
 
-/// It is known when it comes, and forgotten before its turn to be stored: that must not make it new.
+/// The transaction is in the replay window on arrival, and leaves the window while it waits for the disk. It
+/// must still count as a duplicate.
 #[test]
 fn a_tx_leaving_the_window_while_queued_for_disk_is_not_new() {
     sim_run(1, || async {
@@ -521,13 +522,13 @@ fn a_failed_batch_is_retried_after_a_pause_before_later_ones() {
             forward: sequencer::forward::Config { max_txs: 1, ..Default::default() },
             ..small()
         };
-        let (sequencer, sent) = follower(&stage, config, move |asked| {
+        let (sequencer, sent) = follower(&stage, config, move |request| {
             failures -= 1;
             match failures {
                 2 => Err(ForwardError::Full),
                 1 => Err(ForwardError::NoLeader("it went away".to_owned())),
                 0 => Err(ForwardError::TooOld { checked: Height(0), window: Height(4) }),
-                _ => takes(asked),
+                _ => takes(request),
             }
         });
         led_by(&sequencer, 1, Some(LEADER));
@@ -546,14 +547,14 @@ fn a_refusal_by_the_leaders_engine_drops_the_tx_on_followers() {
     sim_run(1, || async {
         let stage = Stage::new();
         let mut asks = 0;
-        let (sequencer, sent) = follower(&stage, small(), move |asked| {
+        let (sequencer, sent) = follower(&stage, small(), move |request| {
             asks += 1;
             let refuses = |tx: &Tx| asks > 1 && *tx == super::tx("a=1");
             let receipt = |tx: &Tx| match refuses(tx) {
                 true => Receipt::Dropped(tx.hash(), "no money".to_owned()),
                 false => Receipt::Queued(tx.hash()),
             };
-            Ok(asked.txs.iter().map(receipt).collect())
+            Ok(request.txs.iter().map(receipt).collect())
         });
         led_by(&sequencer, 1, Some(LEADER));
         submit(&sequencer, &["a=1", "b=1"]).await.expect("accepted");
@@ -562,8 +563,8 @@ fn a_refusal_by_the_leaders_engine_drops_the_tx_on_followers() {
         let waiting = tokio::task::spawn_local(sequencer.send(AwaitTx { hash, level: Level::Executed }));
         assert_eq!(sent.take().len(), 1);
         pass(3_100).await;
-        let heard = waiting.await.expect("answered").expect("alive");
-        assert_eq!(heard, Err(AwaitError::Dropped("no money".to_owned())));
+        let reply = waiting.await.expect("answered").expect("alive");
+        assert_eq!(reply, Err(AwaitError::Dropped("no money".to_owned())));
         assert_eq!(batch(&sequencer, 1).await.txs, [tx("b=1")]);
         assert_eq!(texts(&sent.take())[0], ["a=1", "b=1"], "it was sent again to learn that");
         let again = start(&stage, small());
@@ -575,11 +576,11 @@ fn a_refusal_by_the_leaders_engine_drops_the_tx_on_followers() {
 fn a_tx_one_leader_refuses_is_kept_and_delays_no_other() {
     sim_run(1, || async {
         let stage = Stage::new();
-        let (sequencer, sent) = follower(&stage, small(), |asked| {
-            if asked.txs.contains(&tx("b=1")) {
+        let (sequencer, sent) = follower(&stage, small(), |request| {
+            if request.txs.contains(&tx("b=1")) {
                 return Err(ForwardError::Refused("too large here".to_owned()));
             }
-            takes(asked)
+            takes(request)
         });
         submit(&sequencer, &["a=1", "b=1", "c=1"]).await.expect("accepted");
         led_by(&sequencer, 1, Some(LEADER));
@@ -704,7 +705,7 @@ fn a_long_history_is_taken_into_account_in_turns() {
     });
 }
 
-/// Stops it, and waits for that so long.
+/// Shuts the sequencer down, waiting at most `within` milliseconds.
 async fn stop(sequencer: &Addr<Sequencer>, within: u64) -> Result<(), actix::MailboxError> {
     sequencer.send(Shutdown).timeout(Duration::from_millis(within)).await
 }
@@ -724,7 +725,7 @@ fn a_stopping_leaders_clients_get_results_from_its_successor() {
             let sequencer = sequencer.clone();
             async move { stop(&sequencer, 5_000).await }
         });
-        // The hand-off is known here a little later.
+        // The sequencer learns of the hand-off slightly later.
         pass(50).await;
         led_by(&sequencer, 2, Some(LEADER));
         pass(500).await;

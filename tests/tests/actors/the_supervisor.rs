@@ -1,4 +1,6 @@
-//! The supervisor and its producers.
+//! Tests the supervisor, with fake producers and with probes in place of the other actors.
+//!
+//! This module holds the shared rig. The tests are in the child modules.
 
 use baton_actors::supervisor::peers::Unfit;
 use baton_actors::supervisor::plan::Halt;
@@ -9,7 +11,7 @@ use super::*;
 
 type Log = Rc<RefCell<Vec<String>>>;
 
-/// Says when it starts and when it is gone.
+/// A producer that logs its start and its drop.
 struct Logging(&'static str, Log);
 
 impl Actor for Logging {
@@ -26,10 +28,10 @@ impl Drop for Logging {
     }
 }
 
-/// Ends by itself after a second.
-struct Mortal(Log);
+/// A producer that stops by itself after one second.
+struct Failing(Log);
 
-impl Actor for Mortal {
+impl Actor for Failing {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
@@ -44,7 +46,7 @@ fn logging(name: &'static str, log: &Log) -> Producer {
     Producer::new(name, move |_| child::spawn(name, |_| Logging(name, log.clone())).1)
 }
 
-/// Says when it is asked for its last block, and makes it after a while.
+/// A producer that takes the given milliseconds to finish its last block, and logs each step.
 struct Finishing(Log, u64);
 
 impl Actor for Finishing {
@@ -81,24 +83,24 @@ fn finishing(log: &Log, takes: u64) -> Producer {
     })
 }
 
-/// A supervisor among probes.
+/// A supervisor and the probes that record its messages.
 struct Rig {
     supervisor: Addr<Supervisor>,
     alarms: Probe<IntegrityStop>,
-    told: Probe<TellCondition>,
+    reported: Probe<TellCondition>,
     campaign: Probe<Campaign>,
     stand: Probe<Stand>,
     heartbeats: Probe<Heartbeats>,
     transfers: Probe<TransferLeadership>,
     da_questions: Probe<AskDa>,
     audited: Probe<LeadershipAudited>,
-    /// The chain of this member.
+    /// This member's chain.
     stage: Stage,
-    /// For how long the storage thread has been busy.
+    /// Time that the storage thread has spent on its current operation.
     busy: Rc<Cell<Option<Duration>>>,
-    /// What Raft answers to a transfer.
+    /// Raft's reply to a leadership transfer.
     answer: Rc<RefCell<Result<(Term, MemberId), TransferError>>>,
-    /// How far the DA layers are that answer.
+    /// DA head of each member that can reach DA.
     da: Rc<RefCell<BTreeMap<MemberId, DaHeight>>>,
 }
 
@@ -113,7 +115,7 @@ impl Rig {
 
     fn over(config: supervisor::Config, producers: Vec<Producer>, stage: Stage) -> Self {
         let (integrity_stop, alarms) = probe(|_: &IntegrityStop| ());
-        let (tell, told) = probe(|_: &TellCondition| ());
+        let (tell, reported) = probe(|_: &TellCondition| ());
         let (campaign, campaigns) = probe(|_: &Campaign| ());
         let (stand, stood) = probe(|_: &Stand| ());
         let (heartbeats, beats) = probe(|_: &Heartbeats| ());
@@ -140,7 +142,7 @@ impl Rig {
         Self {
             supervisor,
             alarms,
-            told,
+            reported,
             campaign: campaigns,
             stand: stood,
             heartbeats: beats,
@@ -154,15 +156,15 @@ impl Rig {
         }
     }
 
-    /// This member is the first of so many voters.
+    /// Sets a membership of `count` voters, with this node as member 1.
     fn voters(&self, count: u64) {
         let member = |id| (MemberId(id), Member { name: format!("n{id}"), ..Member::default() });
         let voters = (1..=count).map(member).collect();
         self.supervisor.do_send(MembersChanged { own: MemberId(1), voters, ..MembersChanged::default() });
     }
 
-    /// Lets time pass in which these members tell every heartbeat that they are so.
-    async fn hear(&self, milliseconds: u64, members: &[Condition]) {
+    /// Advances time, and delivers the conditions of `members` once per heartbeat.
+    async fn advance(&self, milliseconds: u64, members: &[Condition]) {
         for _ in 0..milliseconds.div_ceil(30) {
             for condition in members {
                 self.supervisor.do_send(MemberTold { condition: condition.clone(), leads: true });
@@ -171,7 +173,7 @@ impl Rig {
         }
     }
 
-    /// An operator's pause, or its end, is applied here.
+    /// Applies an operator's pause, or lifts it if `reason` is `None`.
     fn pause(&self, reason: Option<&str>) {
         self.stage.apply(Command::Pause(reason.map(str::to_owned)));
         self.supervisor.do_send(Applied { tip: self.stage.tip() });
@@ -181,7 +183,7 @@ impl Rig {
         self.supervisor.send(GetSupervisorView).await.expect("it answers in every state")
     }
 
-    /// Asks for a hand-over without waiting for its end.
+    /// Requests a hand-off without waiting. The returned cell receives the result.
     fn hand_off(&self, to: Option<&str>) -> Rc<RefCell<Option<Result<HandedOff, HandOffError>>>> {
         let asked = HandOff { to: to.map(str::to_owned), reason: "scripted".to_owned() };
         let (answer, supervisor) = (Rc::new(RefCell::new(None)), self.supervisor.clone());
@@ -251,7 +253,7 @@ fn producers_of_a_term_end_before_those_of_the_next_start() {
     });
 }
 
-/// Counts how often it is told to check again.
+/// A producer that counts `CheckAgain` messages.
 struct Checking(Rc<Cell<u64>>);
 
 impl Actor for Checking {
@@ -269,8 +271,8 @@ impl Handler<CheckAgain> for Checking {
 #[test]
 fn a_producer_that_pauses_is_told_of_changes_and_no_other() {
     sim_run(1, || async {
-        let told = Rc::new(Cell::new(0));
-        let count = told.clone();
+        let checks = Rc::new(Cell::new(0));
+        let count = checks.clone();
         let producer = Producer::new("checking", move |_| {
             let (actor, child) = child::spawn("checking", |_| Checking(count.clone()));
             child.checking_by(actor.recipient())
@@ -279,13 +281,13 @@ fn a_producer_that_pauses_is_told_of_changes_and_no_other() {
         elect(&rig.supervisor, 1);
         rig.supervisor.do_send(Applied { tip: Tip::default() });
         pass(10).await;
-        assert_eq!(told.get(), 0, "it produces");
+        assert_eq!(checks.get(), 0, "it produces");
         let pause = Some("scripted".to_owned());
         rig.supervisor.do_send(ProductionChanged { term: Term(1), pause, due: false });
         rig.supervisor.do_send(Applied { tip: Tip::default() });
         rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
         pass(10).await;
-        assert_eq!(told.get(), 2);
+        assert_eq!(checks.get(), 2);
     });
 }
 
@@ -294,7 +296,7 @@ fn a_failed_producer_restarts_all_producers() {
     sim_run(1, || async {
         let log = Log::default();
         let mortal = log.clone();
-        let dies = Producer::new("mortal", move |_| child::spawn("mortal", |_| Mortal(mortal.clone())).1);
+        let dies = Producer::new("mortal", move |_| child::spawn("mortal", |_| Failing(mortal.clone())).1);
         let (supervisor, _) = supervisor(vec![dies, logging("other", &log)]);
         elect(&supervisor, 1);
         pass(2_000).await;
@@ -309,7 +311,7 @@ fn shutdown_during_startup_stops_all_producers_for_good() {
         let log = Log::default();
         let (supervisor, alarms) = supervisor(vec![logging("a", &log), logging("b", &log)]);
         elect(&supervisor, 1);
-        // Behind what starts them, before they ran for the first time.
+        // The shutdown is queued right behind the election, so it arrives before the producers first run.
         supervisor.send(Shutdown).await.expect("answered when they are gone");
         let started = log.borrow().iter().filter(|line| line.starts_with("start")).count();
         let gone = log.borrow().iter().filter(|line| line.starts_with("gone")).count();
@@ -337,7 +339,7 @@ fn an_integrity_error_in_execution_stops_production() {
     });
 }
 
-/// A leader that is cut off has no quorum, also when its engine recovers and it gets its grant again.
+/// An isolated leader still has no quorum after its engine recovers and its grant is renewed.
 #[test]
 fn a_grant_that_is_given_again_does_not_bring_the_quorum_back() {
     sim_run(1, || async {
@@ -370,18 +372,18 @@ fn a_node_reports_its_condition_per_heartbeat_and_on_change() {
         let rig = Rig::new(vec![]);
         rig.voters(3);
         pass(305).await;
-        let told = rig.told.take();
-        assert!((10..=12).contains(&told.len()), "{} in ten heartbeats", told.len());
-        assert!(told.iter().all(|told| !told.0.is_eligible()), "the engine has not said where it is");
+        let reported = rig.reported.take();
+        assert!((10..=12).contains(&reported.len()), "{} in ten heartbeats", reported.len());
+        assert!(reported.iter().all(|reported| !reported.0.is_eligible()), "the engine has not said where it is");
         rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
         pass(1).await;
-        let told = rig.told.take();
-        assert!(told.len() == 1 && told[0].0.is_eligible(), "{told:?}");
+        let reported = rig.reported.take();
+        assert!(reported.len() == 1 && reported[0].0.is_eligible(), "{reported:?}");
         let trouble = Some("x".repeat(1_000));
         rig.supervisor.do_send(EngineHealthChanged { trouble });
         pass(1).await;
-        let told = rig.told.take();
-        assert_eq!(told[0].0.reasons[0].len(), 200, "bounded");
+        let reported = rig.reported.take();
+        assert_eq!(reported[0].0.reasons[0].len(), 200, "bounded");
     });
 }
 
@@ -392,16 +394,17 @@ fn a_caught_up_member_reports_at_once_to_a_waiting_leader() {
         rig.voters(3);
         rig.supervisor.do_send(follows(1, 2));
         rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
-        rig.hear(60, &[Condition { producing: true, ..fit(2) }]).await;
+        rig.advance(60, &[Condition { producing: true, ..fit(2) }]).await;
         pass(5).await;
-        let _ = rig.told.take();
+        let _ = rig.reported.take();
         rig.supervisor.do_send(MemberTold { condition: fit(2), leads: true });
         pass(1).await;
-        assert_eq!(rig.told.count(), 1, "L4: the leader waits for it");
+        assert_eq!(rig.reported.count(), 1, "L4: the leader waits for it");
     });
 }
 
-/// openraft names whom the stored vote names; that one came back without what it had committed.
+/// openraft reports the node in the stored vote as leader, even if that node has restarted without its
+/// committed entries and no longer leads.
 #[test]
 fn a_returned_former_leader_does_not_prevent_a_caretaker() {
     sim_run(1, || async {
@@ -409,7 +412,7 @@ fn a_returned_former_leader_does_not_prevent_a_caretaker() {
         rig.voters(3);
         rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
         rig.supervisor.do_send(follows(1, 2));
-        rig.hear(900, &[fit(2)]).await;
+        rig.advance(900, &[fit(2)]).await;
         assert_eq!(rig.stand.count(), 0, "it is heard as a leader");
         for _ in 0..60 {
             rig.supervisor.do_send(MemberTold { condition: fit(2), leads: false });
@@ -426,7 +429,7 @@ fn a_new_leaders_settings_are_the_reference_for_eligibility() {
         rig.voters(3);
         rig.supervisor.do_send(follows(1, 2));
         rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
-        rig.hear(60, &[Condition { config: Hash::of(b"other"), ..fit(2) }]).await;
+        rig.advance(60, &[Condition { config: Hash::of(b"other"), ..fit(2) }]).await;
         let reasons = rig.view().await.eligibility.reasons;
         assert_eq!(reasons, [differs()], "D11");
         elect(&rig.supervisor, 2);
@@ -444,9 +447,9 @@ fn a_hand_off_completes_the_last_block_and_transfers_leadership() {
         let rig = Rig::new(vec![logging("submitter", &log), finishing(&log, 5)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2), fit(3)]).await;
+        rig.advance(60, &[fit(2), fit(3)]).await;
         let end = rig.hand_off(Some("n3"));
-        rig.hear(60, &[fit(2), fit(3)]).await;
+        rig.advance(60, &[fit(2), fit(3)]).await;
         let gone: Vec<String> = log.borrow()[2..].to_vec();
         assert_eq!(gone[0], "last block", "{gone:?}");
         assert_eq!(gone.len(), 3, "{gone:?}");
@@ -456,8 +459,8 @@ fn a_hand_off_completes_the_last_block_and_transfers_leadership() {
             matches!(&*end.borrow(), Some(Ok(done)) if done.to == "n2" && done.term == Term(2)),
             "{end:?}"
         );
-        // Raft has not said yet that another leads: nothing starts in the term that is given away.
-        rig.hear(300, &[fit(2), fit(3)]).await;
+        // Raft has not reported the new leader yet. No producer may restart in the transferred term.
+        rig.advance(300, &[fit(2), fit(3)]).await;
         assert_eq!(rig.view().await.grant, None);
         assert_eq!(log.borrow().len(), 5);
     });
@@ -471,9 +474,9 @@ fn a_failed_transfer_resumes_production_in_the_same_term() {
         *rig.answer.borrow_mut() = Err(TransferError::Target("it does not answer".to_owned()));
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         assert!(matches!(&*end.borrow(), Some(Err(HandOffError::Aborted(_)))), "{end:?}");
         let expected = ["start finishing", "last block", "gone finishing", "start finishing"];
         assert_eq!(*log.borrow(), expected, "F4");
@@ -488,9 +491,9 @@ fn a_target_lost_during_the_last_block_aborts_the_hand_off() {
         let rig = Rig::new(vec![finishing(&log, 400)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
-        // It is not heard from here on.
+        // The target sends no more heartbeats.
         pass(1_000).await;
         assert!(matches!(&*end.borrow(), Some(Err(HandOffError::Aborted(_)))), "{end:?}");
         assert_eq!(rig.transfers.count(), 0);
@@ -506,9 +509,9 @@ fn a_last_block_that_is_not_decided_in_time_aborts_the_hand_off() {
         let rig = Rig::new(vec![finishing(&log, 60_000)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
-        rig.hear(3_000, &[fit(2)]).await;
+        rig.advance(3_000, &[fit(2)]).await;
         assert!(matches!(&*end.borrow(), Some(Err(HandOffError::Aborted(_)))), "{end:?}");
         assert_eq!(*log.borrow(), ["start finishing", "gone finishing", "start finishing"]);
         assert_eq!(rig.transfers.count(), 0, "F3");
@@ -522,12 +525,12 @@ fn there_is_one_hand_off_at_a_time_and_one_transfer() {
         let rig = Rig::new(vec![finishing(&log, 50)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2), fit(3)]).await;
+        rig.advance(60, &[fit(2), fit(3)]).await;
         let first = rig.hand_off(Some("n2"));
         pass(1).await;
         let second = rig.hand_off(Some("n2"));
         let third = rig.hand_off(Some("n3"));
-        rig.hear(300, &[fit(2), fit(3)]).await;
+        rig.advance(300, &[fit(2), fit(3)]).await;
         assert_eq!(*second.borrow(), Some(Err(HandOffError::InProgress)), "F1");
         assert_eq!(*third.borrow(), Some(Err(HandOffError::InProgress)));
         assert!(matches!(&*first.borrow(), Some(Ok(_))), "{first:?}");
@@ -540,7 +543,7 @@ fn a_hand_off_without_a_target_or_without_leadership_says_why() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]);
         rig.voters(3);
-        rig.hear(60, &[Condition { rpc: "10.0.0.2:7331".to_owned(), ..fit(2) }]).await;
+        rig.advance(60, &[Condition { rpc: "10.0.0.2:7331".to_owned(), ..fit(2) }]).await;
         rig.supervisor.do_send(follows(1, 2));
         let end = rig.hand_off(None);
         pass(1).await;
@@ -550,7 +553,7 @@ fn a_hand_off_without_a_target_or_without_leadership_says_why() {
         };
         assert_eq!((hint.name.as_str(), hint.rpc.as_str()), ("n2", "10.0.0.2:7331"));
         elect(&rig.supervisor, 2);
-        rig.hear(60, &[unfit(2, "engine: away")]).await;
+        rig.advance(60, &[unfit(2, "engine: away")]).await;
         let nobody = format!("n2: engine: away; n3: {}", Unfit::Unreachable);
         for (to, why) in [(None, nobody), (Some("n9"), format!("n9: {}", Unfit::NotVoter))] {
             let end = rig.hand_off(to);
@@ -567,18 +570,18 @@ fn a_stopping_leader_transfers_leadership_and_never_campaigns() {
         let rig = Rig::new(vec![finishing(&log, 5)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         let (ended, supervisor) = (Rc::new(Cell::new(false)), rig.supervisor.clone());
         let seen = ended.clone();
         tokio::task::spawn_local(async move {
             supervisor.send(Shutdown).await.expect("answered at the end");
             seen.set(true);
         });
-        rig.hear(90, &[fit(2)]).await;
+        rig.advance(90, &[fit(2)]).await;
         assert!(ended.get());
         assert_eq!(rig.transfers.count(), 1);
         assert_eq!(*log.borrow(), ["start finishing", "last block", "gone finishing"]);
-        assert!(rig.told.take().last().is_some_and(|told| told.0.closing));
+        assert!(rig.reported.take().last().is_some_and(|reported| reported.0.closing));
         assert_eq!(rig.campaign.take().last(), Some(&Campaign { allowed: false }), "F7");
     });
 }
@@ -590,7 +593,7 @@ fn a_leader_that_shuts_down_with_nobody_to_take_over_just_stops() {
         let rig = Rig::new(vec![logging("a", &log)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[unfit(2, "engine: away")]).await;
+        rig.advance(60, &[unfit(2, "engine: away")]).await;
         rig.supervisor.send(Shutdown).await.expect("answered at the end");
         assert_eq!(*log.borrow(), ["start a", "gone a"]);
         assert_eq!(rig.transfers.count(), 0);
@@ -604,9 +607,9 @@ fn a_leader_with_an_unresponsive_engine_transfers_leadership() {
         let rig = Rig::new(vec![logging("a", &log)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[unfit(2, "disk: full"), fit(3)]).await;
+        rig.advance(60, &[unfit(2, "disk: full"), fit(3)]).await;
         rig.supervisor.do_send(EngineHealthChanged { trouble: Some("silent".to_owned()) });
-        rig.hear(60, &[unfit(2, "disk: full"), fit(3)]).await;
+        rig.advance(60, &[unfit(2, "disk: full"), fit(3)]).await;
         assert_eq!(*log.borrow(), ["start a", "gone a"]);
         let to_three = TransferLeadership { term: Term(1), to: MemberId(3) };
         assert_eq!(rig.transfers.take(), [to_three], "E18");
@@ -621,9 +624,9 @@ fn without_an_eligible_member_the_leader_stays_as_caretaker() {
         rig.voters(3);
         elect(&rig.supervisor, 1);
         let ill = [unfit(2, "engine: away"), unfit(3, "engine: away")];
-        rig.hear(60, &ill).await;
+        rig.advance(60, &ill).await;
         rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
-        rig.hear(3_000, &ill).await;
+        rig.advance(3_000, &ill).await;
         let view = rig.view().await;
         assert!(view.caretaker);
         let pause = view.pause.expect("it says what it waits for");
@@ -645,10 +648,10 @@ fn a_caretaker_waits_until_the_best_voter_is_level() {
         rig.voters(3);
         rig.supervisor.do_send(leads(1));
         let behind = Condition { tip: Height(7), executed: Height(5), ..fit(2) };
-        rig.hear(600, std::slice::from_ref(&behind)).await;
+        rig.advance(600, std::slice::from_ref(&behind)).await;
         assert_eq!(rig.transfers.count(), 0, "F2");
         assert!(rig.view().await.hand_over.is_some_and(|waits| waits.contains("n2")));
-        rig.hear(60, &[Condition { executed: Height(7), ..behind }]).await;
+        rig.advance(60, &[Condition { executed: Height(7), ..behind }]).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }]);
     });
 }
@@ -662,20 +665,20 @@ fn a_leader_with_a_hung_disk_and_no_transfer_stops_heartbeats() {
         rig.voters(3);
         elect(&rig.supervisor, 1);
         let others = [fit(2), fit(3)];
-        rig.hear(60, &others).await;
+        rig.advance(60, &others).await;
         rig.busy.set(Some(Duration::from_secs(1)));
-        rig.hear(90, &others).await;
+        rig.advance(90, &others).await;
         let to_two = TransferLeadership { term: Term(1), to: MemberId(2) };
         assert_eq!(rig.transfers.take(), [to_two], "F1: one in a term");
         let stopped = [Heartbeats { enabled: false }];
         assert_eq!(rig.heartbeats.take(), stopped, "E3");
-        assert!(rig.told.take().last().is_some_and(|told| told.0.silent));
+        assert!(rig.reported.take().last().is_some_and(|reported| reported.0.silent));
         let hangs = Stuck::Disk(supervisor::Config::default().disk_limit);
         assert_eq!(rig.view().await.silent, Some(format!("storage: {hangs}")));
         rig.busy.set(None);
-        rig.hear(1_000, &others).await;
+        rig.advance(1_000, &others).await;
         assert_eq!(rig.heartbeats.count(), 0, "S6: well for a moment is not well");
-        rig.hear(1_200, &others).await;
+        rig.advance(1_200, &others).await;
         assert_eq!(rig.heartbeats.take(), [Heartbeats { enabled: true }]);
     });
 }
@@ -704,7 +707,7 @@ fn production_waits_for_the_last_block_of_a_taken_over_chain() {
         pass(2_000).await;
         assert_eq!(*log.borrow(), ["start a"], "it is here now");
 
-        // Another chain of the same length is not it.
+        // A different chain does not qualify, even if it is long enough.
         let (other, log) = (Stage::new(), Log::default());
         other.grow(4);
         let (expected, stored) = (other.tip().hash, other.reader().hash(Height(3)).unwrap().unwrap());
@@ -731,7 +734,7 @@ fn a_sole_voter_whose_disk_hangs_only_pauses() {
         pass(1_000).await;
         assert_eq!(*log.borrow(), ["start a", "gone a"]);
         assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0));
-        // Clients keep a slow disk busy: it is never well for long.
+        // Client load keeps the slow disk busy, so it is never healthy for long.
         for busy in [Some(Duration::from_millis(450)), None].repeat(10) {
             rig.busy.set(busy);
             pass(300).await;
@@ -750,13 +753,13 @@ fn a_stalled_leader_transfers_leadership_but_not_repeatedly() {
         *rig.answer.borrow_mut() = Err(TransferError::Target("scripted".to_owned()));
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(900, &[fit(2)]).await;
+        rig.advance(900, &[fit(2)]).await;
         assert_eq!(rig.transfers.count(), 0);
-        rig.hear(2_600, &[fit(2)]).await;
+        rig.advance(2_600, &[fit(2)]).await;
         assert_eq!(rig.transfers.take().len(), 1, "L3: its producers do not answer, and are dropped");
         assert!(rig.view().await.grant.is_some(), "a leader without anybody better tries on");
         let before = rig.transfers.count();
-        rig.hear(600, &[fit(2)]).await;
+        rig.advance(600, &[fit(2)]).await;
         assert_eq!(rig.transfers.count(), before, "S6");
     });
 }
@@ -769,7 +772,7 @@ fn who_waits_for_transactions_is_not_taken_for_stalled() {
         elect(&rig.supervisor, 1);
         pass(10).await;
         rig.supervisor.do_send(ProductionChanged { term: Term(1), pause: None, due: false });
-        rig.hear(20_000, &[fit(2)]).await;
+        rig.advance(20_000, &[fit(2)]).await;
         assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0));
         assert!(rig.view().await.eligibility.reasons.is_empty());
     });
@@ -779,21 +782,21 @@ fn da_heads(heads: &[(u64, u64)]) -> BTreeMap<MemberId, DaHeight> {
     heads.iter().map(|(id, height)| (MemberId(*id), DaHeight(*height))).collect()
 }
 
-/// A leader of whom no blocks are asked for: what it does is for DA's sake.
-fn asked_for_no_blocks() -> supervisor::Config {
+/// Returns a configuration without effective stall detection, so that only DA trouble causes a transfer.
+fn no_stall_detection() -> supervisor::Config {
     supervisor::Config { stalled_after: Duration::from_secs(3_600), ..supervisor::Config::default() }
 }
 
-/// A leader whose DA layer has said for a minute that it is away.
+/// Elects this node, and then keeps its DA layer unavailable for a minute.
 async fn without_da(rig: &Rig, others: &[Condition]) {
     rig.voters(3);
     elect(&rig.supervisor, 1);
-    rig.hear(60, others).await;
+    rig.advance(60, others).await;
     let trouble = Some("the DA layer is not available: connection refused".to_owned());
     rig.supervisor.do_send(DaStateChanged { trouble, included: Height(0), max_block_bytes: None });
-    rig.hear(59_000, others).await;
+    rig.advance(59_000, others).await;
     assert_eq!((rig.da_questions.count(), rig.transfers.count()), (0, 0), "S6: DA comes back mostly");
-    rig.hear(2_000, others).await;
+    rig.advance(2_000, others).await;
     assert_eq!(rig.da_questions.take().len(), 1);
 }
 
@@ -801,7 +804,7 @@ async fn without_da(rig: &Rig, others: &[Condition]) {
 fn a_leader_without_da_access_transfers_to_a_member_with_it() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::with(asked_for_no_blocks(), vec![finishing(&log, 5)]);
+        let rig = Rig::with(no_stall_detection(), vec![finishing(&log, 5)]);
         *rig.da.borrow_mut() = da_heads(&[(3, 7)]);
         without_da(&rig, &[fit(2), fit(3)]).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(3) }], "P7");
@@ -822,7 +825,7 @@ fn a_leader_without_da_access_transfers_to_a_member_with_it() {
 #[test]
 fn a_leader_with_a_stalled_da_node_transfers_leadership() {
     sim_run(1, || async {
-        let rig = Rig::with(asked_for_no_blocks(), vec![]);
+        let rig = Rig::with(no_stall_detection(), vec![]);
         *rig.da.borrow_mut() = da_heads(&[(1, 100), (2, 110), (3, 111)]);
         without_da(&rig, &[fit(2), fit(3)]).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(3) }]);
@@ -832,18 +835,18 @@ fn a_leader_with_a_stalled_da_node_transfers_leadership() {
 #[test]
 fn when_nobody_reaches_da_the_leader_stays_and_goes_on_asking() {
     sim_run(1, || async {
-        let rig = Rig::with(asked_for_no_blocks(), vec![]);
+        let rig = Rig::with(no_stall_detection(), vec![]);
         let others = [fit(2), fit(3)];
         without_da(&rig, &others).await;
-        rig.hear(60_000, &others).await;
+        rig.advance(60_000, &others).await;
         let asked = rig.da_questions.take().len();
         assert!((9..=10).contains(&asked), "asked {asked} times in a minute");
-        // Those who reach it and cannot lead help nobody.
+        // Members that reach DA but cannot lead are not transfer targets.
         *rig.da.borrow_mut() = da_heads(&[(2, 7), (4, 7)]);
-        rig.hear(20_000, &[unfit(2, "engine: away"), fit(3)]).await;
+        rig.advance(20_000, &[unfit(2, "engine: away"), fit(3)]).await;
         assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0), "S5");
         assert!(rig.view().await.grant.is_some());
-        rig.hear(12_000, &others).await;
+        rig.advance(12_000, &others).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }]);
     });
 }
@@ -861,11 +864,11 @@ fn a_leader_waiting_for_da_polls_members_but_not_while_paused() {
             |pause: &str| ProductionChanged { term: Term(1), pause: Some(pause.to_owned()), due: false };
         rig.pause(Some("a look"));
         rig.supervisor.do_send(waits("operator: paused: a look"));
-        rig.hear(70_000, &others).await;
+        rig.advance(70_000, &others).await;
         assert_eq!(rig.da_questions.count(), 0);
         rig.pause(None);
         rig.supervisor.do_send(waits("DA heights 1 to 50 may hold forced transactions and are not read"));
-        rig.hear(61_000, &others).await;
+        rig.advance(61_000, &others).await;
         assert_eq!(rig.da_questions.take().len(), 1);
         assert_eq!(rig.transfers.count(), 0, "its own DA layer answers, and is as far as theirs");
     });
@@ -874,7 +877,7 @@ fn a_leader_waiting_for_da_polls_members_but_not_while_paused() {
 #[test]
 fn a_da_layer_that_comes_and_goes_moves_no_leadership() {
     sim_run(1, || async {
-        let rig = Rig::with(asked_for_no_blocks(), vec![]);
+        let rig = Rig::with(no_stall_detection(), vec![]);
         *rig.da.borrow_mut() = da_heads(&[(2, 7), (3, 7)]);
         let others = [fit(2), fit(3)];
         rig.voters(3);
@@ -886,7 +889,7 @@ fn a_da_layer_that_comes_and_goes_moves_no_leadership() {
                     included: Height(0),
                     max_block_bytes: None,
                 });
-                rig.hear(lasts, &others).await;
+                rig.advance(lasts, &others).await;
             }
         }
         assert_eq!((rig.da_questions.count(), rig.transfers.count()), (0, 0), "S6");
@@ -900,9 +903,9 @@ fn a_leader_paused_by_an_operator_keeps_leadership_and_grant() {
         let rig = Rig::new(vec![logging("a", &log)]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         rig.pause(Some("upgrade of DA"));
-        rig.hear(3_000, &[fit(2)]).await;
+        rig.advance(3_000, &[fit(2)]).await;
         assert_eq!(rig.transfers.count(), 0);
         let view = rig.view().await;
         assert_eq!(view.pause, Some(Halt::Paused("upgrade of DA".to_owned()).to_string()));
@@ -922,20 +925,20 @@ fn a_pause_in_the_log_applies_from_startup_and_in_every_term() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]);
         rig.voters(3);
-        // What a snapshot brings is told by nobody.
+        // A pause that arrives in a snapshot causes no notification.
         rig.stage.apply(Command::Pause(Some("a look".to_owned())));
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         for term in 1..4 {
             elect(&rig.supervisor, term);
-            rig.hear(60, &[fit(2)]).await;
+            rig.advance(60, &[fit(2)]).await;
             let view = rig.view().await;
             assert_eq!(view.grant.map(|grant| grant.term), Some(Term(term)), "P7: the tail goes to DA");
             assert_eq!(view.pause, Some(Halt::Paused("a look".to_owned()).to_string()));
             assert_eq!(view.paused.as_deref(), Some("a look"));
         }
-        // It gives leadership away when it is told to stop: the next leader finds the pause too.
+        // A paused leader still hands off at shutdown. The next leader finds the pause in the log.
         rig.supervisor.do_send(Shutdown);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         assert_eq!(rig.transfers.count(), 1);
     });
 }
@@ -946,19 +949,19 @@ fn a_node_that_is_needed_says_so_before_it_stops() {
         let rig = Rig::new(vec![]);
         rig.voters(3);
         elect(&rig.supervisor, 1);
-        rig.hear(60, &[fit(2)]).await;
+        rig.advance(60, &[fit(2)]).await;
         let ask = |force| rig.supervisor.send(PrepareStop { force });
         let needed = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 };
         assert_eq!(ask(false).await, Ok(Err(needed)), "F8");
         assert_eq!(ask(true).await, Ok(Ok(())));
-        rig.hear(60, &[fit(2), fit(3)]).await;
+        rig.advance(60, &[fit(2), fit(3)]).await;
         assert_eq!(ask(false).await, Ok(Ok(())));
-        rig.hear(60, &[unfit(2, "engine: away"), unfit(3, "disk: full")]).await;
+        rig.advance(60, &[unfit(2, "engine: away"), unfit(3, "disk: full")]).await;
         assert!(matches!(ask(false).await, Ok(Err(StopRefused::NobodyProduces(_)))));
     });
 }
 
-/// Settings in which members must agree are changed member by member (D11).
+/// Hazard D11: settings that all members must share are changed one member at a time.
 #[test]
 fn shutdown_transfers_leadership_despite_differing_settings() {
     sim_run(1, || async {
@@ -967,29 +970,29 @@ fn shutdown_transfers_leadership_despite_differing_settings() {
         let old = Condition { config: Hash::of(b"old"), producing: true, ..fit(2) };
         rig.supervisor.do_send(follows(1, 2));
         rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
-        rig.hear(60, &[old]).await;
+        rig.advance(60, &[old]).await;
         let view = rig.view().await;
 
         assert!(view.eligibility.reasons.contains(&differs()), "{view:?}");
         elect(&rig.supervisor, 2);
         let other = Condition { config: Hash::of(b"old"), ..unfit(2, &differs()) };
-        rig.hear(90, std::slice::from_ref(&other)).await;
+        rig.advance(90, std::slice::from_ref(&other)).await;
         assert!(rig.view().await.eligibility.reasons.is_empty(), "its own settings are the leader's now");
         assert_eq!(*rig.hand_off(None).borrow(), None);
-        rig.hear(60, std::slice::from_ref(&other)).await;
+        rig.advance(60, std::slice::from_ref(&other)).await;
         assert_eq!(rig.transfers.count(), 0, "an order to a member with other settings is refused");
         rig.supervisor.do_send(Shutdown);
-        rig.hear(90, &[other]).await;
+        rig.advance(90, &[other]).await;
         assert_eq!(rig.transfers.count(), 1);
     });
 }
 
-/// The reason of a member whose settings differ from the leader's.
+/// Returns the ineligibility reason of a member whose settings differ from the leader's.
 fn differs() -> String {
     format!("settings: {DIFFERS}")
 }
 
-/// A witness needs none of the settings in which members must agree.
+/// A witness needs none of the settings that the other members must share.
 #[test]
 fn a_leading_witness_transfers_despite_differing_settings() {
     sim_run(1, || async {
@@ -1001,7 +1004,7 @@ fn a_leading_witness_transfers_despite_differing_settings() {
         let rig = Rig::with(config, vec![]);
         rig.voters(3);
         rig.supervisor.do_send(leads(1));
-        rig.hear(60, &[Condition { config: Hash::of(b"one"), ..fit(2) }]).await;
+        rig.advance(60, &[Condition { config: Hash::of(b"one"), ..fit(2) }]).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }], "P6");
     });
 }
@@ -1014,19 +1017,19 @@ fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
         rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
         rig.supervisor.do_send(follows(1, 3));
         let other = Condition { config: Hash::of(b"old"), ..fit(3) };
-        rig.hear(60, std::slice::from_ref(&other)).await;
+        rig.advance(60, std::slice::from_ref(&other)).await;
         assert_eq!(rig.view().await.eligibility.reasons, [differs()]);
-        // The next one that leads is a witness, and what differed from the last one differs from nobody.
+        // The next leader is a witness, so there are no reference settings to differ from.
         rig.supervisor.do_send(follows(2, 2));
         let reasons = vec!["witness: it has no engine and no key".to_owned()];
         let witness = Condition { witness: true, reasons, config: Hash::of(b"none"), ..fit(2) };
-        rig.hear(60, &[witness]).await;
+        rig.advance(60, &[witness]).await;
         assert_eq!(rig.view().await.eligibility.reasons, [""; 0]);
     });
 }
 
-/// A rolling change of settings that is half done must not keep a chain from going on that would go on
-/// if this leader had crashed.
+/// A crash of this leader would let the chain continue. A half-finished rolling change of settings must
+/// therefore not block the transfer.
 #[test]
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
@@ -1034,10 +1037,10 @@ fn a_leader_without_grant_transfers_despite_differing_settings() {
         rig.voters(3);
         elect(&rig.supervisor, 1);
         let others = [2, 3].map(|id| Condition { config: Hash::of(b"new"), ..unfit(id, &differs()) });
-        rig.hear(60, &others).await;
+        rig.advance(60, &others).await;
         assert_eq!(rig.transfers.count(), 0, "D11: it makes blocks");
         rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
-        rig.hear(60, &others).await;
+        rig.advance(60, &others).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }], "L3");
     });
 }
@@ -1049,14 +1052,14 @@ fn a_leader_without_a_grant_prefers_its_own_settings() {
         rig.voters(3);
         elect(&rig.supervisor, 1);
         let others = [Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) }, fit(3)];
-        rig.hear(60, &others).await;
+        rig.advance(60, &others).await;
         rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
-        rig.hear(60, &others).await;
+        rig.advance(60, &others).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(3) }], "D11");
     });
 }
 
-/// Its engine answers again while the other catches up: it goes on by itself.
+/// The leader's engine recovers while the target is catching up, so the leader resumes production.
 #[test]
 fn a_transfer_to_differing_settings_ends_if_the_leader_recovers() {
     sim_run(1, || async {
@@ -1069,15 +1072,15 @@ fn a_transfer_to_differing_settings_ends_if_the_leader_recovers() {
             executed: Height(5),
             ..unfit(2, &differs())
         };
-        rig.hear(60, std::slice::from_ref(&behind)).await;
+        rig.advance(60, std::slice::from_ref(&behind)).await;
         rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
-        rig.hear(60, std::slice::from_ref(&behind)).await;
+        rig.advance(60, std::slice::from_ref(&behind)).await;
         assert!(rig.view().await.hand_over.is_some_and(|waits| waits.contains("n2")), "F2: it waits");
         rig.supervisor.do_send(EngineHealthChanged { trouble: None });
-        rig.hear(60, std::slice::from_ref(&behind)).await;
+        rig.advance(60, std::slice::from_ref(&behind)).await;
         let view = rig.view().await;
         assert_eq!((view.hand_over, view.grant.map(|grant| grant.term)), (None, Some(Term(1))));
-        rig.hear(300, &[Condition { executed: Height(7), ..behind }]).await;
+        rig.advance(300, &[Condition { executed: Height(7), ..behind }]).await;
         assert_eq!(rig.transfers.count(), 0);
     });
 }
@@ -1092,9 +1095,9 @@ fn a_stalled_leader_transfers_despite_differing_settings() {
         rig.voters(3);
         elect(&rig.supervisor, 1);
         let other = Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) };
-        rig.hear(900, std::slice::from_ref(&other)).await;
+        rig.advance(900, std::slice::from_ref(&other)).await;
         assert_eq!(rig.transfers.count(), 0);
-        rig.hear(600, &[other]).await;
+        rig.advance(600, &[other]).await;
         assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }], "L3");
     });
 }
@@ -1105,13 +1108,13 @@ fn who_is_not_fit_stands_only_when_no_leader_appears() {
         let rig = Rig::new(vec![]);
         rig.voters(3);
         rig.supervisor.do_send(follows(1, 2));
-        rig.hear(3_000, &[fit(2), fit(3)]).await;
+        rig.advance(3_000, &[fit(2), fit(3)]).await;
         assert_eq!(rig.campaign.take(), [Campaign { allowed: false }]);
         assert_eq!(rig.stand.count(), 0);
-        // The leader is gone, and the other does not stand.
-        rig.hear(300, &[fit(3)]).await;
+        // The leader is gone, and the other voter starts no election.
+        rig.advance(300, &[fit(3)]).await;
         assert_eq!(rig.stand.count(), 0, "it is fit, and may win");
-        rig.hear(600, &[fit(3)]).await;
+        rig.advance(600, &[fit(3)]).await;
         assert!(rig.stand.count() > 0);
     });
 }
@@ -1122,7 +1125,7 @@ fn each_change_of_leader_is_audited_once_with_its_cause() {
         let rig = Rig::new(vec![]);
         rig.voters(3);
         rig.supervisor.do_send(follows(1, 2));
-        rig.hear(90, &[Condition { producing: true, ..fit(2) }]).await;
+        rig.advance(90, &[Condition { producing: true, ..fit(2) }]).await;
         rig.supervisor.do_send(follows(1, 2));
         pass(500).await;
         rig.supervisor.do_send(LeadershipChanged {
@@ -1143,8 +1146,7 @@ fn each_change_of_leader_is_audited_once_with_its_cause() {
     });
 }
 
-/// What happens to producers, checked at every step: each is started once, and never beside
-/// another that is not gone.
+/// Counts of producer starts and stops, used to check that two instances of a producer never overlap.
 #[derive(Default)]
 struct Ledger {
     alive: std::collections::BTreeMap<&'static str, u32>,
@@ -1153,10 +1155,10 @@ struct Ledger {
     hanging: u32,
 }
 
-type Shared = Rc<RefCell<Ledger>>;
+type SharedLedger = Rc<RefCell<Ledger>>;
 
-/// A producer that may end by itself, or take long to go, as chance has it.
-fn moody(name: &'static str, ledger: &Shared, rng: &Rc<RefCell<rand::rngs::StdRng>>) -> Producer {
+/// Returns a producer that randomly fails by itself or is slow to stop.
+fn flaky(name: &'static str, ledger: &SharedLedger, rng: &Rc<RefCell<rand::rngs::StdRng>>) -> Producer {
     let (ledger, rng) = (ledger.clone(), rng.clone());
     Producer::new(name, move |_| {
         let (stop, stopped) = tokio::sync::oneshot::channel();
@@ -1206,8 +1208,8 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
     sim::listed_seeds("the_supervisor::in_any_order", 60, |seed| {
         let (started, hanging) = sim_run(seed, move || async move {
             let rng = Rc::new(RefCell::new(rand::rngs::StdRng::seed_from_u64(seed)));
-            let ledger = Shared::default();
-            let producers = ["da submitter", "executor", "reaper"].map(|name| moody(name, &ledger, &rng));
+            let ledger = SharedLedger::default();
+            let producers = ["da submitter", "executor", "reaper"].map(|name| flaky(name, &ledger, &rng));
             let rig = Rig::new(producers.into());
             rig.voters(3);
             let mut term = 1;
@@ -1230,7 +1232,7 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
                     _ => rig.pause(Some("scripted")),
                 }
                 rig.pause(None);
-                rig.hear(wait, &[fit(2), fit(3)]).await;
+                rig.advance(wait, &[fit(2), fit(3)]).await;
             }
             rig.supervisor.do_send(EngineHealthChanged { trouble: None });
             rig.supervisor.send(Shutdown).await.expect("answered when all are gone");
@@ -1242,7 +1244,7 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
         starts.set(starts.get() + started);
         slow.set(slow.get() + hanging);
     });
-    // One seed alone may have tried nothing.
+    // A single seed may not reach these thresholds.
     if std::env::var_os("BATON_SEED").is_none() {
         assert!(starts.get() > 300, "only {} starts", starts.get());
         assert!(slow.get() > 10, "only {} stops took longer than their limit", slow.get());

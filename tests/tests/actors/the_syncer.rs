@@ -1,14 +1,14 @@
-//! The syncer above an engine that is a position.
+//! Tests the syncer's replay, rollback, finality and backfill against a fake engine.
 
 use super::*;
 
-/// An engine that is a position.
+/// A fake engine whose only state is its position.
 #[derive(Clone)]
-struct Model(Rc<RefCell<EnginePosition>>);
+struct FakeEngine(Rc<RefCell<EnginePosition>>);
 
 struct Rig {
     stage: Stage,
-    engine: Model,
+    engine: FakeEngine,
     links: syncer::Links,
     executed: Probe<ExecuteBlock>,
     rolled_back: Probe<Rollback>,
@@ -25,7 +25,7 @@ impl Rig {
     }
 
     fn on(stage: Stage) -> Self {
-        let engine = Model(Rc::default());
+        let engine = FakeEngine(Rc::default());
         engine.0.borrow_mut().root = root_of(Height(0));
         let (init_chain, _) = probe(|_: &InitChain| Ok(root_of(Height(0))));
         let at = engine.clone();
@@ -125,10 +125,10 @@ fn a_different_state_root_is_reported_and_stops_execution() {
         let _syncer = rig.start();
         pass(1_000).await;
         assert_eq!(rig.executed.count(), 0);
-        let told = rig.trouble.take().remove(0);
-        assert!(told.integrity, "manual intervention is required");
+        let reported = rig.trouble.take().remove(0);
+        assert!(reported.integrity, "manual intervention is required");
         let expected = syncer::Error::OtherRoot { height: Height(2), own: wrong, chain: root_of(Height(2)) };
-        assert_eq!(told.trouble, Some(expected.to_string()));
+        assert_eq!(reported.trouble, Some(expected.to_string()));
     });
 }
 
@@ -183,7 +183,7 @@ fn only_what_is_included_and_executed_is_made_final() {
     });
 }
 
-/// Answers with blocks of a whole chain, so many at a time.
+/// Returns a fetch handler that serves at most `at_a_time` blocks of `whole` per request.
 fn serve(
     whole: &Stage,
     at_a_time: u64,
@@ -199,7 +199,7 @@ fn serve(
 }
 
 impl Rig {
-    /// A member with a snapshot, whose peers answer by this function.
+    /// Builds a rig that backfills from members, which reply with `answer`.
     fn fetching(
         stage: Stage,
         answer: impl FnMut(&FetchBlocks) -> Result<Vec<FetchedBlock>, FetchError> + 'static,
@@ -258,7 +258,7 @@ fn wrong_blocks_from_a_member_are_refused_and_fetched_elsewhere() {
         assert_eq!(asked, expected, "the good part is taken, for the rest somebody else is asked");
         assert_eq!(rig.heights(), (1..=10).collect::<Vec<_>>());
         assert_eq!(rig.stage.tip(), whole.tip());
-        assert!(rig.trouble.take().iter().all(|told| !told.integrity), "it is not this node that is damaged");
+        assert!(rig.trouble.take().iter().all(|reported| !reported.integrity), "it is not this node that is damaged");
         drop(syncer);
     });
 }
@@ -275,9 +275,9 @@ fn filling_in_goes_on_after_a_restart_and_says_how_much_is_left() {
         let syncer = rig.start();
         pass(5_000).await;
         assert_eq!(rig.heights(), [1, 2, 3], "what has its body is executed meanwhile");
-        let told = rig.trouble.take().pop().expect("told");
-        assert!(!told.integrity);
-        let why = told.trouble.expect("why");
+        let reported = rig.trouble.take().pop().expect("told");
+        assert!(!reported.integrity);
+        let why = reported.trouble.expect("why");
         assert_eq!(why, "fetching old blocks: 3 left");
         let tries = asked.take().len();
         assert!((5..=10).contains(&tries), "the pauses grow: {tries} tries");
@@ -303,18 +303,19 @@ fn without_a_known_header_the_engine_is_not_rolled_back() {
         let _syncer = rig.start();
         pass(1_000).await;
         assert_eq!(rig.rolled_back.count(), 0);
-        assert!(rig.trouble.take().iter().any(|told| told.trouble.is_some() && !told.integrity));
+        assert!(rig.trouble.take().iter().any(|reported| reported.trouble.is_some() && !reported.integrity));
     });
 }
 
-/// That of the stage's machine.
+/// Returns the signing key of the stage's machine.
 fn key() -> FileKey {
     let mut seed = [7; 32];
     seed[..8].copy_from_slice(&1_u64.to_le_bytes());
     FileKey::from_seed(&seed)
 }
 
-/// It was in the log before the snapshot, and who gave the block had not applied it yet.
+/// The signature's log entry precedes the snapshot, and the member that served the block had not applied that
+/// entry yet.
 #[test]
 fn a_signature_missing_after_a_snapshot_is_fetched_and_verified() {
     sim_run(1, || async {
@@ -345,7 +346,8 @@ fn a_signature_missing_after_a_snapshot_is_fetched_and_verified() {
     });
 }
 
-/// Members lost their disks one after the other: each has the block from somebody without its signature.
+/// Members lost their disks one after another, and each fetched the block from a member that lacked its
+/// signature.
 #[test]
 fn a_signature_that_no_member_has_any_more_is_made_again() {
     sim_run(1, || async {

@@ -1,4 +1,4 @@
-//! The timekeeper beside a chain that somebody else makes.
+//! Tests how the timekeeper compares a follower's clock with the leader's block times.
 
 use sim::{MAX_CLOCK_DRIFT, SimClock};
 
@@ -15,7 +15,7 @@ struct Rig {
 }
 
 impl Rig {
-    /// A node whose clock shows this, beside a chain whose blocks begin at `START`.
+    /// Starts a timekeeper whose clock reads `wall`. The chain's block times begin at `START`.
     fn showing(wall: Timestamp) -> Self {
         let clock = SimClock::showing(wall);
         let world = World::bounded(Arc::new(clock.clone()), 1, MAX_CLOCK_DRIFT);
@@ -24,14 +24,15 @@ impl Rig {
         Self { clock, world, metrics, timekeeper, height: Height(0) }
     }
 
-    /// A block of this time is applied.
+    /// Applies a block with this timestamp.
     fn apply(&mut self, time: Timestamp) {
         self.height = self.height.next();
         let tip = Tip { height: self.height, time, ..Tip::default() };
         self.timekeeper.do_send(Applied { tip });
     }
 
-    /// Blocks every 100 ms that come 30 ms after their time, which begins with this one.
+    /// Applies one block every 100 ms with a latency of 30 ms, starting at timestamp `from`. Returns the
+    /// timestamp of the next block.
     async fn live(&mut self, from: Timestamp, blocks: u64) -> Timestamp {
         let mut time = from;
         for _ in 0..blocks {

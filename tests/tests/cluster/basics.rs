@@ -1,4 +1,4 @@
-//! Three nodes form a cluster, produce, and go on when one is gone.
+//! Tests that three nodes form a cluster, produce blocks, and survive the loss of one node.
 
 use std::time::Duration;
 

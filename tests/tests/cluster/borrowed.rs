@@ -1,4 +1,6 @@
-//! Bugs that others had, one test named after each: `docs/hazards.md` lists them.
+//! Regression tests for bugs found in other projects, which `docs/hazards.md` lists.
+//!
+//! Each test is named after the upstream issue or commit. Its comment describes the upstream bug.
 
 use std::time::Duration;
 
@@ -12,8 +14,8 @@ use baton_storage::memory::Keep;
 use sim::history::{Among, Deed, DiskFault, EngineFault, EventKind, History, Left, Outcome, What, Who};
 use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, cluster_run, name};
 
-/// A calm cluster of three to which these things are done.
-fn done_to_three(seed: u64, deeds: &[(u64, What)]) -> Outcome {
+/// Runs a three-node history with only these faults, and asserts that no promise is broken.
+fn run_faults(seed: u64, deeds: &[(u64, What)]) -> Outcome {
     let deeds = deeds.iter().map(|(at_ms, what)| Deed { at_ms: *at_ms, what: what.clone() }).collect();
     let history = History { deeds, ..History::calm(seed) };
     let outcome = history.run();
@@ -21,7 +23,7 @@ fn done_to_three(seed: u64, deeds: &[(u64, What)]) -> Outcome {
     outcome
 }
 
-/// The longest time without a block between two moments.
+/// Returns the longest interval without a commit between two times, in milliseconds.
 fn longest_pause(outcome: &Outcome, from_ms: u64, to_ms: u64) -> u64 {
     let blocks = outcome.events.iter().filter(|event| matches!(event.what, EventKind::Committed { .. }));
     let times = blocks.map(|event| event.at_ms).filter(|at_ms| (from_ms..=to_ms).contains(at_ms));
@@ -29,7 +31,7 @@ fn longest_pause(outcome: &Outcome, from_ms: u64, to_ms: u64) -> u64 {
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
 
-/// Who led while things were done.
+/// Returns the nodes that became leader during the fault phase, in order.
 fn leaders(outcome: &Outcome) -> Vec<usize> {
     let done = outcome.events.iter().take_while(|event| event.what != EventKind::RestBegins);
     let leads = done.filter(|event| matches!(event.what, EventKind::Leads { .. }));
@@ -50,35 +52,35 @@ fn term(cluster: &mut Cluster, index: usize) -> Term {
     cluster.view(index).leader.map_or(Term(0), |leader| leader.term)
 }
 
-/// A write of the leader hangs without an error: its heartbeats go on and the chain stands for ever.
+/// The leader's disk write hung without an error. Heartbeats continued, and the chain stalled forever.
 #[test]
 fn hashicorp_raft_503_a_leader_whose_disk_hangs_is_succeeded() {
     let hang = What::Disk { node: Who::Leader, fault: DiskFault::Hang, for_ms: 5_000 };
-    let outcome = done_to_three(1, &[(2_000, hang)]);
+    let outcome = run_faults(1, &[(2_000, hang)]);
     let pause = longest_pause(&outcome, 2_000, 7_000);
     assert!(pause < 2_500, "no block for {pause} ms while the disk hung");
 }
 
-/// A leader whose disk is full panics, is elected again, and so on, for ten minutes.
+/// A leader with a full disk panicked and was re-elected, repeatedly for ten minutes.
 #[test]
 fn hashicorp_raft_614_a_leader_whose_disk_is_full_is_succeeded() {
     let full = What::Disk { node: Who::Leader, fault: DiskFault::Full, for_ms: 5_000 };
-    let outcome = done_to_three(2, &[(2_000, full)]);
+    let outcome = run_faults(2, &[(2_000, full)]);
     let pause = longest_pause(&outcome, 2_000, 7_000);
     assert!(pause < 2_500, "no block for {pause} ms while the disk was full");
 }
 
-/// A heartbeat of a newer term arrives while the leader is still appending in the older one.
+/// A heartbeat of a newer term arrived while the leader was still appending in the older term.
 #[test]
 fn hashicorp_raft_695_late_requests_of_old_leaders_are_ignored() {
     let hold = |to| What::Hold { from: Who::Leader, to: Who::Follower(to), for_ms: 900 };
     let deeds: Vec<(u64, What)> =
         (1..6).flat_map(|round| [(round * 1_500, hold(0)), (round * 1_500, hold(1))]).collect();
-    let outcome = done_to_three(3, &deeds);
+    let outcome = run_faults(3, &deeds);
     assert!(leaders(&outcome).len() > 1, "nobody was succeeded: nothing came late");
 }
 
-/// Leadership lost and regained between two looks is taken for leadership that was never lost.
+/// Leadership was lost and regained between two checks, so the loss went unnoticed.
 #[test]
 fn nomad_4749_regained_leadership_requires_a_new_grant() {
     let mut plan = Plan::new();
@@ -92,7 +94,7 @@ fn nomad_4749_regained_leadership_requires_a_new_grant() {
     assert_eq!(plan.term_applied(Term(3), Height(5)), [Action::StartProducers(grant(3))]);
 }
 
-/// A commit is counted without a quorum of voters, from four voters on.
+/// With four or more voters, an entry was committed without a quorum.
 #[test]
 fn openraft_1802_a_leader_without_a_majority_commits_nothing() {
     for count in [4, 5] {
@@ -102,7 +104,7 @@ fn openraft_1802_a_leader_without_a_majority_commits_nothing() {
             let leader = cluster.wait_for_leader();
             let beside = (leader + 1) % count;
             cluster.partition(&[leader, beside]);
-            // What was under way may still come.
+            // An entry in flight may still commit.
             cluster.pass(Duration::from_millis(50));
             let stood = cluster.reader(leader).tip().height;
             cluster.pass(Duration::from_secs(3));
@@ -113,7 +115,7 @@ fn openraft_1802_a_leader_without_a_majority_commits_nothing() {
     }
 }
 
-/// A node that starts says that it is ready before it has applied what was committed.
+/// A restarted node reported ready before it had applied the committed entries.
 #[test]
 fn openraft_1246_a_restart_applies_committed_entries_first() {
     cluster_run(12, |seed| {
@@ -137,7 +139,7 @@ fn openraft_1246_a_restart_applies_committed_entries_first() {
     });
 }
 
-/// Appends that complete out of order acknowledge what is not there.
+/// Appends completed out of order, and acknowledged entries that were not stored yet.
 #[test]
 fn openraft_1960_slow_disk_appends_are_acknowledged_in_order() {
     let slow = |node| What::Disk { node, fault: DiskFault::Slow(25), for_ms: 4_000 };
@@ -149,10 +151,10 @@ fn openraft_1960_slow_disk_appends_are_acknowledged_in_order() {
         (3_000, crash.clone()),
         (4_000, crash),
     ];
-    done_to_three(4, &deeds);
+    run_faults(4, &deeds);
 }
 
-/// A snapshot brings an older membership than the one in force.
+/// A snapshot replaced the current membership with an older one.
 #[test]
 fn openraft_1808_a_snapshot_does_not_restore_old_membership() {
     cluster_run(13, |seed| {
@@ -177,7 +179,7 @@ fn openraft_1808_a_snapshot_does_not_restore_old_membership() {
     });
 }
 
-/// Two survivors with time-outs that are drawn once tie for ever.
+/// Election timeouts were randomised only once, so two survivors split the vote forever.
 #[test]
 fn fluree_db_1845_two_survivors_elect_one_of_them_every_time() {
     cluster_run(14, |seed| {
@@ -198,7 +200,7 @@ fn fluree_db_1845_two_survivors_elect_one_of_them_every_time() {
     });
 }
 
-/// A node that was isolated comes back with a higher term and deposes the leader.
+/// An isolated node returned with a higher term and deposed the leader.
 #[test]
 fn zksync_os_server_1295_a_returning_node_deposes_no_leader() {
     cluster_run(15, |seed| {
@@ -218,7 +220,7 @@ fn zksync_os_server_1295_a_returning_node_deposes_no_leader() {
     });
 }
 
-/// A follower deletes what it has from the first entry of an append on, and crashes before it writes.
+/// A follower truncated its log at the first entry of an append, and crashed before writing the entries.
 #[test]
 fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
     cluster_run(16, |seed| {
@@ -232,7 +234,7 @@ fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
             cluster.restart_with(follower, Cut::AtEffect(effect));
             cluster.until("the power to go", |cluster| !cluster.lost_power().is_empty());
             cluster.crash(follower, if effect % 2 == 0 { Keep::None } else { Keep::Prefix(1) });
-            // The other two of the quorum that counts now: the old leader is not one of them.
+            // Kill the old leader, so that the next quorum must include the crashed follower.
             cluster.kill(leader);
             cluster.restart(follower);
             let height = highest(&cluster);
@@ -243,8 +245,7 @@ fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
     });
 }
 
-/// The first thing that a restarted follower hears is a heartbeat, by which it commits an entry
-/// that the leader does not have.
+/// The first heartbeat after a restart made a follower commit an entry that the leader did not have.
 #[test]
 fn async_raft_6202138f_a_heartbeat_commits_only_leader_entries() {
     for seed in 0..6 {
@@ -266,7 +267,7 @@ fn async_raft_6202138f_a_heartbeat_commits_only_leader_entries() {
     }
 }
 
-/// A node that restarts in the middle of a change of the membership thinks that it is alone.
+/// A node that restarted during a membership change considered itself the only member.
 #[test]
 fn async_raft_6c0ccaf3_a_restarted_node_does_not_elect_itself() {
     for delay in 0..12_u64 {
@@ -291,14 +292,14 @@ fn async_raft_6c0ccaf3_a_restarted_node_does_not_elect_itself() {
             cluster.partition(&[0]);
             cluster.restart(0);
             cluster.pass(Duration::from_secs(3));
-            // Whether the change had begun or not: there is one chain, and it goes on.
+            // The cluster must continue with one chain, whether or not the change had begun.
             cluster.heal();
             cluster.come_to_rest();
         });
     }
 }
 
-/// A leader that is cut off passes a check of its leadership, because it asks one member too few.
+/// An isolated leader passed its leadership check, because the check required one reply too few.
 #[test]
 fn async_raft_d60f1e85_a_leader_that_is_cut_off_says_so_itself() {
     cluster_run(17, |seed| {
@@ -315,7 +316,7 @@ fn async_raft_d60f1e85_a_leader_that_is_cut_off_says_so_itself() {
     });
 }
 
-fn fall_ill(cluster: &mut Cluster, index: usize) {
+fn report_disk_trouble(cluster: &mut Cluster, index: usize) {
     cluster.ask(index, |node| async move {
         for port in &node.ports().disk {
             port.do_send(DiskHealthChanged { trouble: Some("scripted".to_owned()) });
@@ -323,7 +324,7 @@ fn fall_ill(cluster: &mut Cluster, index: usize) {
     });
 }
 
-/// Two ill nodes pass leadership to and fro, and the healthy third never gets it.
+/// Two unhealthy nodes passed leadership back and forth, and the healthy node never received it.
 #[test]
 fn optimism_9248_and_18697_the_one_healthy_node_leads() {
     cluster_run(18, |seed| {
@@ -331,8 +332,8 @@ fn optimism_9248_and_18697_the_one_healthy_node_leads() {
         cluster.reach_everywhere(5);
         let leader = cluster.wait_for_leader();
         let healthy = (leader + 2) % 3;
-        fall_ill(&mut cluster, (leader + 1) % 3);
-        fall_ill(&mut cluster, leader);
+        report_disk_trouble(&mut cluster, (leader + 1) % 3);
+        report_disk_trouble(&mut cluster, leader);
         cluster.until("the healthy one to lead", |cluster| cluster.leader() == Some(healthy));
         let before = (highest(&cluster), term(&mut cluster, healthy));
         cluster.pass(Duration::from_secs(10));
@@ -341,7 +342,7 @@ fn optimism_9248_and_18697_the_one_healthy_node_leads() {
     });
 }
 
-/// A new leader that was two or more blocks behind cannot get at the blocks that it lacks.
+/// A new leader that was two or more blocks behind could not fetch the missing blocks.
 #[test]
 fn optimism_22143_and_ev_node_3255_a_member_far_behind_can_lead() {
     cluster_run(19, |seed| {
@@ -353,7 +354,7 @@ fn optimism_22143_and_ev_node_3255_a_member_far_behind_can_lead() {
         let height = highest(&cluster);
         cluster.reach(height.0 + 150);
         cluster.heal();
-        // Whoever has its blocks goes; the one that was behind is needed.
+        // Kill the leader, so that the quorum needs the lagging member.
         let height = highest(&cluster);
         cluster.pass(HEARTBEAT * 2);
         cluster.kill(leader);
@@ -367,7 +368,7 @@ fn optimism_22143_and_ev_node_3255_a_member_far_behind_can_lead() {
     });
 }
 
-/// The engine of a new leader is behind its log.
+/// A new leader's engine was behind its log.
 #[test]
 fn optimism_10707_and_ev_node_3330_a_lagging_engine_is_replayed() {
     let lost = |node| What::Engine { node, fault: EngineFault::Lost, for_ms: 100 };
@@ -376,7 +377,7 @@ fn optimism_10707_and_ev_node_3330_a_lagging_engine_is_replayed() {
         (2_010, lost(Who::Follower(1))),
         (2_050, What::Crash { node: Who::Leader, left: Left::All, down_ms: 1_000 }),
     ];
-    let outcome = done_to_three(5, &deeds);
+    let outcome = run_faults(5, &deeds);
     let pause = longest_pause(&outcome, 2_000, 6_000);
     assert!(pause < 2_000, "no block for {pause} ms");
 }
@@ -387,7 +388,7 @@ impl Actor for Idle {
     type Context = Context<Self>;
 }
 
-/// A snapshot that was taken before there was a block.
+/// A snapshot was taken before the first block existed.
 #[test]
 fn optimism_13363_a_snapshot_without_a_block_is_as_good_as_any() {
     cluster_run(20, |seed| {
@@ -417,18 +418,18 @@ fn optimism_13363_a_snapshot_without_a_block_is_as_good_as_any() {
     });
 }
 
-/// A health check that cries wolf gives leadership away without need.
+/// A false alarm of the health check caused an unnecessary leadership transfer.
 #[test]
 fn optimism_14585_a_slow_engine_or_disk_keeps_leadership() {
     let deeds = [
         (2_000, What::Engine { node: Who::Leader, fault: EngineFault::Slow(30), for_ms: 3_000 }),
         (5_500, What::Disk { node: Who::Leader, fault: DiskFault::Slow(20), for_ms: 3_000 }),
     ];
-    let outcome = done_to_three(6, &deeds);
+    let outcome = run_faults(6, &deeds);
     assert_eq!(leaders(&outcome).len(), 1, "leadership moved: {:?}", leaders(&outcome));
 }
 
-/// A single node that becomes a cluster stops making blocks.
+/// A single node stopped producing blocks while it grew into a cluster.
 #[test]
 fn optimism_17899_growing_from_one_to_three_misses_no_block() {
     cluster_run(21, |seed| {
@@ -451,7 +452,7 @@ fn optimism_17899_growing_from_one_to_three_misses_no_block() {
     });
 }
 
-/// A transfer that is asked for again, because the first answer was slow, happens twice.
+/// A transfer request that was retried after a slow reply ran twice.
 #[test]
 fn optimism_22925_a_repeated_transfer_request_runs_once() {
     cluster_run(22, |seed| {
@@ -477,7 +478,7 @@ fn optimism_22925_a_repeated_transfer_request_runs_once() {
     });
 }
 
-/// The status says who leads ten to a hundred and forty-eight seconds late.
+/// The status reported a new leader 10 to 148 seconds late.
 #[test]
 fn ev_node_3265_all_nodes_learn_a_new_leader_within_heartbeats() {
     cluster_run(23, |seed| {
@@ -500,16 +501,17 @@ fn ev_node_3265_all_nodes_learn_a_new_leader_within_heartbeats() {
     });
 }
 
-/// Two of three disks are full, and nobody leads any more; with room they go on by themselves.
+/// Two of three disks filled up, and the cluster had no leader. It must recover by itself once there is
+/// space.
 #[test]
 fn horcrux_95_production_resumes_once_full_disks_have_room() {
     let full = |node| What::Disk { node, fault: DiskFault::Full, for_ms: 2_000 };
-    let outcome = done_to_three(7, &[(2_000, full(Who::Leader)), (2_000, full(Who::Follower(0)))]);
+    let outcome = run_faults(7, &[(2_000, full(Who::Leader)), (2_000, full(Who::Follower(0)))]);
     let pause = longest_pause(&outcome, 6_500, 10_000);
     assert!(pause < 1_000, "no block for {pause} ms although there is room");
 }
 
-/// The state of the signer is written and not synced.
+/// The signer's state was written but not synced.
 #[test]
 fn tmkms_1220_power_loss_at_a_guard_write_never_double_signs() {
     for after in 1..5 {
@@ -517,11 +519,11 @@ fn tmkms_1220_power_loss_at_a_guard_write_never_double_signs() {
             let (among, left) = (Among::Guard, Left::Nothing);
             (at_ms, What::CrashAt { node: Who::Leader, among, after, left, down_ms: 100 })
         };
-        done_to_three(after, &[crash(1_000), crash(4_000), crash(7_000)]);
+        run_faults(after, &[crash(1_000), crash(4_000), crash(7_000)]);
     }
 }
 
-/// An append is acknowledged and lost with the power.
+/// An acknowledged append was lost in a power failure.
 #[test]
 fn yugabyte_db_32875_acknowledged_writes_survive_power_loss() {
     cluster_run(24, |seed| {
@@ -539,7 +541,7 @@ fn yugabyte_db_32875_acknowledged_writes_survive_power_loss() {
     });
 }
 
-/// Two leaders of one term are logged, and the cluster goes on.
+/// Two leaders in one term were only logged, and the cluster kept running.
 #[cfg(feature = "mutations")]
 #[test]
 fn nuraft_531_two_leaders_of_one_term_end_the_run() {

@@ -1,4 +1,4 @@
-//! Full nodes and a proposer that leaves out what was forced through DA.
+//! Tests that full nodes detect a proposer that omits forced transactions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -22,7 +22,7 @@ fn machine(seed: u64) -> Machine {
     machine
 }
 
-/// A user posts these transactions in one DA block.
+/// Posts these forced transactions in one DA block.
 fn post(machine: &Machine, texts: &[&str]) {
     let blob = |text: &&str| {
         let data = Bytes::copy_from_slice(text.as_bytes());
@@ -32,7 +32,7 @@ fn post(machine: &Machine, texts: &[&str]) {
     machine.ledger.append(texts.iter().map(blob).collect());
 }
 
-/// A proposer makes blocks while users force transactions, which it puts into them or not.
+/// Produces a chain while users post forced transactions. The proposer includes them only if `honest` is set.
 fn produced(seed: u64, honest: bool) -> Machine {
     let machine = machine(seed);
     let made = machine.clone();
@@ -43,7 +43,7 @@ fn produced(seed: u64, honest: bool) -> Machine {
         })
         .await;
         for number in 0..8 {
-            // Nobody is to blame for one that no block may hold.
+            // Empty and oversized transactions fit no block, so omitting them is not censorship.
             post(&made, &[&format!("forced{number}=v"), "", &"x".repeat(6 << 20)]);
             node.submit(&format!("k{number}=v")).await.expect("accepted");
             tokio::time::sleep(Duration::from_millis(1_500)).await;
@@ -140,8 +140,8 @@ fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
     check_follows(&full, &machine);
 }
 
-/// Seed 27128: the disk was full at that moment. The node stopped, wrote nothing any more that would have opened its
-/// store again, and the evidence was lost.
+/// Regression test for seed 27128. The disk was full when the node found the evidence. The node stopped
+/// following, so no later write reopened its store, and the evidence was lost.
 #[test]
 fn e7_evidence_is_kept_when_the_disk_is_full_as_it_is_found() {
     let machine = produced(76, false);

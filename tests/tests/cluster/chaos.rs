@@ -1,4 +1,4 @@
-//! Anything at any time.
+//! Tests that a cluster keeps its promises under random faults.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn keep(random: &mut StdRng) -> Keep {
     }
 }
 
-/// A client asks any node that runs.
+/// Submits a transaction to a random running node.
 fn submit_anywhere(cluster: &mut Cluster, random: &mut StdRng, number: usize) {
     let up: Vec<usize> = cluster.up().collect();
     if !up.is_empty() {
@@ -24,8 +24,8 @@ fn submit_anywhere(cluster: &mut Cluster, random: &mut StdRng, number: usize) {
     }
 }
 
-/// Power lost at any effect of any node, un-synced writes lost with it; another node at the same
-/// time, in some runs.
+/// Nodes lose power, and their unsynced writes, at a random side effect. In some runs, two nodes fail
+/// together.
 #[test]
 fn power_lost_at_any_effect_of_any_member_breaks_no_promise() {
     listed_seeds("power_lost_at_any_effect_of_any_member_breaks_no_promise", 12, |seed| {
@@ -53,8 +53,8 @@ fn power_lost_at_any_effect_of_any_member_breaks_no_promise() {
     });
 }
 
-/// Crashes, cuts in both and in one direction, bad weather, restarts, transfers: at any time, in
-/// any order. Afterwards everybody has the same chain, and it grows.
+/// Applies crashes, one-way and two-way partitions, delay, packet loss, restarts and transfers in random
+/// order. Afterwards all members must have the same chain, and it must grow.
 #[test]
 fn nothing_that_happens_breaks_a_promise() {
     listed_seeds("nothing_that_happens_breaks_a_promise", 10, |seed| {

@@ -1,14 +1,14 @@
-//! Each member has its own way to DA.
+//! Tests leadership changes when members lose their connections to DA.
 
 use std::time::Duration;
 
 use baton_messages::types::Height;
 use sim::{Cluster, ClusterPlan, cluster_run, listed_seeds};
 
-/// So long DA is away before the others are asked, in simulated clusters.
+/// Duration of a DA outage after which a simulated leader polls the other members.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// What is on DA, as far as somebody knows.
+/// Returns the highest included height known to any running member.
 fn included(cluster: &Cluster) -> Height {
     cluster.up().map(|index| cluster.reader(index).da_progress().included).max().unwrap_or_default()
 }
@@ -17,7 +17,7 @@ fn reach_on_da(cluster: &mut Cluster, height: Height) {
     cluster.until(&format!("{height} on DA"), |cluster| included(cluster) >= height);
 }
 
-/// Its DA node dies; the others have their own.
+/// Only the leader's DA node fails. The other members have their own DA nodes.
 fn the_leader_alone_loses_da(seed: u64, plan: ClusterPlan) {
     let mut cluster = Cluster::start_with(3, seed, plan);
     cluster.reach_everywhere(5);
@@ -31,11 +31,11 @@ fn the_leader_alone_loses_da(seed: u64, plan: ClusterPlan) {
     assert!(took < LIMIT * 2, "L3: it took {took:?}");
     let tip = cluster.heights().into_iter().max().expect("three");
     reach_on_da(&mut cluster, Height(tip.0 + 10));
-    // It stays with who has it, also when the one without DA is well otherwise.
+    // Leadership stays with a member that reaches DA, although the old leader is otherwise healthy.
     let leader = cluster.wait_for_leader();
     cluster.pass(LIMIT * 4);
     assert_eq!(cluster.leader(), Some(leader));
-    // Somebody without DA may be elected all the same, and gives it away again.
+    // A member without DA access can still be elected, and then transfers leadership again.
     cluster.elect(cut);
     let tip = cluster.heights().into_iter().max().expect("three");
     reach_on_da(&mut cluster, Height(tip.0 + 100));
@@ -51,7 +51,7 @@ fn a_leader_that_alone_loses_da_access_is_replaced() {
     });
 }
 
-/// No block is due while it is not known what users have forced.
+/// No block is due while the leader cannot read the forced transactions.
 #[test]
 fn a_leader_that_alone_cannot_read_what_is_forced_is_succeeded() {
     listed_seeds("a_leader_that_alone_cannot_read_what_is_forced_is_succeeded", 2, |seed| {
@@ -62,7 +62,7 @@ fn a_leader_that_alone_cannot_read_what_is_forced_is_succeeded() {
     });
 }
 
-/// The backlog fills, blocks stop; whoever led would find the same.
+/// The DA backlog fills up and production stops. Another leader would be in the same position.
 #[test]
 fn an_outage_that_all_share_moves_no_leadership() {
     listed_seeds("an_outage_that_all_share_moves_no_leadership", 4, |seed| {
@@ -74,7 +74,7 @@ fn an_outage_that_all_share_moves_no_leadership() {
             if seed % 2 == 0 {
                 cluster.machine(0).ledger.set_away(true);
             } else {
-                // As nodes of their own that fail one after the other.
+                // The members' DA nodes fail one after another.
                 for index in 0..3 {
                     cluster.cut_da(index, true);
                     cluster.pass(Duration::from_secs(1));

@@ -1,4 +1,4 @@
-//! Disks of single members that fail or are damaged.
+//! Tests clusters in which a member's disk fails or holds corrupt records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use baton_storage::backend::{Family, StoreError};
 use baton_storage::memory::{Effect, EffectOutcome};
 use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run};
 
-/// A record that nobody reads but who builds the next snapshot: the node tells it and stops (P8).
-/// It does not open its store again and again, and the others go on.
+/// The corrupt record is read only when the next snapshot is built. The node must report it and stop (P8),
+/// instead of reopening its store repeatedly. The other members continue.
 #[test]
 fn damage_that_only_a_snapshot_meets_is_told_and_ends_the_node() {
     cluster_run(71, |seed| {
@@ -29,8 +29,8 @@ fn damage_that_only_a_snapshot_meets_is_told_and_ends_the_node() {
     });
 }
 
-/// Nobody but the sequencer reads the queue, and it asks again every second: what is damaged there
-/// was neither accepted nor forwarded nor told, for ever (P8).
+/// Regression test (P8): only the sequencer reads the queue, and it retried a corrupt record every second.
+/// The node accepted and forwarded nothing, and never reported the damage.
 #[test]
 fn a_damaged_queue_is_told_and_ends_the_node() {
     cluster_run(74, |seed| {
@@ -54,7 +54,7 @@ fn a_damaged_queue_is_told_and_ends_the_node() {
     });
 }
 
-/// Whatever is damaged, and whoever reads it first, is refused: the chain never shows it.
+/// A corrupt block must be rejected by its first reader, and never enter another member's chain.
 #[test]
 fn a_damaged_body_is_never_served_to_others() {
     cluster_run(72, |seed| {
@@ -72,7 +72,7 @@ fn a_damaged_body_is_never_served_to_others() {
                 cluster.node(victim).announce_alarm(word);
             }
         }
-        // Whoever joins now needs the body of height 3, and gets it from the one member that has it.
+        // A new member needs the body at height 3, and must fetch it from the only intact copy.
         let joined = cluster.join();
         cluster.until("the newcomer to have every block", |cluster| {
             cluster.heights()[joined].0 >= 60 && cluster.reader(joined).missing() == Ok(None)
@@ -83,8 +83,7 @@ fn a_damaged_body_is_never_served_to_others() {
     });
 }
 
-/// Nothing is written by Raft on a node that belongs to no cluster yet: the store is opened again
-/// all the same (P8).
+/// Raft writes nothing on a node without a cluster, but the failed store must still be reopened (P8).
 #[test]
 fn a_node_waiting_for_a_cluster_reopens_its_failed_store() {
     cluster_run(73, |seed| {
@@ -97,7 +96,7 @@ fn a_node_waiting_for_a_cluster_reopens_its_failed_store() {
             Effect::BeforeSync => EffectOutcome::Fail(StoreError::Io("cable".into())),
             _ => EffectOutcome::Continue,
         })));
-        // It takes none yet, so this one is put there.
+        // The node accepts no transactions yet, so write one directly to its queue.
         cluster.submit(joining, "a=1");
         let written = cluster.ask(joining, |node| async move {
             node.store().queue().append(vec![Tx("a=1".into())], Height(0)).await

@@ -1,4 +1,4 @@
-//! Leaders that die, are cut off, or are half cut off.
+//! Tests failover after a leader crashes or is partitioned in one or both directions.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::{Cluster, HEARTBEAT, cluster_run, listed_seeds};
 
-/// From the end of a leader to the next committed block, in virtual time. One cluster loses many leaders.
+/// Crashes the leader `kills` times, and returns the virtual time from each crash to the next commit.
 fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
     cluster_run(seed, move |seed| {
         let mut cluster = Cluster::start(3, seed);
@@ -15,7 +15,7 @@ fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
         let mut gaps = vec![];
         for kill in 0..kills {
             let leader = cluster.wait_for_leader();
-            // Anywhere between two heartbeats and two blocks.
+            // Vary the time of the crash relative to heartbeats and blocks.
             cluster.pass(Duration::from_millis((seed * 7 + kill as u64 * 13) % 130));
             let before = cluster.heights().into_iter().max().unwrap_or_default();
             let since = cluster.elapsed();
@@ -31,7 +31,7 @@ fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
     })
 }
 
-/// The median and the 99th percentile of 300 leaders, in heartbeats.
+/// Returns the median and the 99th percentile of 300 failover times, in heartbeats.
 fn bounds(what: &str, keep: Keep) -> (f64, f64) {
     let mut all: Vec<f64> = (0..10)
         .flat_map(|seed| gaps(seed, 30, keep))
@@ -62,7 +62,7 @@ fn a_leader_without_power_is_replaced_after_a_time_out() {
     assert!(p50 <= 11.0 && p99 <= 16.0, "p50 {p50:.1}, p99 {p99:.1} heartbeats");
 }
 
-/// The connections of the leader to some members break, and it lives.
+/// Resets a live leader's connections to `count` members. Returns the terms before and after.
 fn with_broken_lines(seed: u64, count: usize) -> (u64, u64) {
     cluster_run(seed, move |seed| {
         let mut cluster = Cluster::start(3, seed);
@@ -96,32 +96,33 @@ fn a_leader_whose_lines_all_break_costs_an_election_at_most() {
     }
 }
 
-/// Resets of a living leader's connections, half-open connections, and restarts within the election time-out.
+/// Combines resets of a live leader's connections, half-open connections, and restarts within the election
+/// timeout.
 #[test]
 fn misleading_resets_never_fork_or_stop_the_chain() {
     listed_seeds("misleading_resets_never_fork_or_stop_the_chain", 12, |seed| {
         cluster_run(seed, |seed| {
-            let (mut chance, count) = (StdRng::seed_from_u64(seed), if seed % 3 == 0 { 5 } else { 3 });
+            let (mut rng, count) = (StdRng::seed_from_u64(seed), if seed % 3 == 0 { 5 } else { 3 });
             let mut cluster = Cluster::start(count, seed);
             cluster.reach_everywhere(3);
             for round in 0..15 {
                 let leader = cluster.wait_for_leader();
                 cluster.submit(leader, &format!("r{round}=v"));
                 for other in (0..count).filter(|other| *other != leader) {
-                    match chance.random_range(0..5) {
+                    match rng.random_range(0..5) {
                         0 => cluster.cut_one_way(leader, other),
                         1 => cluster.cut_one_way(other, leader),
                         _ => {}
                     }
                     cluster.break_line(leader, other);
-                    cluster.pass(Duration::from_millis(chance.random_range(0..15)));
+                    cluster.pass(Duration::from_millis(rng.random_range(0..15)));
                 }
-                if chance.random() {
+                if rng.random() {
                     cluster.kill(leader);
-                    cluster.pass(Duration::from_millis(chance.random_range(0..60)));
+                    cluster.pass(Duration::from_millis(rng.random_range(0..60)));
                     cluster.restart(leader);
                 }
-                cluster.pass(Duration::from_millis(chance.random_range(0..300)));
+                cluster.pass(Duration::from_millis(rng.random_range(0..300)));
                 cluster.heal();
                 let highest = cluster.heights().into_iter().max().unwrap_or_default();
                 cluster.reach_everywhere(highest.0 + 2);
@@ -151,8 +152,8 @@ fn a_leader_in_the_minority_makes_no_block_and_comes_back() {
     });
 }
 
-/// Its heartbeats arrive, nothing comes back: without the silence of a leader without a quorum its
-/// followers would hear it for ever (hazard S9).
+/// Hazard S9: the leader's heartbeats arrive, but all replies are lost. Followers start an election only
+/// because a leader without a quorum stops its heartbeats.
 #[test]
 fn a_leader_that_receives_no_replies_is_replaced() {
     cluster_run(4, |seed| {
@@ -173,7 +174,7 @@ fn a_leader_that_receives_no_replies_is_replaced() {
     });
 }
 
-/// It hears everybody and nobody hears it: with pre-votes it does not depose the new leader.
+/// A follower receives messages but cannot send any. Pre-vote keeps it from deposing the leader.
 #[test]
 fn a_node_that_is_not_heard_disturbs_nobody() {
     cluster_run(5, |seed| {
@@ -193,8 +194,8 @@ fn a_node_that_is_not_heard_disturbs_nobody() {
     });
 }
 
-/// A vote is on two disks before it counts, and a block on as many. With disks that are slower than an election
-/// blocks are made all the same, and no leader would ever be elected with the time-outs that are set (hazard S6).
+/// Hazard S6: votes and blocks both need a sync on two disks. If a sync takes longer than the election
+/// timeout, blocks still commit, but no election could succeed with the configured timeouts.
 #[test]
 fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     cluster_run(7, |seed| {
@@ -216,7 +217,7 @@ fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     });
 }
 
-/// Nobody is better than whoever leads, and clients keep every disk busy (hazard S6).
+/// Hazard S6: clients keep every disk busy, so no member would be a better leader.
 #[test]
 fn l3_disks_that_are_all_slow_under_load_do_not_stop_the_chain() {
     cluster_run(8, |seed| {
@@ -275,7 +276,7 @@ fn the_whole_cluster_loses_power_and_comes_back() {
     });
 }
 
-/// Any number of fresh nodes, started in any order, within seconds of each other or not.
+/// Clusters of several sizes start their nodes in varying order, with varying delays.
 #[test]
 fn fresh_nodes_in_any_order_produce_within_three_seconds() {
     for count in [3, 5, 7] {

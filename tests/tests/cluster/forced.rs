@@ -1,5 +1,6 @@
-//! Forced transactions: whatever becomes of leaders, each is in the chain exactly once, in the order of
-//! DA and within its deadline (hazards E7, B8, B9, I8).
+//! Tests forced inclusion across leader changes (hazards E7, B8, B9, I8).
+//!
+//! Each forced transaction must enter the chain exactly once, in DA order, and before its deadline.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,11 +14,11 @@ use baton_storage::memory::Keep;
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, Machine, cluster_run, listed_seeds};
 
-/// DA blocks per epoch: here DA makes one for each submission, up to twenty in a second, and is asked how
-/// far it is five times.
+/// DA blocks per epoch. The simulated DA layer makes one block per submission, up to 20 per second, and its
+/// head is polled five times per second.
 const EPOCH: u64 = 20;
 
-/// A cluster whose chain has forced inclusion.
+/// Starts a cluster and waits until forced inclusion is active.
 fn started(seed: u64) -> Cluster {
     let mut cluster = Cluster::start_with(3, seed, plan());
     cluster.reach_everywhere(3);
@@ -31,14 +32,14 @@ fn plan() -> ClusterPlan {
     ClusterPlan { forced_epoch: Some(EPOCH), ..ClusterPlan::default() }
 }
 
-/// What users have put on DA, in its order.
+/// The forced transactions posted to DA, in DA order.
 #[derive(Default)]
 struct Users {
     posted: Vec<Tx>,
 }
 
 impl Users {
-    /// A user posts so many transactions in one DA block.
+    /// Posts `count` transactions in one DA block.
     fn post(&mut self, machine: &Machine, count: usize) {
         let sizes = [0, 40, 3_000];
         let blobs = (0..count).map(|_| {
@@ -52,7 +53,8 @@ impl Users {
         machine.ledger.append(blobs.collect());
     }
 
-    /// Where each stands in a chain; each must stand there once, and in order.
+    /// Returns the heights of the posted transactions that are in the chain. Asserts that they are unique and
+    /// in order.
     fn places(&self, reader: &Reader) -> Vec<Height> {
         let mut found: BTreeMap<Tx, Vec<(Height, usize)>> = BTreeMap::new();
         for height in (1..=reader.tip().height.0).map(Height) {
@@ -78,9 +80,9 @@ impl Users {
     }
 }
 
-/// Everything that was posted comes into the chain, once.
-fn all_come_in(cluster: &mut Cluster, users: &Users) {
-    // DA goes on as long as blocks are posted there: the last epoch ends.
+/// Waits until every posted transaction is in the chain.
+fn wait_for_inclusion(cluster: &mut Cluster, users: &Users) {
+    // DA advances as long as the leader posts blocks, so the last epoch eventually ends.
     for _ in 0..400 {
         cluster.pass(HEARTBEAT * 10);
         let leader = cluster.wait_for_leader();
@@ -94,9 +96,9 @@ fn all_come_in(cluster: &mut Cluster, users: &Users) {
     panic!("E7: {} of {} are in the chain, which is at {position:?}", places.len(), users.posted.len());
 }
 
-/// How a full node sees it: no block lies on DA beyond the grace of an epoch whose transactions are not
-/// all in the chain up to that block.
-fn in_time(machine: &Machine, reader: &Reader, users: &Users) {
+/// Checks the deadline as a full node does. A block posted after an epoch's grace period must not precede any
+/// forced transaction of that epoch.
+fn check_deadlines(machine: &Machine, reader: &Reader, users: &Users) {
     let mut places: BTreeMap<Tx, Height> = BTreeMap::new();
     for (tx, height) in users.posted.iter().zip(users.places(reader)) {
         places.insert(tx.clone(), height);
@@ -121,7 +123,7 @@ fn forced_txs_come_first_in_da_order_after_their_epoch_ends() {
             cluster.submit(round % 3, &format!("queued{round}=v"));
             cluster.pass(Duration::from_millis(700));
         }
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         let leader = cluster.wait_for_leader();
         let reader = cluster.reader(leader);
         for height in users.places(&reader) {
@@ -129,7 +131,7 @@ fn forced_txs_come_first_in_da_order_after_their_epoch_ends() {
             let forced: Vec<bool> = block.txs().iter().map(|tx| users.posted.contains(tx)).collect();
             assert!(forced.is_sorted_by(|before, after| before >= after), "{height}: {forced:?}");
         }
-        in_time(&machine, &reader, &users);
+        check_deadlines(&machine, &reader, &users);
         cluster.come_to_rest();
     });
 }
@@ -140,7 +142,7 @@ fn more_than_a_block_holds_spills_over_into_the_next_ones() {
         let mut cluster = started(seed);
         let mut users = Users::default();
         users.post(&cluster.machine(0), 40);
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         let leader = cluster.wait_for_leader();
         let mut heights = users.places(&cluster.reader(leader));
         heights.dedup();
@@ -155,7 +157,7 @@ fn leader_crashes_neither_repeat_nor_skip_forced_transactions() {
     listed_seeds(test, 24, leaders_die);
 }
 
-/// Users force transactions while leaders end, at once or instead of some effect.
+/// Posts forced transactions while leaders crash, either immediately or at a chosen side effect.
 fn leaders_die(seed: u64) {
     cluster_run(seed, move |seed| {
         let mut cluster = started(seed);
@@ -168,7 +170,7 @@ fn leaders_die(seed: u64) {
             cluster.pass(HEARTBEAT * (4 + number as u32 % 7));
             let leader = cluster.wait_for_leader();
             cluster.crash(leader, if seed % 2 == 0 { Keep::None } else { Keep::All });
-            // Its next life ends somewhere in what follows, every other time.
+            // In every other round, the restarted node loses power again at a later side effect.
             let effects = 40 + (seed * 13 + round * 29) % 60;
             cluster.restart_with(leader, if round % 2 == 0 { Cut::AtEffect(effects) } else { Cut::Never });
             cluster.pass(HEARTBEAT * 20);
@@ -177,14 +179,14 @@ fn leaders_die(seed: u64) {
                 cluster.restart(index);
             }
         }
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         let leader = cluster.wait_for_leader();
-        in_time(&machine, &cluster.reader(leader), &users);
+        check_deadlines(&machine, &cluster.reader(leader), &users);
         cluster.come_to_rest();
     });
 }
 
-/// The position is the node's own: what ev-node does.
+/// The planted bug keeps the forced position per node, as ev-node does.
 #[cfg(feature = "mutations")]
 #[test]
 fn a_local_position_of_forced_inclusion_is_found() {
@@ -209,14 +211,14 @@ fn a_leader_from_a_snapshot_continues_at_the_forced_position() {
             users.post(&machine, 2);
             cluster.pass(Duration::from_secs(1));
         }
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         cluster.restart(2);
         let height = cluster.reader(0).tip().height.0;
         cluster.reach_everywhere(height + 5);
         assert!(cluster.reader(2).forced().da_height > DaHeight(EPOCH), "it came with the snapshot");
         users.post(&machine, 3);
         cluster.elect(2);
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         cluster.come_to_rest();
     });
 }
@@ -231,7 +233,7 @@ fn without_da_production_stops_before_forced_txs_are_overdue() {
         cluster.pass(Duration::from_secs(1));
         machine.ledger.set_away(true);
         users.post(&machine, 3);
-        // What is left of the epoch and half of one more, by estimate.
+        // Wait for the estimated rest of the epoch, plus half an epoch.
         cluster.pass(Duration::from_secs(7));
         let before = cluster.heights().into_iter().max();
         cluster.pass(Duration::from_secs(5));
@@ -241,7 +243,7 @@ fn without_da_production_stops_before_forced_txs_are_overdue() {
             "a block was made that may leave something out"
         );
         machine.ledger.set_away(false);
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         cluster.come_to_rest();
     });
 }
@@ -258,7 +260,7 @@ fn nobody_moves_the_position_before_every_voter_can_read_it() {
         assert_eq!((position.da_height, users.places(&cluster.reader(0)).len()), (DaHeight(0), 0));
         cluster.kill(2);
         cluster.restart_knowing(2, FORCED_VERSION);
-        all_come_in(&mut cluster, &users);
+        wait_for_inclusion(&mut cluster, &users);
         cluster.come_to_rest();
     });
 }

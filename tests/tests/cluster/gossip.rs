@@ -1,4 +1,4 @@
-//! What an observer of all gossip hears of a cluster.
+//! Tests that a cluster gossips exactly one chain across leader failures.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::{Cluster, ClusterPlan, P2pNet, cluster_run, listed_seeds, name};
 
-/// A cluster whose members gossip here.
+/// Returns a plan whose members gossip on `net`.
 fn gossiping(net: &P2pNet) -> ClusterPlan {
     let net = net.clone();
     net.script("observer", |_, _| None);
@@ -27,7 +27,7 @@ fn gossiping(net: &P2pNet) -> ClusterPlan {
     ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() }
 }
 
-/// What anybody who hears everything has heard, whoever told it and however often.
+/// All headers and data that any member has gossiped.
 #[derive(Debug, Default)]
 struct Observer {
     headers: BTreeMap<Height, (Hash, PeerId)>,
@@ -67,32 +67,32 @@ fn gossip_has_one_header_per_height_across_twenty_leader_kills() {
     listed_seeds("gossip::twenty_leader_kills", 3, |seed| {
         cluster_run(seed, |seed| {
             let (net, mut observer) = (P2pNet::new(seed), Observer::default());
-            let mut chance = StdRng::seed_from_u64(seed);
+            let mut random = StdRng::seed_from_u64(seed);
             let mut cluster = Cluster::start_with(3, seed, gossiping(&net));
             for round in 0..20 {
                 let leader = cluster.wait_for_leader();
                 let height = cluster.heights().into_iter().max().expect("three").0;
                 cluster.reach(height + 2);
                 cluster.submit(leader, &format!("r{round}=v"));
-                // At any moment of a block: proposed, committed, signed, told or not.
-                cluster.pass(Duration::from_millis(chance.random_range(0..250)));
+                // The crash can hit any stage of a block: proposed, committed, signed or published.
+                cluster.pass(Duration::from_millis(random.random_range(0..250)));
                 let leader = cluster.leader().unwrap_or(leader);
                 match round % 3 {
                     0 => cluster.crash(leader, Keep::None),
-                    1 => cluster.crash(leader, Keep::Prefix(chance.random_range(0..4))),
+                    1 => cluster.crash(leader, Keep::Prefix(random.random_range(0..4))),
                     _ => cluster.kill(leader),
                 }
                 observer.listen(&net);
                 cluster.until("another leader", |cluster| cluster.leader().is_some_and(|now| now != leader));
                 observer.listen(&net);
-                cluster.pass(Duration::from_millis(chance.random_range(0..400)));
+                cluster.pass(Duration::from_millis(random.random_range(0..400)));
                 cluster.restart(leader);
             }
             let height = cluster.heights().into_iter().max().expect("three").0;
             cluster.reach_everywhere(height + 5);
             observer.listen(&net);
 
-            // What was told is the chain, and nothing of it was left out by those who died.
+            // The gossiped blocks must equal the chain, without gaps from crashed leaders.
             let reader = cluster.reader(0);
             let last = *observer.headers.last_key_value().expect("blocks were told").0;
             assert!(last.0 > 60, "the chain has grown to {last} only");

@@ -1,4 +1,4 @@
-//! Leadership that is given away: by an order, by a node that shuts down, by one that is not fit.
+//! Tests hand-offs on command, at shutdown, and by an ineligible leader.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn hand_off(cluster: &mut Cluster, from: usize, to: Option<usize>) -> Result<Han
     answer.expect("the node is up").expect("the supervisor answers")
 }
 
-/// The longest time between two headers from one height on, as a part of a block time.
+/// Returns the longest interval between consecutive headers from height `from`, in block times.
 fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     let reader = cluster.reader(cluster.up().next().expect("somebody is up"));
     let time = |height| reader.header(Height(height)).expect("readable").expect("there").time.0;
@@ -26,7 +26,7 @@ fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     gaps.max().unwrap_or_default() as f64 / BLOCK_TIME.as_nanos() as f64
 }
 
-/// The design's number: no missed slot (L4), at any moment between two blocks and two heartbeats.
+/// L4: a hand-off misses no slot, regardless of its timing relative to blocks and heartbeats.
 #[test]
 fn a_hand_off_misses_no_slot() {
     listed_seeds("a_hand_off_misses_no_slot", 10, |seed| {
@@ -121,7 +121,7 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
         assert!(longest_gap(&cluster, before - 1) <= 2.5, "a block or two late");
         let view = cluster.ask(ill, |node| async move { node.supervisor().await }).expect("up");
         assert_eq!(view.eligibility.reasons, ["disk: scripted"]);
-        // It is not given leadership back, and does not take it, while it is ill.
+        // While its disk is unhealthy, the node is neither a hand-off target nor elected.
         let leader = cluster.wait_for_leader();
         assert!(matches!(hand_off(&mut cluster, leader, Some(ill)), Err(HandOffError::NoTarget(_))));
         cluster.kill(leader);
@@ -130,7 +130,8 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
     });
 }
 
-/// Why there is the leader that each node knows, once that has made a block.
+/// Returns the cause of the last leader change on each running node. A node records the cause at the new
+/// leader's first block.
 fn causes(cluster: &mut Cluster) -> Vec<&'static str> {
     let up: Vec<usize> = cluster.up().collect();
     let views =
@@ -148,10 +149,12 @@ fn a_failure_is_never_recorded_as_a_hand_off() {
             hand_off(&mut cluster, from, Some((from + 1) % 3)).expect("everybody is well");
             let height = cluster.heights().into_iter().max().expect("three").0;
             cluster.reach_everywhere(height + 3);
-            // A member that hears the new leader before it is asked for its vote does not know why there is one.
+            // A member does not learn the cause if the new leader's heartbeat arrives before its vote
+            // request.
             let known = causes(&mut cluster).into_iter().filter(|cause| *cause == "hand-off").count();
             assert!(known >= 2, "{moment}: {known}");
-            // The next leader dies soon after its election: before its grant, before its first block, or later.
+            // The next leader dies soon after its election: before its grant, before its first block, or
+            // later.
             let from = cluster.wait_for_leader();
             let to = (from + 1) % 3;
             hand_off(&mut cluster, from, Some(to)).expect("everybody is well");

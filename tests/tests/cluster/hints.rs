@@ -1,11 +1,12 @@
-//! Followers verify what the leader's engine built.
+//! Tests hints, which let followers verify the block that the leader's engine built instead of rebuilding it.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use sim::{Cluster, ClusterPlan, cluster_run};
 
-/// A cluster whose members share what their engines build; not all of them where some are of an earlier version.
+/// Starts a cluster in which only the members selected by `shares` use hints. The rest act like an older
+/// version.
 fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
         wiring.settings.engine.hints = shares(index);
@@ -14,7 +15,8 @@ fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     Cluster::start_with(3, seed, plan)
 }
 
-/// Blocks verified and built by a member while another one led, since its start.
+/// Returns how many blocks a member has verified from a hint, and built without a hint, as a follower since
+/// its start.
 fn counted(cluster: &Cluster, index: usize) -> (u64, u64) {
     let engine = &cluster.metrics(index).engine;
     (engine.hints_used.get(), engine.hints_missing.get())

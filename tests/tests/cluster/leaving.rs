@@ -1,4 +1,4 @@
-//! Members that go while they hold what they have accepted (P3).
+//! Tests the removal of members that hold accepted transactions (P3).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use baton_storage::memory::{Effect, EffectOutcome, Keep};
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run, name};
 
-/// Whoever is added again gets everything from the log.
+/// Returns a plan with a log long enough for a re-added member to catch up without a snapshot.
 fn long_log() -> ClusterPlan {
     ClusterPlan { keep_entries: 100_000, ..ClusterPlan::default() }
 }
 
-/// A client posts at a node, and hears what the node says.
+/// Submits a transaction to a node, and returns the node's reply.
 fn post(cluster: &mut Cluster, index: usize, text: &str) -> Result<Vec<Receipt>, SubmitError> {
     let tx = Tx(Bytes::copy_from_slice(text.as_bytes()));
     cluster.machine(index).oracle.attempt(&tx);
@@ -34,7 +34,7 @@ fn waiting(cluster: &mut Cluster, index: usize) -> usize {
     asked.expect("the node runs").expect("the sequencer answers in every state").txs
 }
 
-/// Nobody makes a block: what is accepted now stays where it is.
+/// Pauses production, so that accepted transactions stay queued. Returns the leader.
 fn pause(cluster: &mut Cluster) -> usize {
     cluster.until("entries of the version of a pause", |cluster| {
         cluster.up().all(|index| cluster.reader(index).command_version() >= PAUSE_VERSION)
@@ -64,7 +64,8 @@ fn refuses_posts(cluster: &mut Cluster, index: usize, text: &str) {
     );
 }
 
-/// Without this, it answered *accepted* for what nobody would ever take, and went on after a restart.
+/// Regression test: a removed member kept accepting transactions that no leader would receive, even after a
+/// restart.
 #[test]
 fn a_removed_member_rejects_transactions_until_it_is_readded() {
     cluster_run(71, |seed| {
@@ -75,7 +76,7 @@ fn a_removed_member_rejects_transactions_until_it_is_readded() {
         cluster.change_at_leader(&MemberChange::Remove(name(out)));
         cluster.pass(HEARTBEAT * 3);
         refuses_posts(&mut cluster, out, "removed=1");
-        // An election, and a restart: it still knows whom it was a member with.
+        // The node must still know of its removal after an election and after a restart.
         cluster.elect((leader + 2) % 4);
         cluster.pass(Duration::from_secs(1));
         refuses_posts(&mut cluster, out, "elected=1");
@@ -84,7 +85,7 @@ fn a_removed_member_rejects_transactions_until_it_is_readded() {
         cluster.pass(Duration::from_secs(1));
         refuses_posts(&mut cluster, out, "restarted=1");
         assert_eq!(waiting(&mut cluster, out), 0);
-        // It is added again, by a person.
+        // An operator adds the node again.
         cluster.change_at_leader(&MemberChange::Add { name: name(out), address: address(out) });
         cluster.pass(HEARTBEAT * 10);
         cluster.submit(out, "added=1");
@@ -100,7 +101,7 @@ fn a_removed_member_rejects_transactions_until_it_is_readded() {
     });
 }
 
-/// A member that only cannot hear its leader goes on accepting: it is still one.
+/// A partitioned member is still a member, so it keeps accepting transactions.
 #[test]
 fn a_member_without_a_leader_accepts_txs_and_they_commit_later() {
     cluster_run(72, |seed| {
@@ -114,7 +115,7 @@ fn a_member_without_a_leader_accepts_txs_and_they_commit_later() {
     });
 }
 
-/// Its queue would stay on its disk for ever.
+/// After a removal, the member's queued transactions would never be committed.
 #[test]
 fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
     cluster_run(73, |seed| {
@@ -130,7 +131,7 @@ fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
         for change in [&remove, &replace] {
             assert_eq!(cluster.change(leader, change.clone(), false), Err(has_txs(out, 2).into()));
         }
-        // As a learner it hands on what it holds, too.
+        // A learner also forwards its queue, so the demotion is allowed.
         cluster.change(leader, MemberChange::Demote(name(out)), false).expect("three voters are left");
         assert_eq!(cluster.change(leader, remove.clone(), false), Err(has_txs(out, 2).into()));
         resume(&mut cluster, leader);
@@ -147,7 +148,7 @@ fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
     });
 }
 
-/// The store of a node fails, and whoever opens it again fails too, until its disk is well.
+/// Makes all writes of a node fail, including those that reopen the store.
 fn fail_disk(cluster: &mut Cluster, index: usize) {
     cluster.machine(index).disk.set_hook(Some(Arc::new(|effect| match effect {
         Effect::BeforeWrite => EffectOutcome::Fail(StoreError::Io("scripted".to_owned())),
@@ -156,7 +157,7 @@ fn fail_disk(cluster: &mut Cluster, index: usize) {
     post(cluster, index, "fails=1").expect_err("it cannot be stored");
 }
 
-/// While its store is being opened again it tells nobody how it is, and is no dead one.
+/// A member that is reopening its store sends no status, but is still alive.
 #[test]
 fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     cluster_run(75, |seed| {
@@ -172,7 +173,8 @@ fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     });
 }
 
-/// Without Raft nobody knows who is a member: an answer then was taken for one of a member.
+/// Regression test: a node cannot know the membership while its Raft is down. The removed member mistook that
+/// node's reply for a confirmation of its membership.
 #[test]
 fn a_removed_member_stays_removed_while_others_reopen_stores() {
     cluster_run(76, |seed| {
@@ -191,7 +193,7 @@ fn a_removed_member_stays_removed_while_others_reopen_stores() {
     });
 }
 
-/// What a person insists on is done, and a dead member is asked for nothing.
+/// A forced removal skips the queue check, and so does the removal of a dead member.
 #[test]
 fn a_member_holding_txs_is_removed_if_forced_or_dead() {
     for by_force in [true, false] {
@@ -207,7 +209,7 @@ fn a_member_holding_txs_is_removed_if_forced_or_dead() {
             }
             let remove = MemberChange::Remove(name(out));
             cluster.change(leader, remove, by_force).expect("nothing is asked of it");
-            // Nobody lost it: it is on its disk, and is handed on when the node is a member again.
+            // The transaction is still on the node's disk, and is forwarded once the node is a member again.
             if !by_force {
                 cluster.restart(out);
             }

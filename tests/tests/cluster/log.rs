@@ -1,4 +1,4 @@
-//! Entries, their versions and what they cost.
+//! Tests the cost, versioning and application of Raft log entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use baton_messages::types::Height;
 use baton_storage::StoreError;
 use sim::{Cluster, ClusterPlan, cluster_run};
 
-/// One quorum round and at most one fsync per node before a block is acknowledged (E19).
+/// Hazard E19: committing a block takes one quorum round trip and at most one fsync per node.
 #[test]
 fn a_block_costs_one_round_and_one_fsync_per_node() {
     cluster_run(31, |seed| {
@@ -25,14 +25,14 @@ fn a_block_costs_one_round_and_one_fsync_per_node() {
             let syncs = cluster.machine(index).disk.syncs() - before;
             assert!(syncs <= entries + 2, "n{index}: {syncs} fsyncs for {entries} entries");
         }
-        // Each entry goes to each follower once; telling them that it is committed needs no fsync.
+        // Each follower receives each entry once, plus a commit notification that needs no fsync.
         let calls = cluster.net().calls()["append"] - rounds;
         assert!(calls <= 4 * entries + 4, "{calls} calls for {entries} entries to two followers");
         cluster.come_to_rest();
     });
 }
 
-/// Hazard A25: a newer version of entries is used once every voter knows it, and not before.
+/// Hazard A25: a new entry version is used only after every voter supports it.
 #[test]
 fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
     cluster_run(32, |seed| {
@@ -57,7 +57,7 @@ fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
     });
 }
 
-/// A version that does not know an entry stops and names the upgrade; it does not guess.
+/// A node that cannot decode an entry must stop and name the required upgrade.
 #[test]
 fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
     cluster_run(33, |seed| {
@@ -67,19 +67,19 @@ fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
         cluster.step();
         let newer = StoreError::newer(2, 1).to_string();
         cluster.node(2).announce_alarm(&newer);
-        // It tells the others that it knows the newer version, and does not.
+        // The node advertises the newer version without supporting it.
         cluster.node(2).pretend_to_know(1);
         cluster.elect(0);
         cluster.until("the older node to stop", |cluster| !cluster.node(2).alarms().is_empty());
         assert_eq!(cluster.node(2).alarms().remove(0), newer);
-        // The others go on.
+        // The other members continue.
         let height = cluster.heights().into_iter().max().expect("three");
         cluster.reach(height.0 + 10);
     });
 }
 
-/// Hazard A7: an entry that a deposed leader left behind commits under the next one, or is refused
-/// by apply on every member alike. Hazard A6: its proposer never makes a sibling.
+/// Hazard A7: a deposed leader's last entry is either committed by the next leader, or refused by every
+/// member when it is applied. Hazard A6: the proposer never builds a second block for that height.
 #[test]
 fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
     for seed in 0..12 {
@@ -88,7 +88,7 @@ fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
             cluster.reach_everywhere(5);
             let old = cluster.wait_for_leader();
             cluster.submit(old, "first=v");
-            // The next entry reaches nobody, or one, or everybody, and its acknowledgement is lost.
+            // The next entry reaches none, one or all of the followers, and the acknowledgements are lost.
             cluster.pass(Duration::from_millis(seed * 11 % 100));
             let heard = (old + 1 + seed as usize % 2) % 3;
             for other in (0..3).filter(|index| *index != old) {
@@ -110,7 +110,8 @@ fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
     }
 }
 
-/// The same entry in another term than its own is refused by apply, on every member, for ever.
+/// Records an already committed block again in a new entry. Every member must reach the same verdict when it
+/// applies the entry.
 #[test]
 fn every_member_refuses_what_apply_refuses() {
     cluster_run(34, |seed| {

@@ -1,4 +1,4 @@
-//! Members that come and go while blocks are made.
+//! Tests membership changes and leadership transfers while blocks are produced.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ fn promote(members: &[usize]) -> MemberChange {
     MemberChange::Promote(members.iter().map(|index| name(*index)).collect())
 }
 
-/// Whoever joins gets everything from the log.
+/// Returns a plan with a log long enough for a new member to catch up without a snapshot.
 fn long_log() -> ClusterPlan {
     ClusterPlan { keep_entries: 100_000, ..ClusterPlan::default() }
 }
 
-/// Load on whoever leads while something else happens.
+/// Submits `count` transactions to the current leader, 40 ms apart.
 fn load(cluster: &mut Cluster, tag: &str, count: usize) {
     for number in 0..count {
         let leader = cluster.wait_for_leader();
@@ -52,7 +52,7 @@ fn a_cluster_grows_to_five_and_shrinks_back_under_load() {
         load(&mut cluster, "d", 10);
         let leader = cluster.wait_for_leader();
         assert_eq!(voters(&mut cluster, leader).len(), 5);
-        // Five voters survive two.
+        // Five voters survive the loss of two.
         cluster.kill(leader);
         let next = cluster.wait_for_leader();
         cluster.kill(next);
@@ -66,7 +66,7 @@ fn a_cluster_grows_to_five_and_shrinks_back_under_load() {
         cluster.change_at_leader(&MemberChange::Remove(name(out[1])));
         let leader = cluster.wait_for_leader();
         assert_eq!(voters(&mut cluster, leader).len(), 3);
-        // A node that was removed hears nothing more; it is switched off.
+        // A removed node receives no more entries, so switch it off.
         cluster.crash(out[1], Keep::All);
         let height = cluster.heights().into_iter().max().expect("five");
         cluster.reach(height.0 + 10);
@@ -102,7 +102,8 @@ fn a_dead_machine_is_replaced_while_blocks_are_made() {
         let leader = cluster.wait_for_leader();
         let now = voters(&mut cluster, leader);
         assert!(now.contains(&name(fresh)) && !now.contains(&name(dead)), "{now:?}");
-        // The dead one comes back with its disk: nobody takes its calls, and it disturbs nobody.
+        // The replaced node returns with its disk. The members refuse its requests, and the leader is
+        // unaffected.
         cluster.restart(dead);
         cluster.pass(Duration::from_secs(3));
         assert_eq!(cluster.leader(), Some(leader));
@@ -113,7 +114,7 @@ fn a_dead_machine_is_replaced_while_blocks_are_made() {
     });
 }
 
-/// Hazards A9 and E4: a disk that was lost is another member, whatever the node is called.
+/// Hazards A9 and E4: a node with a new disk is a different member, even under the same name.
 #[test]
 fn a_wiped_disk_comes_back_as_a_stranger_and_is_refused() {
     cluster_run(14, |seed| {
@@ -130,7 +131,7 @@ fn a_wiped_disk_comes_back_as_a_stranger_and_is_refused() {
         let waits = view.waits_for.expect("it says what it waits for");
         assert_eq!(waits, Refusal::OtherStorage(name(victim)).to_string());
         assert_eq!(cluster.heights()[victim].0, 0, "it has not a single block");
-        // A person removes the old one; then it joins.
+        // The node joins after an operator removes the old member.
         cluster.change(leader, MemberChange::Remove(name(victim)), true).expect("two voters, forced");
         cluster.until("the stranger to follow", |cluster| cluster.heights()[victim].0 > 10);
         cluster.change_at_leader(&promote(&[victim]));
@@ -138,7 +139,7 @@ fn a_wiped_disk_comes_back_as_a_stranger_and_is_refused() {
     });
 }
 
-/// Two of three lost their disks: nothing forms a new cluster from what is empty.
+/// Two of three nodes lose their disks. The empty nodes must not form a new cluster.
 #[test]
 fn empty_nodes_never_form_a_cluster_beside_the_one_there_is() {
     cluster_run(15, |seed| {
@@ -161,7 +162,7 @@ fn empty_nodes_never_form_a_cluster_beside_the_one_there_is() {
     });
 }
 
-/// Those who join read the old membership first, in which the leader has another name.
+/// Joining nodes first read the old membership, in which the leader has a different name.
 #[test]
 fn joining_nodes_follow_a_leader_that_was_renamed_while_growing() {
     cluster_run(18, |seed| {
@@ -192,7 +193,7 @@ fn leadership_is_handed_over_and_the_old_leader_follows() {
                         handed = Some((term, leader));
                         break;
                     }
-                    // A block was on its way: nothing was done.
+                    // A block was in flight, so the transfer did not start.
                     Err(TransferError::Behind { .. }) => cluster.pass(Duration::from_millis(3)),
                     Err(error) => panic!("not handed over: {error}"),
                 }
@@ -206,7 +207,7 @@ fn leadership_is_handed_over_and_the_old_leader_follows() {
     });
 }
 
-/// Hazard F4: openraft never forgets a transfer; the instance is built anew instead.
+/// Hazard F4: openraft cannot cancel a transfer, so the node rebuilds its Raft instance.
 #[test]
 fn a_transfer_that_nobody_takes_ends_with_raft_built_anew() {
     cluster_run(17, |seed| {
@@ -214,7 +215,7 @@ fn a_transfer_that_nobody_takes_ends_with_raft_built_anew() {
         cluster.reach_everywhere(5);
         let from = cluster.wait_for_leader();
         let to = (from + 1) % 3;
-        // The leader is alone from the moment of the transfer on.
+        // The leader is isolated from the start of the transfer.
         let outcome = loop {
             cluster.partition(&[from]);
             match cluster.transfer(from, to) {
@@ -256,7 +257,8 @@ fn a_late_learner_backfills_after_a_snapshot_and_can_lead() {
     });
 }
 
-/// A voter that was away while everybody else was replaced hears leaders it does not know.
+/// All other voters are replaced while one voter is down. That voter then receives requests from an unknown
+/// leader.
 #[test]
 fn a_member_that_was_away_finds_a_cluster_it_does_not_know() {
     cluster_run(19, |seed| {
@@ -275,7 +277,7 @@ fn a_member_that_was_away_finds_a_cluster_it_does_not_know() {
         cluster.elect(first);
         cluster.change_at_leader(&MemberChange::Replace { old: name(leader), new: name(second) });
         cluster.kill(leader);
-        // Two of the three voters run, and neither is known to the third.
+        // The returning voter knows neither of the two running voters.
         cluster.restart(away);
         let height = cluster.heights().into_iter().max().expect("five");
         cluster.until("the one that was away to follow", |cluster| cluster.heights()[away].0 > height.0 + 5);
@@ -303,7 +305,7 @@ fn a_joining_node_waits_for_a_cluster_and_then_joins_it() {
     });
 }
 
-/// openraft purges nothing that a member is being sent, and sends to dead ones for ever.
+/// openraft does not purge entries that it is replicating, and it retries dead members forever.
 #[test]
 fn p9_the_log_is_purged_while_two_of_five_are_dead() {
     cluster_run(1, |seed| {

@@ -1,4 +1,4 @@
-//! Clusters in virtual time: what they promise, and what happens when members go.
+//! Tests of whole clusters in virtual time.
 
 mod basics;
 mod borrowed;

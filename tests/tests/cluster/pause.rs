@@ -1,4 +1,4 @@
-//! An operator's pause is in the log: every leader honours it, until it is lifted, on any member.
+//! Tests that an operator's pause binds every leader until it is lifted through any member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn resume(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> 
     answer.expect("the node is up").expect("raft answers")
 }
 
-/// A cluster that makes blocks and knows entries of the version of a pause.
+/// Starts a cluster and waits until its entry version supports pauses.
 fn started(seed: u64) -> Cluster {
     let mut cluster = Cluster::start(3, seed);
     cluster.reach_everywhere(5);
@@ -30,8 +30,8 @@ fn started(seed: u64) -> Cluster {
     cluster
 }
 
-/// Nobody makes a block for some seconds.
-fn rests(cluster: &mut Cluster) {
+/// Asserts that no block is produced for three seconds.
+fn assert_paused(cluster: &mut Cluster) {
     cluster.pass(Duration::from_millis(500));
     let before = cluster.heights().into_iter().max();
     cluster.pass(Duration::from_secs(3));
@@ -44,7 +44,7 @@ fn a_paused_leader_keeps_leadership_and_can_be_resumed() {
         let mut cluster = started(seed);
         let leader = cluster.wait_for_leader();
         pause(&mut cluster, leader).expect("it leads");
-        rests(&mut cluster);
+        assert_paused(&mut cluster);
         assert_eq!(cluster.leader(), Some(leader));
         resume(&mut cluster, leader).expect("it is paused");
         let height = cluster.reader(leader).tip().height.0;
@@ -60,19 +60,19 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
         for round in 0..4 {
             let leader = cluster.wait_for_leader();
             let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-            // Asked of one that follows: it is handed on.
+            // A follower forwards the request to the leader.
             pause(&mut cluster, if round % 2 == 0 { one } else { leader }).expect("somebody leads");
-            rests(&mut cluster);
+            assert_paused(&mut cluster);
             cluster.kill(leader);
             cluster.until("another leader", |cluster| cluster.leader().is_some());
-            rests(&mut cluster);
+            assert_paused(&mut cluster);
             cluster.restart(leader);
             if round == 3 {
                 (0..3).for_each(|index| cluster.kill(index));
                 (0..3).for_each(|index| cluster.restart(index));
                 cluster.until("another leader", |cluster| cluster.leader().is_some());
             }
-            rests(&mut cluster);
+            assert_paused(&mut cluster);
             let height = cluster.heights().into_iter().max().expect("three").0;
             resume(&mut cluster, other).expect("somebody leads");
             cluster.reach_everywhere(height + 5);
@@ -82,7 +82,8 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
     });
 }
 
-/// Everything that is committed anywhere is on DA and known to be there, and no block came meanwhile.
+/// Waits until every running member knows that all committed blocks are included. Asserts that no block was
+/// added.
 fn drains(cluster: &mut Cluster) {
     let tip = cluster.heights().into_iter().max().expect("three");
     cluster.until("everything committed to be DA-included", |cluster| {
@@ -140,7 +141,8 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
             pause(&mut cluster, leader).expect("it leads");
             cluster.pass(Duration::from_millis(500));
             assert!(lag(&cluster, leader) > 10, "P7: there is a tail to bring to DA");
-            // The first time it is handed over, then it is lost, before or after DA is back.
+            // The leader hands off in round 0, and is killed in later rounds. In round 2, DA stays down for
+            // longer.
             match round {
                 0 => {
                     let asked = HandOff { to: None, reason: "scripted".to_owned() };

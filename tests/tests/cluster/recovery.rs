@@ -1,4 +1,4 @@
-//! A majority is lost for good, at any moment (ADR 20).
+//! Tests recovery from the permanent loss of a majority at an arbitrary time (ADR 20).
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, cluster_run};
 use uuid::Uuid;
 
-/// Whether the member that is left was gone on from: it is not when it lacks a block that was signed.
+/// Loses two of three members, and recovers the cluster from the survivor. Returns `false`, without
+/// recovering, if the survivor lacks a signed block.
 fn recovered(seed: u64) -> bool {
     let plan = ClusterPlan { snapshot_after: 20, keep_entries: 5, ..ClusterPlan::default() };
     let mut cluster = Cluster::start_with(3, seed, plan);
@@ -17,12 +18,12 @@ fn recovered(seed: u64) -> bool {
     for number in 0..10 {
         cluster.submit(left, &format!("k{number}={seed}"));
     }
-    // Now and then it has heard nothing for a while.
+    // In some runs, the survivor has been partitioned for a while.
     if seed.is_multiple_of(4) {
         cluster.partition(&[left]);
         cluster.pass(Duration::from_secs(2));
     }
-    // The others are lost at some moment of a block's life, one a little after the other.
+    // The nodes crash shortly after one another, at varying stages of a block.
     for (number, lost) in [(left + 1) % 3, (left + 2) % 3, left].into_iter().enumerate() {
         cluster.pass(Duration::from_micros(seed * 7_919 * (number as u64 + 1) % 120_000));
         cluster.crash(lost, Keep::None);
@@ -49,6 +50,6 @@ fn recovered(seed: u64) -> bool {
 
 #[test]
 fn p1_the_survivor_of_a_lost_quorum_never_signs_a_height_twice() {
-    let gone_on = (0..40).filter(|seed| cluster_run(*seed, recovered)).count();
-    assert!((20..40).contains(&gone_on), "{gone_on} of 40 members had every signed block");
+    let recoveries = (0..40).filter(|seed| cluster_run(*seed, recovered)).count();
+    assert!((20..40).contains(&recoveries), "{recoveries} of 40 members had every signed block");
 }

@@ -1,4 +1,4 @@
-//! What a review found by reading, as scenarios.
+//! Tests rare combinations of faults during elections, membership changes and replication.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use baton_storage::memory::Keep;
 use baton_storage::{LogIdRecord, VoteRecord};
 use sim::{Cluster, ClusterPlan, HEARTBEAT, Weather, address, cluster_run, member, name};
 
-/// A member hears that its disk is nearly full: it may not produce.
-fn not_fit(cluster: &mut Cluster, index: usize) {
+/// Reports a nearly full disk to a member, which makes it ineligible.
+fn make_ineligible(cluster: &mut Cluster, index: usize) {
     disk(cluster, index, Some("in trouble by script".to_owned()));
 }
 
@@ -27,8 +27,8 @@ fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
     told.expect("the node is up");
 }
 
-/// The leader has room, the others have next to none: blocks would fill their disks, their stores could not be opened
-/// again, and there would be no quorum any more.
+/// Only the leader has free disk space. More blocks would fill the followers' disks, their stores could not
+/// be reopened, and the quorum would be lost.
 #[test]
 fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     cluster_run(66, |seed| {
@@ -52,8 +52,9 @@ fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     });
 }
 
-/// The only fit member leads, commits with the others before its own disk has it, loses that with
-/// its power and is back at once: nobody votes for it, and its conditions are no leader's (P6).
+/// The only eligible member leads, and the followers commit an entry before the leader's disk has it. The
+/// leader loses the entry in a power failure and restarts at once. It can win no vote, and its status
+/// messages must not count as a leader's (P6).
 #[test]
 fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
     cluster_run(61, |seed| {
@@ -62,7 +63,7 @@ fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
         let leader = cluster.wait_for_leader();
         let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
         for other in &others {
-            not_fit(&mut cluster, *other);
+            make_ineligible(&mut cluster, *other);
         }
         cluster.hang_disk(leader);
         let before = cluster.heights()[leader];
@@ -77,15 +78,15 @@ fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
         cluster.restart(leader);
         cluster.pass(HEARTBEAT);
         assert!(cluster.heights()[leader] < had, "it lost its tail");
-        // The only one that may produce is it: somebody brings it level and hands over.
+        // Another member must lead until the only eligible member has caught up, and then hand off.
         cluster.reach(had.0 + 10);
         assert_eq!(cluster.leader(), Some(leader));
         cluster.come_to_rest();
     });
 }
 
-/// Two sites and a witness that hears both: the link between the sites is cut, and the leader cannot make blocks any
-/// more. The other site can, which the leader does not hear and so gives leadership to nobody.
+/// A witness reaches two sites, and the link between the sites is cut. The leader becomes ineligible. It
+/// receives no status from the eligible member at the other site, so it has no hand-off target.
 #[test]
 fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
     cluster_run(64, |seed| {
@@ -98,9 +99,9 @@ fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
         });
         let leader = cluster.wait_for_leader();
         let other = 1 - leader;
-        // What it sends arrives: as long as it speaks nobody else is elected.
+        // The leader's heartbeats still arrive, and prevent an election until the leader stops them.
         cluster.cut_one_way(other, leader);
-        not_fit(&mut cluster, leader);
+        make_ineligible(&mut cluster, leader);
         let before = cluster.heights()[leader];
         cluster.reach(before.0 + 10);
         assert_eq!(cluster.leader(), Some(other));
@@ -109,12 +110,12 @@ fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
     });
 }
 
-/// Of how many configurations the applied membership is.
+/// Returns the number of configurations in the applied membership: two during joint consensus.
 fn configurations(cluster: &Cluster, index: usize) -> usize {
     cluster.reader(index).membership().membership().get_joint_config().len()
 }
 
-/// Whether both configurations are in the log of a member.
+/// Returns whether a member's log is in joint consensus.
 fn is_joint(cluster: &mut Cluster, index: usize) -> bool {
     let view = cluster.ask(index, |node| async move { node.ports().cluster.view.send(GetCluster).await });
     view.is_some_and(|view| view.is_ok_and(|view| view.joint))
@@ -127,9 +128,9 @@ fn begin_change(cluster: &mut Cluster, index: usize, change: MemberChange) {
     }));
 }
 
-/// A leader dies between the two steps of a change; while the next one is elected, an operator's
-/// question keeps it from ending that change at once. Without a second look it stayed half done for
-/// the whole term, and every other change and every hand-over was refused.
+/// Regression test: a leader dies between the two steps of a membership change. The next leader is busy with
+/// an operator's request, and cannot complete the change at once. Without a retry, the change stayed
+/// unfinished for the whole term, and blocked all other changes and hand-offs.
 #[test]
 fn a_busy_new_leader_completes_an_unfinished_membership_change() {
     cluster_run(62, |seed| {
@@ -137,7 +138,7 @@ fn a_busy_new_leader_completes_an_unfinished_membership_change() {
         cluster.reach_everywhere(5);
         let learner = cluster.join();
         cluster.until("the learner to follow", |cluster| cluster.heights()[learner].0 >= 10);
-        // It is there and answers nobody.
+        // This node runs but is unreachable.
         let mute = cluster.add_machine(Bootstrap::Join((0..3).map(address).collect()));
         cluster.restart(mute);
         cluster.partition(&[mute]);
@@ -147,7 +148,7 @@ fn a_busy_new_leader_completes_an_unfinished_membership_change() {
         cluster.pass(Duration::from_millis(4));
         let joint = cluster.reader(old).last_log();
         let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
-        // Their replies are lost: the leader does not know that it is committed.
+        // The replies are lost, so the leader does not learn that the first step is committed.
         for other in [learner].iter().chain(&others) {
             cluster.cut_one_way(*other, old);
         }
@@ -170,7 +171,8 @@ fn a_busy_new_leader_completes_an_unfinished_membership_change() {
     });
 }
 
-/// As before, with a member that is replaced while it runs: asked again, the next leader has nothing left to do.
+/// The leader dies while it replaces a running member. The next leader completes the change, so a repeated
+/// request succeeds without further work.
 #[test]
 fn an_unfinished_replacement_is_completed_by_the_next_leader() {
     cluster_run(67, |seed| {
@@ -181,10 +183,10 @@ fn an_unfinished_replacement_is_completed_by_the_next_leader() {
         cluster.net().set_weather(Weather { min_ms: 8, max_ms: 10, ..Weather::default() });
         let first = cluster.wait_for_leader();
         let (out, next) = ((first + 1) % 3, (first + 2) % 3);
-        not_fit(&mut cluster, out);
+        make_ineligible(&mut cluster, out);
         let replace = move || MemberChange::Replace { old: name(out), new: name(learner) };
         begin_change(&mut cluster, first, replace());
-        // The leader asks the old member first whether it holds anything.
+        // The leader first checks that the old member has no queued transactions.
         while !is_joint(&mut cluster, first) {
             assert!(cluster.elapsed() < Duration::from_secs(60), "the change does not begin");
             cluster.pass(Duration::from_millis(1));
@@ -219,8 +221,8 @@ fn an_unfinished_replacement_is_completed_by_the_next_leader() {
     });
 }
 
-/// A voter whose memory or program is damaged: what openraft asserts, or does not look at, would end
-/// the others, leave a hole in their logs, or a term from which no election goes on (P9).
+/// A voter with corrupt memory or code sends invalid Raft requests (P9). If they reached openraft, they could
+/// trigger its assertions, leave a gap in the log, or raise the term so high that no election can follow.
 #[test]
 fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
     cluster_run(63, |seed| {
@@ -243,13 +245,13 @@ fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
         let vote = VoteRecord { term: u64::MAX, voted_for: id, committed: false };
         let ballot = Call::Vote(Ballot { vote, last: Some(after), transfer: true });
         let genesis = machine.genesis.clone();
-        let said = [hole, ballot];
+        let calls = [hole, ballot];
         let boot = 1_000;
         let answers = cluster.ask(leader, move |_| async move {
             let chain = (genesis.chain_id.as_str(), genesis.hash());
             let line = net.attach(&own, chain, boot, machine.lives.clone());
             let mut answers = vec![];
-            for call in said {
+            for call in calls {
                 let request = wire::encode(&Request::Raft(RaftCall { cluster: belongs, call }));
                 let within = Duration::from_millis(500);
                 answers.push(line.call(target.clone(), Class::Append, request, within).await);
@@ -272,7 +274,8 @@ fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
     });
 }
 
-/// Elected, and from that moment on unheard: no quorum ever acknowledged it, and its heartbeats arrive.
+/// All replies to the new leader are lost from its election onwards. Its heartbeats arrive, but no quorum
+/// ever acknowledges them.
 #[test]
 fn a_new_leader_that_is_never_acknowledged_is_replaced() {
     cluster_run(64, |seed| {
@@ -282,7 +285,7 @@ fn a_new_leader_that_is_never_acknowledged_is_replaced() {
         let old = cluster.wait_for_leader();
         let next = (old + 1) % 3;
         let before = cluster.heights()[old];
-        // A block may be on its way: then nothing is done.
+        // The transfer does not start while a block is in flight, so retry.
         for _ in 0..50 {
             drop(cluster.begin_transfer(old, next));
             cluster.pass(Duration::from_millis(3));

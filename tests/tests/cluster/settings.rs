@@ -1,4 +1,4 @@
-//! Settings in which members must agree, while they do not.
+//! Tests clusters whose members differ in settings that they must share.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use sim::{Cluster, ClusterPlan, cluster_run, listed_seeds, name};
 const OLD: &[u8] = b"old";
 const NEW: &[u8] = b"new";
 
-/// What is in the configuration file of each machine.
+/// Hash of the shared settings in each machine's configuration file.
 type Files = Rc<RefCell<Vec<Hash>>>;
 
 fn cluster(seed: u64, witness: Option<usize>, files: &Files) -> Cluster {
@@ -33,7 +33,7 @@ fn fill_disk(cluster: &mut Cluster, index: usize) {
     assert!(asked.is_some());
 }
 
-/// A witness needs no namespaces: what it would hash is not the others' settings.
+/// A witness needs no DA namespaces, so its settings hash differs from that of the other members.
 #[test]
 fn a_witness_leads_only_until_another_member_has_its_entries() {
     listed_seeds("a_witness_leads_only_until_another_member_has_its_entries", 6, |seed| {
@@ -47,7 +47,7 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
             });
             let leader = cluster.leader().expect("somebody");
             let other = 1 - leader;
-            // What is committed now is on the leader and on the witness.
+            // Only the leader and the witness store the next blocks.
             cluster.partition(&[other]);
             let before = cluster.reader(leader).tip().height.0;
             cluster.reach(before + 5);
@@ -62,7 +62,7 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
             assert_eq!(view.eligibility.reasons, [""; 0]);
             cluster.restart(leader);
             cluster.reach_everywhere(before + 25);
-            // Who leads may give it to the other: a witness has no say in what their settings are.
+            // A hand-off between the two full members works, because the witness's settings are ignored.
             let asked = HandOff { to: Some(name(leader)), reason: "scripted".to_owned() };
             let answer = cluster.ask(other, move |node| async move {
                 node.ports().hand_off.send(asked).timeout(Duration::from_secs(20)).await
@@ -73,7 +73,7 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
     });
 }
 
-/// Two of three have the new settings when the last one, which leads, is not fit any more.
+/// The leader is the last member with the old settings when it becomes ineligible.
 #[test]
 fn an_unfit_leader_is_replaced_during_a_rolling_settings_change() {
     listed_seeds("an_unfit_leader_is_replaced_during_a_rolling_settings_change", 6, |seed| {

@@ -1,4 +1,4 @@
-//! Members that take the engine's state from a snapshot instead of executing the chain from its beginning.
+//! Tests nodes that restore the engine's state from a snapshot instead of replaying the chain.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use baton_storage::Snapshots;
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, P2pNet, Sources, cluster_run, name};
 
-/// Logs are short, so whoever joins gets the head of the chain and no old block.
+/// Returns a plan with short logs, so that a new member receives the chain's head but no old blocks from
+/// Raft.
 fn plan() -> ClusterPlan {
     ClusterPlan { snapshot_after: 20, keep_entries: 10, snapshots_every: Some(40), ..ClusterPlan::default() }
 }
 
-/// The newest snapshot that a machine offers to others.
+/// Returns the height of the newest snapshot that a machine offers.
 fn newest(cluster: &Cluster, index: usize) -> Option<Height> {
     let machine = cluster.machine(index);
     let files = std::sync::Arc::new(machine.snapshots.clone());
@@ -23,7 +24,7 @@ fn newest(cluster: &Cluster, index: usize) -> Option<Height> {
     offers.first().map(|offer| offer.manifest.height)
 }
 
-/// Blocks with transactions until every member offers a snapshot of this height or a later one.
+/// Submits transactions until every member offers a snapshot at `height` or above.
 fn grow(cluster: &mut Cluster, height: u64) {
     let mut number = 0;
     while (0..3).any(|index| newest(cluster, index) < Some(Height(height))) {
@@ -34,7 +35,7 @@ fn grow(cluster: &mut Cluster, height: u64) {
     }
 }
 
-/// A new member, which runs and knows the tip when this returns.
+/// Adds a member, and waits until it runs and knows the tip.
 fn join(cluster: &mut Cluster) -> usize {
     let late = cluster.join();
     cluster.until("the new member to run", |cluster| cluster.heights()[late] > Height(0));
@@ -74,7 +75,7 @@ fn a_member_joins_through_a_snapshot_while_leaders_die() {
     });
 }
 
-/// The chunks that came stay on the disk; the next life goes on with them.
+/// Downloaded chunks stay on disk, and the download resumes after the restart.
 #[test]
 fn a_member_that_dies_while_it_takes_a_snapshot_continues_it() {
     cluster_run(42, |seed| {
@@ -94,7 +95,7 @@ fn a_member_that_dies_while_it_takes_a_snapshot_continues_it() {
     });
 }
 
-/// Old blocks are nowhere any more: whoever joins has the snapshot, what follows, and may lead.
+/// No member has the old blocks. The new member can lead with only the snapshot and the later blocks.
 #[test]
 fn a_member_joins_a_cluster_whose_old_blocks_are_pruned() {
     cluster_run(44, |seed| {
@@ -117,7 +118,7 @@ fn a_member_joins_a_cluster_whose_old_blocks_are_pruned() {
     });
 }
 
-/// Every member has lost a bit of its newest snapshot: what does not fit its hash is passed over.
+/// Every member's newest snapshot is corrupt. Data that does not match its hash is skipped.
 #[test]
 fn damaged_snapshots_cost_a_joining_member_nothing_but_time() {
     cluster_run(43, |seed| {
@@ -137,7 +138,7 @@ fn damaged_snapshots_cost_a_joining_member_nothing_but_time() {
     });
 }
 
-/// Members that gossip with a full node, which runs from here on, and so many blocks.
+/// Starts a gossiping cluster, grows its chain to a snapshot at height `blocks`, and then starts a full node.
 fn beside_a_full_node(seed: u64, blocks: u64, prepare: impl FnOnce(&P2pNet)) -> (Cluster, P2pNet) {
     let net = P2pNet::new(seed);
     let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
@@ -148,7 +149,7 @@ fn beside_a_full_node(seed: u64, blocks: u64, prepare: impl FnOnce(&P2pNet)) -> 
     (cluster, net)
 }
 
-/// Snapshots that the full node has taken, and those that it has refused.
+/// Returns the numbers of snapshots that the full node has installed and refused.
 fn taken_by_full(cluster: &Cluster) -> (u64, u64) {
     let count = |node: std::rc::Rc<sim::FollowingNode>| {
         let metrics = &node.metrics.syncer.snapshot;
@@ -157,7 +158,7 @@ fn taken_by_full(cluster: &Cluster) -> (u64, u64) {
     cluster.full_node().map_or((0, 0), count)
 }
 
-/// Waits until the full node has taken a snapshot, and everything after it.
+/// Waits until the full node has installed a snapshot and caught up.
 fn follow_from_a_snapshot(cluster: &mut Cluster) {
     cluster.until("the full node to continue from a snapshot", |cluster| taken_by_full(cluster).0 > 0);
     let height = cluster.heights().into_iter().max().expect("three");
@@ -207,7 +208,7 @@ fn a_full_node_with_a_history_keeps_it_complete() {
     });
 }
 
-/// Who was banned by the full node.
+/// Returns the peers that the full node has banned.
 fn banned(net: &P2pNet) -> Vec<String> {
     let bans = net.bans().into_iter().filter(|(by, _)| &*by.0 == "full");
     bans.map(|(_, peer)| peer.to_string()).collect()
@@ -234,7 +235,7 @@ fn a_peer_that_sends_another_chunk_is_banned() {
     });
 }
 
-/// Most peers offer a state of their own making, under a header that the proposer has signed.
+/// Two of three peers offer a forged state under a header that the proposer signed.
 #[test]
 fn a_forged_state_costs_a_full_node_a_download() {
     cluster_run(48, |seed| {
@@ -259,7 +260,7 @@ fn a_forged_state_costs_a_full_node_a_download() {
     });
 }
 
-/// The chunks that came are kept: the download goes on with another peer, and in another life.
+/// Downloaded chunks are kept, so the download resumes with another peer and after a restart.
 #[test]
 fn a_snapshot_download_resumes_after_peer_and_node_failures() {
     cluster_run(47, |seed| {

@@ -1,4 +1,4 @@
-//! Transactions given to any member, while leaders come and go (P3, E23, B2 to B7).
+//! Tests that transactions submitted to any member survive leader changes (P3, E23, B2 to B7).
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use baton_messages::types::{Hash, Height, MemberId, Tx};
 use baton_storage::Reader;
 use sim::{Cluster, ClusterPlan, cluster_run};
 
-/// How often a transaction is in the bodies that a node has.
+/// Counts the occurrences of a transaction in a node's stored blocks.
 fn times(reader: &Reader, text: &str) -> usize {
     let (hash, tip) = (Hash::of(text.as_bytes()), reader.tip().height);
     let block = |height| reader.block(Height(height)).expect("readable");
@@ -50,7 +50,7 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
                 cluster.submit(other, &format!("follower{round}-{number}=1"));
                 cluster.submit(leader, &format!("leader{round}-{number}=1"));
             }
-            // Some are accepted, some are forwarded, some are in a block by now.
+            // At the kill, transactions may be accepted, forwarded or committed.
             cluster.pass(Duration::from_millis(5 * round));
             cluster.kill(leader);
             let height = cluster.heights().into_iter().max().expect("three");
@@ -61,8 +61,8 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
     });
 }
 
-/// What a follower sends when its sequencer has not heard of the new leader yet. Its predecessor has
-/// what comes before, and the new leader has not: it would be in the chain first (B7).
+/// Hazard B7: a follower's sequencer still addresses the previous leader. Only that leader has the follower's
+/// earlier transactions, so the new leader would commit this batch out of order.
 #[test]
 fn what_is_for_a_leader_of_before_is_not_given_to_its_successor() {
     cluster_run(46, |seed| {
@@ -110,8 +110,8 @@ fn a_tx_stored_on_one_member_only_is_committed_after_a_restart() {
     });
 }
 
-/// It accepted a transaction, was cut off, and the same one was committed by others: so long ago
-/// that no window reaches there and its own log does not go on from where it was.
+/// A partitioned member accepts a transaction that the other members also commit. When the member returns,
+/// that block has left the replay window, and the member needs a snapshot to catch up.
 #[test]
 fn a_member_away_for_longer_than_the_window_runs_nothing_twice() {
     cluster_run(44, |seed| {

@@ -1,4 +1,4 @@
-//! The same nodes over the real transport and simulated TCP.
+//! Tests clusters that use the production transport over simulated TCP.
 
 use std::time::Duration;
 

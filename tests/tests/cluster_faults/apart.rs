@@ -1,6 +1,7 @@
-//! Faults of real networks and file systems: members in network namespaces, lines that are cut in
-//! one direction, narrow, slow; a file system without a free byte. What these need a machine may
-//! not allow; the other modules have the same faults in a form that always runs.
+//! Tests kernel-level faults: packet loss, limited bandwidth, delay and full file systems.
+//!
+//! These tests need Linux namespaces, which some machines do not allow. The sibling modules inject the same
+//! faults without privileges.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use sim::process::{Apart, Namespaces};
 
 use super::*;
 
-/// The test of this name, inside namespaces of its own; `None` outside.
+/// Starts a cluster with one network namespace per member. Returns `None` in the outer process, which reruns
+/// `test` inside the namespaces.
 async fn apart(test: &str) -> Option<(Members, Arc<Namespaces>, Load)> {
     if Apart::of(test) == Apart::Done {
         return None;
@@ -27,7 +29,7 @@ async fn apart(test: &str) -> Option<(Members, Arc<Namespaces>, Load)> {
 async fn one_way_and_two_way_packet_loss_stop_production_only_briefly() {
     let test = "cluster_faults::apart::one_way_and_two_way_packet_loss_stop_production_only_briefly";
     let Some((members, nets, load)) = apart(test).await else { return };
-    // Both directions: the leader is in the minority.
+    // Drop packets in both directions, which leaves the leader in the minority.
     let leader = members.leader().await;
     let others: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
     for other in &others {
@@ -46,7 +48,7 @@ async fn one_way_and_two_way_packet_loss_stop_production_only_briefly() {
     }
     let height = members.height().await;
     members.until("the old leader follows", || async { members.height_of(leader).await > height + 5 }).await;
-    // One direction: what others send to the leader is lost.
+    // Drop only the packets sent to the leader.
     let leader = members.leader().await;
     let others: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
     others.iter().for_each(|other| nets.silence(*other, leader));
@@ -54,10 +56,10 @@ async fn one_way_and_two_way_packet_loss_stop_production_only_briefly() {
     let height = members.height_of(next).await;
     members.reach(height + 10).await;
     others.iter().for_each(|other| nets.hear(*other, leader));
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// A few hundred kilobytes of transactions.
+/// Commits about 320 KiB of transactions.
 async fn large(members: &Members, number: usize) {
     let (http, url) = (reqwest::Client::new(), format!("{}/tx?wait=committed", members.kv_url(number)));
     for key in 0..40 {
@@ -72,11 +74,11 @@ async fn large(members: &Members, number: usize) {
 async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
     let test = "cluster_faults::apart::slow_and_lossy_links_work_or_halt_the_chain_safely";
     let Some((mut members, nets, load)) = apart(test).await else { return };
-    // A megabit carries blocks of this load and heartbeats beside them.
+    // 1 Mbit/s is enough for this load and the heartbeats.
     (0..3).for_each(|number| nets.narrow(number, 1_000));
     let height = members.height().await;
     members.reach(height + 20).await;
-    // Who was away is sent what the line carries in the time of one call, and then the next.
+    // A returning member must catch up in batches that each fit within the request timeout.
     let leader = members.leader().await;
     let away = (leader + 1) % 3;
     members.kill(away).await;
@@ -90,15 +92,15 @@ async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
         members.reach(height + 20).await;
         (0..3).for_each(|number| nets.clear(number));
         assert!((0..3).all(|number| nets.delay(number, 700, 0)));
-        sleep(A_WHILE).await;
+        sleep(SEVERAL_ELECTIONS).await;
         let height = members.height().await;
-        sleep(A_WHILE).await;
+        sleep(SEVERAL_ELECTIONS).await;
         assert!(members.height().await <= height + 1, "blocks are made without a quorum in time");
         (0..3).for_each(|number| nets.clear(number));
     } else {
         println!("this kernel has no netem: delay and loss are tested by proxies only");
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,7 +112,7 @@ async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
     let _lo = Namespaces::new(0);
     let small = tempfile::tempdir().expect("a directory");
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    // Each on a file system of its own.
+    // Give each member its own file system.
     for number in 0..3 {
         let place = small.path().join(number.to_string());
         fs::create_dir(&place).expect("a directory");
@@ -118,7 +120,7 @@ async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
         let mounted = mount.args(["-t", "tmpfs", "-o", "size=320m", "tmpfs"]).arg(&place).status();
         assert!(mounted.is_ok_and(|status| status.success()), "the mount namespace is the test's own");
         members.move_home(number, &place.join("home"));
-        // So large that the reserve alone, once it is given up, is not room enough.
+        // The limit is so high that releasing the disk reserve does not free enough space.
         members.set_flags(number, &["--disk.min_free", "67108864"]);
     }
     members.start_all().await;
@@ -137,10 +139,10 @@ async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
         let height = members.height().await;
         members.until("it follows again", || async { members.height_of(leader).await > height + 5 }).await;
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// Writes until there is no room for one more byte.
+/// Writes to `path` until the file system is completely full.
 fn fill(path: &Path) {
     let mut file = fs::File::create(path).expect("a file");
     for length in [1 << 20, 4 << 10, 1] {

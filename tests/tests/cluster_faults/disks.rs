@@ -1,4 +1,4 @@
-//! Disks that hang, are full, lost, copied or old.
+//! Tests members whose disks hang, fill up, or are wiped, cloned or rolled back.
 
 use super::*;
 
@@ -22,10 +22,11 @@ async fn a_disk_that_hangs_costs_its_node_the_lead_and_not_the_chain() {
         members.answer(leader, "/health/ready").await.expect("RPC answers with a disk that hangs");
     assert!(lacks_disk(&members, leader).await, "it does not say why: {reason}");
     fs::remove_file(&marks[leader]).expect("the mark");
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// openraft has threads of its own, which would send heartbeats for a leader that can do nothing else (hazard E3).
+/// Hazard E3: openraft runs on its own threads, and would keep sending heartbeats for a leader whose actors
+/// hang.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_actors_stand_still_is_succeeded() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -40,7 +41,7 @@ async fn a_leader_whose_actors_stand_still_is_succeeded() {
     let height = members.height_of(next).await;
     members.reach(height + 5).await;
     fs::remove_file(&marks[leader]).expect("the mark");
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,7 +51,7 @@ async fn a_full_disk_costs_its_node_the_lead_and_not_the_chain() {
     let load = clients(&members);
     let leader = members.leader().await;
     members.terminate(leader).await;
-    // Less room than it wants: it may follow and may not lead.
+    // With less free space than `disk.min_free`, the member can follow but cannot lead.
     members.set_flags(leader, &["--disk.min_free", "1000000GiB"]);
     members.start(leader, &[]);
     members.until("it says what is wrong", || lacks_disk(&members, leader)).await;
@@ -60,7 +61,7 @@ async fn a_full_disk_costs_its_node_the_lead_and_not_the_chain() {
     let last = successor(&members, leader).await;
     assert_ne!(last, next);
     members.start(next, &[]);
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,14 +70,14 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
     members.start_all().await;
     let leader = members.leader().await;
     let lost = (leader + 1) % 3;
-    // What the lost disk alone has accepted is lost with it: nobody posts there.
+    // Transactions accepted only by this member would be lost with its disk, so clients avoid it.
     let urls: Vec<_> = (0..3).filter(|number| *number != lost).map(|number| members.kv_url(number)).collect();
     let load = Load::over(&urls, &members.oracle, 3, Duration::from_millis(20));
     members.kill(lost).await;
     members.replace_disk(lost).await;
     members.start(lost, &[]);
-    // Its name is taken by a storage that is gone: only an operator can know that.
-    sleep(A_WHILE).await;
+    // The name still belongs to the lost storage. Only an operator can confirm that loss.
+    sleep(SEVERAL_ELECTIONS).await;
     let voters = members.get(leader, "/raft/node").await.expect("it answers")["voters"].clone();
     assert_eq!(voters.as_array().map(Vec::len), Some(3), "a stranger votes: {voters}");
     assert_eq!(members.height_of(lost).await, 0, "a stranger was fed");
@@ -85,17 +86,17 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
     joined(&members, 3).await;
     let leader = members.leader().await;
     let name = members.name(lost).to_owned();
-    let (code, said) = members.command(leader, &["cluster", "replace", &name, "n3"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(leader, &["cluster", "replace", &name, "n3"]).await;
+    assert_eq!(code, Some(0), "{output}");
     let voters = members.get(leader, "/raft/node").await.expect("it answers")["voters"].clone();
     assert!(voters.to_string().contains("n3") && !voters.to_string().contains(&name), "{voters}");
-    // Now the name is free, and the stranger becomes a learner.
+    // The name is now free, so the wiped node joins as a learner.
     joined(&members, lost).await;
     let leader = members.leader().await;
     members.kill(leader).await;
     successor(&members, leader).await;
     members.start(leader, &[]);
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,10 +107,10 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
     let leader = members.leader().await;
     let copied = (leader + 1) % 3;
     members.terminate(copied).await;
-    // The copy lives in the place of the fourth, with its ports.
+    // The copy uses the home directory and the ports of the fourth node.
     fs::remove_dir_all(members.home(3).root()).expect("there is a home");
     copy(members.home(copied).root(), members.home(3).root());
-    // The list of peers would be refused: the copy has other addresses.
+    // Remove the peer list, which would be refused because the copy has different addresses.
     let config = members.home(3).config();
     let text = fs::read_to_string(&config).expect("there is a configuration");
     let lines: Vec<_> = text.lines().filter(|line| !line.contains("n0@127.0.0.1")).collect();
@@ -128,11 +129,11 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
     members
         .until("the chain goes on with all three", || async { members.height_of(copied).await > height })
         .await;
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// Hazard A11: what a service manager would do with a disk that was put back to a snapshot: start
-/// it again and again. Each start is another life, soon a newer one than the original's.
+/// Hazard A11: a disk is restored from a snapshot, and a service manager restarts the node repeatedly. Each
+/// start raises the boot number, which soon exceeds that of the original disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -166,13 +167,14 @@ async fn a_rolled_back_member_never_counts_towards_a_quorum() {
         [leader, other].into_iter().any(is_found)
     };
     members.until("somebody notices what it lacks", found).await;
-    // The two others go on; with one of them gone the third is alone, and elects nobody with it.
+    // The two intact members continue. Once one of them is killed, the other must not form a quorum with the
+    // rolled-back member.
     let height = members.height().await;
     members.reach(height + 5).await;
     members.kill(leader).await;
-    sleep(A_WHILE).await;
+    sleep(SEVERAL_ELECTIONS).await;
     let height = members.height_of(other).await;
-    sleep(A_WHILE).await;
+    sleep(SEVERAL_ELECTIONS).await;
     assert_eq!(members.height_of(other).await, height, "a block was committed with a disk that lacks others");
     members.kill(reverted).await;
     members.start(leader, &[]);

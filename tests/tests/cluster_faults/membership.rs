@@ -1,4 +1,4 @@
-//! Growing and shrinking, restarts one after the other, witnesses.
+//! Tests growing, shrinking, rolling restarts and witnesses with real processes.
 
 use super::*;
 
@@ -16,8 +16,8 @@ async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
         }
         let leader = members.leader().await;
         let promote = [&["cluster", "promote"], &names[..]].concat();
-        let (code, said) = members.command(leader, &promote).await;
-        assert_eq!(code, Some(0), "{said}");
+        let (code, output) = members.command(leader, &promote).await;
+        assert_eq!(code, Some(0), "{output}");
     }
     members
         .until("the first of them knows of five voters", || async {
@@ -32,25 +32,25 @@ async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
     for gone in [3, 4] {
         let leader = match members.leader().await {
             leader if leader == gone => {
-                let (code, said) = members.command(leader, &["handoff", "--to", "n1"]).await;
-                assert_eq!(code, Some(0), "{said}");
+                let (code, output) = members.command(leader, &["handoff", "--to", "n1"]).await;
+                assert_eq!(code, Some(0), "{output}");
                 successor(&members, leader).await
             }
             leader => leader,
         };
         let name = members.name(gone).to_owned();
-        let (code, said) = members.command(leader, &["cluster", "remove", &name]).await;
-        assert_eq!(code, Some(0), "{said}");
+        let (code, output) = members.command(leader, &["cluster", "remove", &name]).await;
+        assert_eq!(code, Some(0), "{output}");
         members.terminate(gone).await;
     }
     let height = members.height().await;
     members.reach(height + 5).await;
-    load_without(members, load).await;
+    stop_and_verify(members, load).await;
 }
 
-/// The clients ask those who are left; the ones that are gone keep what they were told only if it
-/// had gone on to a leader, so their queues were empty when they left.
-async fn load_without(mut members: Members, load: Load) {
+/// Stops the clients and verifies the chain. Clients retry at the remaining members, and the removed members
+/// left with empty queues, so no acknowledged transaction may be missing.
+async fn stop_and_verify(mut members: Members, load: Load) {
     load.stop().await;
     let found = members.verify().await;
     assert!(found.acknowledged > 5, "{found:?}");
@@ -72,7 +72,7 @@ async fn a_rolling_restart_under_load_loses_no_transactions() {
                 .await;
         }
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,11 +91,11 @@ async fn a_witness_and_two_machines_survive_the_loss_of_either() {
             .until("it is level", || async { members.height_of(leader).await + 3 >= members.height().await })
             .await;
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// Both machines with an engine die while the witness alone has the last entries: it must lead for
-/// a moment, and may not produce.
+/// Only the witness has the last entries after the leader dies. The witness must lead briefly to pass them
+/// on, and must not produce.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
     let mut members = Members::new(Wish { witnesses: vec![2], links: true, ..Wish::of(3, &TIMES) }).await;
@@ -104,7 +104,7 @@ async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
     for _ in 0..2 {
         let leader = members.leader().await;
         let other = 1 - leader;
-        // The other machine is cut off: what is committed now is here and on the witness.
+        // Isolate the other member, so that only the leader and the witness store the next blocks.
         let before = members.height_of(other).await;
         members.isolate(other, Weather { cut: true, ..Weather::default() });
         members.reach(before + 10).await;
@@ -124,16 +124,16 @@ async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
             .until("it is level", || async { members.height_of(leader).await + 3 >= members.height().await })
             .await;
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// No member has executed what is committed: nobody produces before somebody has.
+/// Every engine is behind the tip. A leader must execute all committed blocks before it produces.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn if_all_engines_lag_one_catches_up_before_any_block_is_made() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
     members.start_all().await;
     let load = clients(&members);
-    // What is not on DA is not final, and may be taken back.
+    // Stop DA, because only blocks that are not final can be rolled back.
     members.end_da().await;
     let height = members.height().await;
     members.reach(height + 40).await;
@@ -141,9 +141,9 @@ async fn if_all_engines_lag_one_catches_up_before_any_block_is_made() {
         members.kill(number).await;
     }
     for number in 0..3 {
-        let (code, said) =
+        let (code, output) =
             members.command(number, &["rollback", "--height", &(height + 10).to_string()]).await;
-        assert_eq!(code, Some(0), "{said}");
+        assert_eq!(code, Some(0), "{output}");
     }
     let tip = height + 40;
     members.start_da().await;
@@ -154,5 +154,5 @@ async fn if_all_engines_lag_one_catches_up_before_any_block_is_made() {
     let status = members.status(leader).await.expect("it leads");
     let executed = status["supervisor"]["executed"].as_u64().unwrap_or(0);
     assert!(executed >= tip, "it leads and has executed {executed} of {tip}");
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }

@@ -1,6 +1,7 @@
-//! Clusters of real processes on bad networks, disks and clocks, among strangers and operators. Each
-//! fault has a form that needs no privileges: a proxy on every line, fail points, signals, an offset
-//! in the clock. `apart` has those that need namespaces.
+//! Tests clusters of real processes under network, disk and clock faults, and under operator commands.
+//!
+//! Faults are injected without privileges, through a proxy on each connection, fail points, signals and clock
+//! offsets. Only the `namespaces` module needs kernel support.
 
 mod apart;
 mod disks;
@@ -23,10 +24,10 @@ use rustix::process::Signal;
 use sim::process::{Load, Members, PATIENCE, TIMES, Weather, Wish, is_logged};
 use tokio::time::{Instant, sleep};
 
-/// Long enough for several elections.
-const A_WHILE: Duration = Duration::from_secs(3);
+/// A duration long enough for several elections.
+const SEVERAL_ELECTIONS: Duration = Duration::from_secs(3);
 
-/// Three members behind links, and clients.
+/// Starts three members that connect through fault-injecting proxies, and their clients.
 async fn linked() -> (Members, Load) {
     let mut members = Members::new(Wish { links: true, ..Wish::of(3, &TIMES) }).await;
     members.start_all().await;
@@ -38,8 +39,9 @@ fn clients(members: &Members) -> Load {
     Load::over(&members.kv_urls(), &members.oracle, 3, Duration::from_millis(20))
 }
 
-/// Faults are over: every member makes progress again, and nothing is lost.
-async fn heals(mut members: Members, load: Load) {
+/// Waits until every running member makes progress, then stops the clients and verifies that nothing was
+/// lost.
+async fn verify_recovery(mut members: Members, load: Load) {
     let height = members.height().await;
     members
         .until("every member goes on", || async {
@@ -56,7 +58,7 @@ async fn heals(mut members: Members, load: Load) {
     assert!(found.acknowledged > 5 && found.blocks > 10, "{found:?}");
 }
 
-/// Waits until somebody else than this one leads, and says who.
+/// Waits until a member other than `of` leads, and returns that member.
 async fn successor(members: &Members, of: usize) -> usize {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -76,13 +78,13 @@ async fn does_lead(members: &Members, number: usize) -> bool {
         && status["supervisor"]["pause"].is_null()
 }
 
-/// Whether a member is not ready because it hears no quorum.
+/// Returns whether a member is not ready because it has no quorum.
 async fn lacks_quorum(members: &Members, number: usize) -> bool {
     let (code, reason) = members.answer(number, "/health/ready").await.unwrap_or_default();
     code == 503 && reason.contains(NO_QUORUM)
 }
 
-/// Whether a member is not ready because of its disk.
+/// Returns whether a member is not ready because of its disk.
 async fn lacks_disk(members: &Members, number: usize) -> bool {
     let status = members.status(number).await.unwrap_or_default();
     let reasons = status["reasons"].as_array().into_iter().flatten();
@@ -91,20 +93,20 @@ async fn lacks_disk(members: &Members, number: usize) -> bool {
         || parts.any(|part| [Part::Disk.name(), Part::Storage.name()].contains(&part))
 }
 
-/// Whether a member has logged that a handshake was refused for this cause.
+/// Returns whether a member has logged a refused handshake with this cause.
 fn is_refused(members: &Members, number: usize, cause: Cause) -> bool {
     let cause = format!("cause=\"{}\"", cause.name());
     is_logged(&members.log(number), "WARN", "baton_transport::cluster::refusals", &[&cause])
 }
 
-/// Waits until a member is a learner and level.
+/// Waits until a new member has joined and caught up.
 async fn joined(members: &Members, number: usize) {
     members
         .until("the learner is level", || async {
             let known = members.get(number, "/raft/node").await.unwrap_or_default();
             let executed = known["executed"].as_u64().unwrap_or_default();
-            let is_level = executed + 3 >= members.height().await;
-            known["voters"].as_array().is_some_and(|voters| !voters.is_empty()) && is_level
+            let is_caught_up = executed + 3 >= members.height().await;
+            known["voters"].as_array().is_some_and(|voters| !voters.is_empty()) && is_caught_up
         })
         .await;
 }

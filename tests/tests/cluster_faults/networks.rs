@@ -1,4 +1,4 @@
-//! Bad networks and clocks, and processes that stand still.
+//! Tests network faults, clock offsets and suspended processes.
 
 use super::*;
 
@@ -20,7 +20,7 @@ async fn a_suspended_leader_that_resumes_does_nothing_in_its_old_term() {
             })
             .await;
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -36,13 +36,13 @@ async fn a_leader_in_the_minority_stops_with_a_reason_and_recovers() {
     let (code, _) = members.answer(next, "/health/leader").await.expect("the new leader answers");
     assert_eq!(code, 200);
     members.isolate(leader, Weather::default());
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_way_and_flapping_links_stop_nobody_for_long() {
     let (members, load) = linked().await;
-    // What others send to the leader is held: it hears nobody, they hear it.
+    // Hold all traffic to the leader. Its own messages still arrive.
     let leader = members.leader().await;
     for other in (0..3).filter(|other| *other != leader) {
         members.weather(other, leader, Weather { deaf: true, ..Weather::default() });
@@ -51,7 +51,7 @@ async fn one_way_and_flapping_links_stop_nobody_for_long() {
     let height = members.height().await;
     members.reach(height + 5).await;
     members.isolate(leader, Weather::default());
-    // A follower that comes and goes.
+    // Flap the connection to one follower.
     let leader = members.leader().await;
     let follower = (leader + 1) % 3;
     let height = members.height().await;
@@ -62,7 +62,7 @@ async fn one_way_and_flapping_links_stop_nobody_for_long() {
         sleep(Duration::from_millis(300)).await;
     }
     members.reach(height + 10).await;
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -70,11 +70,11 @@ async fn moderate_delay_is_tolerated_and_excessive_delay_halts_safely() {
     let (members, load) = linked().await;
     let every = |weather| (0..3).for_each(|number| members.isolate(number, weather));
     every(Weather { delay: Duration::from_millis(15), loss: 2, ..Weather::default() });
-    sleep(A_WHILE).await;
+    sleep(SEVERAL_ELECTIONS).await;
     let height = members.height().await;
     members.reach(height + 10).await;
     every(Weather { delay: Duration::from_millis(700), ..Weather::default() });
-    // Followers may go on hearing heartbeats, only late; the leader hears no answer in time.
+    // Followers still receive delayed heartbeats, but their replies reach the leader too late.
     members
         .until("the leader says why it halts", || async {
             for number in 0..3 {
@@ -86,10 +86,10 @@ async fn moderate_delay_is_tolerated_and_excessive_delay_halts_safely() {
         })
         .await;
     let height = members.height().await;
-    sleep(A_WHILE).await;
+    sleep(SEVERAL_ELECTIONS).await;
     assert!(members.height().await <= height + 1, "blocks are made without a quorum in time");
     every(Weather::default());
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -111,5 +111,5 @@ async fn clocks_an_hour_off_neither_stop_the_chain_nor_shift_its_time() {
         members.start(leader, &[("BATON_CLOCK_OFFSET_MS", offset)]);
         members.until("it is level", || async { members.height_of(leader).await > before + 8 }).await;
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }

@@ -1,4 +1,4 @@
-//! A day of an operator: restarts, hand-offs, stops. What is planned is no trouble: not in the log, and not for clients.
+//! Tests that planned restarts, hand-offs and stops log no warnings and leave no client without a reply.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,11 @@ use super::*;
 
 /// Waits for a condition with `baton cluster wait`.
 async fn wait(members: &Members, number: usize, until: &str) {
-    let (code, said) = members.command(number, &["cluster", "wait", until, "--timeout", "60s"]).await;
-    assert_eq!(code, Some(0), "n{number} {until}: {said}");
+    let (code, output) = members.command(number, &["cluster", "wait", until, "--timeout", "60s"]).await;
+    assert_eq!(code, Some(0), "n{number} {until}: {output}");
 }
 
-/// Lines of all logs at these levels.
+/// Returns the warnings and errors from all members' logs.
 fn troubles(members: &Members) -> Vec<String> {
     let logs =
         (0..members.count()).map(|number| fs::read_to_string(members.log(number)).expect("it has a log"));
@@ -29,8 +29,8 @@ async fn planned_restarts_and_stops_log_no_warning() {
         wait(&members, number, "--caught-up").await;
     }
     let leader = members.leader().await;
-    let (code, said) = members.command(leader, &["handoff"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(leader, &["handoff"]).await;
+    assert_eq!(code, Some(0), "{output}");
     for number in 0..3 {
         members.signal(number, Signal::TERM);
     }
@@ -52,7 +52,7 @@ async fn a_client_that_waits_at_a_stopping_node_is_answered() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
     members.start_all().await;
     for round in 0..4 {
-        // The leader, and one that follows.
+        // Alternate between the leader and a follower.
         let leader = members.leader().await;
         let number = (leader + round % 2) % 3;
         let url = format!("{}/tx?wait=committed", members.kv_url(number));
@@ -68,7 +68,7 @@ async fn a_client_that_waits_at_a_stopping_node_is_answered() {
                         let status = answer.status().as_u16();
                         Some((status, answer.text().await.expect("the answer has a body")))
                     }
-                    // It came too late: nothing listens any more.
+                    // The request arrived after the node had closed its port.
                     Err(_) if began.elapsed() < Duration::from_millis(300) => None,
                     Err(error) => panic!("it waited for nothing: {error:?}"),
                 }

@@ -1,4 +1,4 @@
-//! What operators order: pauses, stops, another address, other settings.
+//! Tests operator actions: pauses, stops, address changes and settings changes.
 
 use baton_actors::journal::{self, Event};
 use baton_messages::cluster::StopRefused;
@@ -6,19 +6,20 @@ use baton_messages::command::PAUSE_VERSION;
 
 use super::*;
 
-/// How many voters may stop before the chain does, as a member sees it; `None` without a quorum.
+/// Returns how many voters can stop without halting the chain, according to one member. Returns `None`
+/// without a quorum.
 async fn spare_voters(members: &Members, number: usize) -> Option<u64> {
     members.status(number).await?["cluster"]["spare_voters"].as_u64()
 }
 
-/// What a member says in `baton cluster status`.
+/// Returns a member's output of `baton cluster status`.
 async fn page(members: &Members, number: usize) -> String {
-    let (code, said) = members.command(number, &["cluster", "status"]).await;
-    assert_eq!(code, Some(0), "{said}");
-    said
+    let (code, output) = members.command(number, &["cluster", "status"]).await;
+    assert_eq!(code, Some(0), "{output}");
+    output
 }
 
-/// Pauses, as soon as entries that can say it are in force.
+/// Waits until the entry version supports pauses, and then pauses the chain.
 async fn pause(members: &Members, number: usize) {
     members
         .until("entries that can say it", || async {
@@ -26,14 +27,14 @@ async fn pause(members: &Members, number: usize) {
             known["command_version"].as_u64() >= Some(PAUSE_VERSION.into())
         })
         .await;
-    let (code, said) = members.command(number, &["pause", "--reason", "a look"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(number, &["pause", "--reason", "a look"]).await;
+    assert_eq!(code, Some(0), "{output}");
 }
 
-async fn rests(members: &Members) {
+async fn assert_paused(members: &Members) {
     sleep(Duration::from_millis(500)).await;
     let height = members.height().await;
-    sleep(A_WHILE).await;
+    sleep(SEVERAL_ELECTIONS).await;
     assert_eq!(members.height().await, height, "a block was made although an operator said no");
 }
 
@@ -44,9 +45,9 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
     let load = clients(&members);
     let leader = members.leader().await;
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    // Given to one that follows: it is handed on to the leader.
+    // The follower forwards the command to the leader.
     pause(&members, one).await;
-    rests(&members).await;
+    assert_paused(&members).await;
     for number in 0..3 {
         let known = members.get(number, "/raft/node").await.expect("it answers");
         assert_eq!(known["paused"], "a look", "n{number}: {known}");
@@ -57,7 +58,7 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
         assert!(page.contains("a look") && page.contains("`baton resume`"), "{page}");
     }
     members.kill(leader).await;
-    rests(&members).await;
+    assert_paused(&members).await;
     for number in [one, other] {
         members.kill(number).await;
     }
@@ -65,24 +66,24 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
         members.start(number, &[]);
     }
     members.until("everybody answers", || async { members.status(other).await.is_some() }).await;
-    rests(&members).await;
+    assert_paused(&members).await;
     let resumed = Instant::now() + PATIENCE;
     loop {
-        let (code, said) = members.command(other, &["resume"]).await;
+        let (code, output) = members.command(other, &["resume"]).await;
         if code == Some(0) {
             break;
         }
-        // Nobody leads yet.
-        assert!(code == Some(75) && Instant::now() < resumed, "{code:?} {said}");
+        // There is no leader yet.
+        assert!(code == Some(75) && Instant::now() < resumed, "{code:?} {output}");
         sleep(Duration::from_millis(100)).await;
     }
     let leader = members.leader().await;
-    let (code, said) = members.command(leader, &["resume"]).await;
-    assert_eq!(code, Some(0), "it may be asked again: {said}");
-    heals(members, load).await;
+    let (code, output) = members.command(leader, &["resume"]).await;
+    assert_eq!(code, Some(0), "it may be asked again: {output}");
+    verify_recovery(members, load).await;
 }
 
-/// F8: a rolling restart that is faster than catching up.
+/// Hazard F8: a rolling restart stops the next member before the previous one has caught up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -90,8 +91,8 @@ async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
     let load = clients(&members);
     let leader = members.leader().await;
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let (code, said) = members.command(one, &["stop"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(one, &["stop"]).await;
+    assert_eq!(code, Some(0), "{output}");
     assert_eq!(members.ended(one, PATIENCE).await, Some(0), "it said that it has stopped");
     members
         .until("the others see that they are a bare quorum", || async {
@@ -100,13 +101,13 @@ async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
         .await;
     let needed = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 }.to_string();
     for number in [leader, other] {
-        let (code, said) = members.command(number, &["stop"]).await;
-        assert_eq!(code, Some(64), "{said}");
-        assert!(said.contains(&needed) && said.contains("--force"), "{said}");
+        let (code, output) = members.command(number, &["stop"]).await;
+        assert_eq!(code, Some(64), "{output}");
+        assert!(output.contains(&needed) && output.contains("--force"), "{output}");
     }
     let height = members.height().await;
     members.reach(height + 5).await;
-    // A signal is an order of the system: it is followed, and said loudly what that means.
+    // The node obeys a signal, and logs that the quorum will be lost.
     members.terminate(other).await;
     let log = members.log(other);
     let is_said = is_logged(&log, "INFO", "baton_actors::supervisor::handlers", &[&needed]);
@@ -114,16 +115,16 @@ async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
     assert!(spare_voters(&members, leader).await.is_none_or(|spare| spare == 0));
     members.start(one, &[]);
     let leader = members.leader().await;
-    let (code, said) = members.command(leader, &["stop", "--force"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(leader, &["stop", "--force"]).await;
+    assert_eq!(code, Some(0), "{output}");
     assert_eq!(members.ended(leader, PATIENCE).await, Some(0));
     for number in [leader, other] {
         members.start(number, &[]);
     }
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// S17: every member moves to another address, one after the other, while the others run.
+/// Hazard S17: each member in turn moves to a new address while the rest keep running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn running_members_find_members_that_moved_to_new_addresses() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -153,10 +154,10 @@ async fn running_members_find_members_that_moved_to_new_addresses() {
     members.kill(leader).await;
     successor(&members, leader).await;
     members.start(leader, &[]);
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// D11: settings in which members must agree are changed by a rolling restart, the leader last.
+/// Hazard D11: a rolling restart changes settings that all members must share. The leader restarts last.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_settings_change_of_all_members_loses_nothing() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -190,5 +191,5 @@ async fn a_rolling_settings_change_of_all_members_loses_nothing() {
     let is_handed_over =
         |event: &Event| matches!(event, Event::Leadership { cause, .. } if cause == "hand-off");
     assert!(lines.iter().any(|line| is_handed_over(&line.event)), "it stopped without a successor");
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }

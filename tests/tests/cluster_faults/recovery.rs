@@ -1,8 +1,8 @@
-//! The majority is gone for good.
+//! Tests `baton recover` after the permanent loss of a majority.
 
 use super::*;
 
-/// Runs `baton recover` for a member that is stopped.
+/// Runs `baton recover` on a stopped member.
 async fn recover(members: &Members, number: usize, words: &[&str]) -> (Option<i32>, String) {
     members.command(number, &[&["recover"], words].concat()).await
 }
@@ -12,11 +12,11 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
     members.start_all().await;
     let (left, lost) = (0, [1, 2]);
-    // What the lost disks alone have accepted is lost with them: nobody posts there.
+    // Clients use only the survivor, because the queues of the other members are lost with their disks.
     let load = Load::over(&[members.kv_url(left)], &members.oracle, 3, Duration::from_millis(20));
     members.reach(members.height().await + 10).await;
 
-    // It is behind, and the others run.
+    // Recovery must be refused while the member is behind and the other members are running.
     members.kill(left).await;
     let stopped = members.height().await;
     members
@@ -26,20 +26,20 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
         })
         .await;
     let at = stopped.to_string();
-    let (code, said) = recover(&members, left, &["--at", &at, "--others-are-gone"]).await;
-    let answers = lost.iter().any(|number| said.contains(&members.cluster_address(*number)));
-    assert!(code == Some(78) && answers, "{code:?}: {said}");
+    let (code, output) = recover(&members, left, &["--at", &at, "--others-are-gone"]).await;
+    let answers = lost.iter().any(|number| output.contains(&members.cluster_address(*number)));
+    assert!(code == Some(78) && answers, "{code:?}: {output}");
     members.terminate(1).await;
     members.terminate(2).await;
-    let (code, said) = recover(&members, left, &["--at", &at, "--others-are-gone"]).await;
-    assert!(code == Some(78) && said.contains("--signer-from"), "{code:?}: {said}");
+    let (code, output) = recover(&members, left, &["--at", &at, "--others-are-gone"]).await;
+    assert!(code == Some(78) && output.contains("--signer-from"), "{code:?}: {output}");
     for number in 0..3 {
         members.start(number, &[]);
     }
     members.until("it is level", || async { members.height_of(left).await > stopped + 5 }).await;
     members.reach(members.height().await + 10).await;
 
-    // Now the others are lost with their disks.
+    // Now the other members are lost with their disks.
     load.stop().await;
     let shown = members.height_of(left).await;
     for number in lost {
@@ -47,16 +47,16 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
         members.replace_disk(number).await;
     }
     members.kill(left).await;
-    let (code, said) = recover(&members, left, &[]).await;
-    assert!(code == Some(64) && said.contains("--at HEIGHT"), "{code:?}: {said}");
+    let (code, output) = recover(&members, left, &[]).await;
+    assert!(code == Some(64) && output.contains("--at HEIGHT"), "{code:?}: {output}");
     let later = (shown + 1_000).to_string();
-    let (code, said) = recover(&members, left, &["--at", &later, "--others-are-gone"]).await;
-    assert!(code == Some(78) && said.contains(&later), "{code:?}: {said}");
+    let (code, output) = recover(&members, left, &["--at", &later, "--others-are-gone"]).await;
+    assert!(code == Some(78) && output.contains(&later), "{code:?}: {output}");
     let at = shown.to_string();
-    let (code, said) = recover(&members, left, &["--at", &at]).await;
-    assert!(code == Some(64) && said.contains("--others-are-gone"), "{code:?}: {said}");
-    let (code, said) = recover(&members, left, &["--at", &at, "--others-are-gone"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = recover(&members, left, &["--at", &at]).await;
+    assert!(code == Some(64) && output.contains("--others-are-gone"), "{code:?}: {output}");
+    let (code, output) = recover(&members, left, &["--at", &at, "--others-are-gone"]).await;
+    assert_eq!(code, Some(0), "{output}");
 
     members.start(left, &[]);
     members.reach(shown + 5).await;
@@ -66,15 +66,15 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
         members.start(number, &[]);
         joined(&members, number).await;
     }
-    let (code, said) = members.command(left, &["cluster", "promote", "n1", "n2"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(left, &["cluster", "promote", "n1", "n2"]).await;
+    assert_eq!(code, Some(0), "{output}");
     members.kill(left).await;
     successor(&members, left).await;
     members.start(left, &[]);
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// Both machines with an engine are gone. The witness has every block, and makes none.
+/// Both members with an engine are lost. The witness has every block but cannot produce.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_that_is_left_brings_the_chain_to_a_new_machine() {
     let mut members = Members::new(Wish { witnesses: vec![2], later: 1, ..Wish::of(3, &TIMES) }).await;
@@ -89,18 +89,18 @@ async fn a_witness_that_is_left_brings_the_chain_to_a_new_machine() {
     }
     let at = shown.to_string();
     let words = ["--at", &at, "--others-are-gone"];
-    let (code, said) = recover(&members, 2, &words).await;
-    assert!(code == Some(75) && said.contains("--unreachable-ok"), "{code:?}: {said}");
+    let (code, output) = recover(&members, 2, &words).await;
+    assert!(code == Some(75) && output.contains("--unreachable-ok"), "{code:?}: {output}");
     let url = members.da_url();
     let da = ["--da.address", &url, "--da.namespace", "chaos-headers"];
-    let (code, said) = recover(&members, 2, &[&words[..], &da].concat()).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = recover(&members, 2, &[&words[..], &da].concat()).await;
+    assert_eq!(code, Some(0), "{output}");
     members.start(2, &[]);
     members.set_flags(3, &["--raft.join", &members.cluster_address(2)]);
     members.start(3, &[]);
     joined(&members, 3).await;
-    let (code, said) = members.command(2, &["cluster", "promote", "n3", "--force"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = members.command(2, &["cluster", "promote", "n3", "--force"]).await;
+    assert_eq!(code, Some(0), "{output}");
     assert_eq!(members.leader().await, 3);
     members.reach(shown + 5).await;
 }

@@ -1,4 +1,4 @@
-//! Nodes that do not belong here: another authority, another cluster with the same key.
+//! Tests that a cluster rejects nodes with a foreign certificate, or from another cluster with the same key.
 
 use super::*;
 
@@ -12,7 +12,7 @@ async fn a_member_with_a_foreign_certificate_is_excluded_until_fixed() {
     members.terminate(stranger).await;
     members.certify_elsewhere(stranger).await;
     members.start(stranger, &[]);
-    // Both sides say so, and the others go on.
+    // Both sides log the refusal, and the other members continue.
     let refused = |number| is_refused(&members, number, Cause::Certificate);
     members.until("the stranger's line", || async { refused(stranger) }).await;
     let others = || (0..3).filter(|number| *number != stranger);
@@ -22,22 +22,21 @@ async fn a_member_with_a_foreign_certificate_is_excluded_until_fixed() {
     assert!(members.height_of(stranger).await < height, "it follows without a certificate");
     let known = members.get(stranger, "/raft/node").await.expect("it answers");
     assert_ne!(known["role"], "leader", "{known}");
-    // A right one: everybody gets one of a new authority, one member after the other would do too.
+    // With a valid certificate, the member follows again.
     members.terminate(stranger).await;
     members.recertify(stranger).await;
     members.start(stranger, &[]);
     members.until("it follows", || async { members.height_of(stranger).await > height + 10 }).await;
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }
 
-/// A second cluster from the same genesis and key, started by mistake: it is another cluster, and
-/// neither takes anything from the other.
+/// A second cluster is started by mistake from the same genesis and key. The two clusters must stay separate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
     let mut members = Members::new(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
     members.start_all().await;
     let load = clients(&members);
-    // The fourth home has genesis and key of the others, and makes a cluster of its own.
+    // The fourth node has the same genesis and key, and forms its own cluster.
     let alone = ["--raft.join", "", "--evnode.da.address", "http://127.0.0.1:9"];
     members.set_flags(3, &alone);
     members.found_alone(3).await;
@@ -48,13 +47,13 @@ async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
     let ours = members.get(0, "/raft/node").await.expect("it answers");
     let strays = members.get(3, "/raft/node").await.expect("it answers");
     assert_ne!(ours["cluster_id"], strays["cluster_id"]);
-    // An operator who adds it is refused with the reason.
+    // An attempt to add the node is refused with the reason.
     let leader = members.leader().await;
     let added = format!("n3@{}", members.cluster_address(3));
-    let (code, said) = members.command(leader, &["cluster", "add", &added]).await;
+    let (code, output) = members.command(leader, &["cluster", "add", &added]).await;
     let other = strays["cluster_id"].as_str().expect("it has a cluster");
-    assert!(code == Some(64) && said.contains(other), "{code:?} {said}");
-    // Told to join, it stays what it is: a store belongs to one cluster for ever.
+    assert!(code == Some(64) && output.contains(other), "{code:?} {output}");
+    // The node stays separate even when configured to join, because a store never changes its cluster.
     members.terminate(3).await;
     members.set_flags(3, &alone[2..]);
     members.start(3, &[]);
@@ -66,5 +65,5 @@ async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
     members.kill(3).await;
     members.set_flags(3, &[]);
     members.replace_disk(3).await;
-    heals(members, load).await;
+    verify_recovery(members, load).await;
 }

@@ -1,23 +1,24 @@
-//! How soon a member tells what has changed.
+//! Tests how quickly a member's status reflects a change of leader.
 
 use baton_actors::journal::{self, Event};
 use sim::process::Stalls;
 
 use super::*;
 
-/// S21: what `/raft/node` says is true this soon after a change, on a machine that does not stall.
-const SOON: Duration = Duration::from_millis(100);
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(10);
+/// Hazard S21: the time within which `/raft/node` must reflect a change, unless the machine stalls.
+const MAX_DELAY: Duration = Duration::from_millis(100);
+/// Interval between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A wall clock, as the record of events has one.
+/// Returns the wall-clock time, which the audit journal also uses.
 fn now() -> Duration {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     now.expect("after 1970")
 }
 
-/// The leader of this term or a later one, as a member tells it, with the moment when it was told.
-async fn told(members: &Members, number: usize, after: u64) -> (String, u64, Duration) {
+/// Polls a member until it reports a leader in a term above `after`. Returns the leader's name, the term and
+/// the current time.
+async fn reported_leader(members: &Members, number: usize, after: u64) -> (String, u64, Duration) {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let known = members.get(number, "/raft/node").await.unwrap_or_default();
@@ -26,11 +27,11 @@ async fn told(members: &Members, number: usize, after: u64) -> (String, u64, Dur
             return (name.to_owned(), term, now());
         }
         assert!(Instant::now() < deadline, "n{number} names no new leader for {PATIENCE:?}");
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// When a member put on record that this term has this leader.
+/// Returns the time at which a member's audit journal recorded the leader of `term`.
 async fn recorded(members: &Members, number: usize, term: u64) -> Duration {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -43,7 +44,7 @@ async fn recorded(members: &Members, number: usize, term: u64) -> Duration {
             return Duration::from_nanos(line.time.0);
         }
         assert!(Instant::now() < deadline, "n{number} has no line for term {term}");
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -52,7 +53,7 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
     members.start_all().await;
     let stalls = Stalls::watch();
-    // After a kill, and after a hand-off.
+    // Delays after kills, and delays after hand-offs.
     let mut late = [vec![], vec![]];
     for round in 0..6 {
         let leader = members.leader().await;
@@ -63,10 +64,10 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
         if round % 2 == 0 {
             members.kill(leader).await;
         } else {
-            let (code, said) = members.command(leader, &["handoff"]).await;
-            assert_eq!(code, Some(0), "{said}");
+            let (code, output) = members.command(leader, &["handoff"]).await;
+            assert_eq!(code, Some(0), "{output}");
         }
-        let (one, other) = tokio::join!(told(&members, others[0], term), told(&members, others[1], term));
+        let (one, other) = tokio::join!(reported_leader(&members, others[0], term), reported_leader(&members, others[1], term));
         for (number, (name, term, at)) in others.into_iter().zip([one, other]) {
             let known = recorded(&members, number, term).await;
             assert!(!name.is_empty());
@@ -88,9 +89,10 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             .await;
     }
     println!("from knowing a leader to naming it, and what the machine stalled: {late:?}");
-    // On a busy machine some are late. One that looked now and then, and was not told, would be so mostly.
+    // A busy machine delays some samples. A status that is refreshed only periodically would delay most of
+    // them.
     for late in late {
-        let slow = late.iter().filter(|(late, stalled)| *late > SOON + LOOK + *stalled * 4).count();
+        let slow = late.iter().filter(|(late, stalled)| *late > MAX_DELAY + POLL_INTERVAL + *stalled * 4).count();
         assert!(slow * 2 < late.len(), "{slow} of {late:?}");
     }
 }

@@ -1,7 +1,7 @@
-//! Forced inclusion, with ev-node on either side of the chain.
+//! Tests forced inclusion with ev-node as the proposer and as the full node.
 //!
-//! ev-node's aggregator can only be followed here while it catches up: docs/interop.md says why it halts
-//! at the first forced transaction otherwise.
+//! ev-node's aggregator halts at the first forced transaction unless it is catching up (`docs/interop.md`).
+//! The tests therefore force transactions while it is stopped.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use sim::process::{EvNode, Follower, Site};
 use super::{TESTAPP, evnode, ours};
 
 const FORCED: [&str; 2] = ["--evnode.da.forced_inclusion_namespace", "forced"];
-/// DA heights in an epoch of a chain whose genesis is made here: blocks come on DA much faster.
+/// DA heights per epoch in the genesis that these tests write. Blocks reach DA in far fewer heights.
 const EPOCH: u64 = 100;
 
-/// How often a transaction stands in these blocks.
+/// Counts the occurrences of a transaction in these blocks.
 fn times(blocks: &[Value], tx: &str) -> usize {
     let tx = Value::String(BASE64_STANDARD.encode(tx));
     let txs = blocks.iter().filter_map(|block| block["data"]["txs"].as_array());
     txs.flatten().filter(|held| **held == tx).count()
 }
 
-/// Makes the DA layer so many blocks longer, slowly enough for nodes to get their blocks in between.
+/// Appends empty DA blocks, slowly enough that nodes can post in between.
 async fn lengthen(site: &Site, blocks: u64) {
     for _ in 0..blocks {
         site.empty_da_block().await;
@@ -31,18 +31,18 @@ async fn lengthen(site: &Site, blocks: u64) {
     }
 }
 
-/// Makes the DA layer so long that an epoch begins.
+/// Appends empty DA blocks up to the next epoch boundary.
 async fn begin_epoch(site: &Site, start: u64, size: u64) {
     let height = site.da_height().await;
     lengthen(site, size - (height + size - start) % size).await;
 }
 
-/// Whether a full node answers, and has executed what sets a key.
+/// Returns whether the full node responds and has set `key` to 1.
 async fn has(node: &Follower, key: &str) -> bool {
     !node.status().await.is_null() && node.kv(&format!("/kv?key={key}")).await == (200, "1".to_owned())
 }
 
-/// ev-node's aggregator of a chain whose epochs are short and begin with the DA layer.
+/// Creates an ev-node aggregator whose epochs are short and start at DA height 1.
 async fn aggregator(program: &std::path::Path, site: &Site) -> EvNode {
     let url = site.da_url();
     let flags = [
@@ -54,7 +54,8 @@ async fn aggregator(program: &std::path::Path, site: &Site) -> EvNode {
         "100ms",
         "--evnode.da.block_time",
         "1s",
-        // Once in a DA block: it reads one DA height for each block it makes, and must keep up.
+        // Submit once per DA block time. The aggregator reads one DA height per block, and must keep up with
+        // DA.
         "--evnode.da.batching_strategy",
         "time",
     ];
@@ -79,7 +80,8 @@ async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
     let mut full = Follower::of(&aggregator.genesis(), &place, &flags).await;
     full.start();
 
-    // What was forced while it was away it takes when it comes back: its first start, and another.
+    // The aggregator includes transactions that were forced while it was down, both at its first start and
+    // after a restart.
     let mut forced = vec![];
     for round in 0..2 {
         begin_epoch(&site, 1, EPOCH).await;
@@ -91,7 +93,7 @@ async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
         let key = format!("more{round}");
         full.until("what was forced", || has(&full, &key)).await;
         if round == 1 {
-            // Beyond the grace of everything.
+            // Advance DA beyond the grace period of all epochs so far.
             lengthen(&site, 2 * EPOCH).await;
         }
         let goal = aggregator.height().await + 10;
@@ -107,7 +109,7 @@ async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
     assert_eq!(forced.iter().map(|tx| times(&blocks, tx)).collect::<Vec<_>>(), [1; 4]);
     assert_eq!(times(&blocks, "no assignment"), 0, "nobody can be forced to take that");
 
-    // Without the namespace it is a proposer that censors.
+    // Without the namespace, the aggregator is a censoring proposer.
     site.force("forced", &["censored=1"]).await;
     aggregator.start_with(&[]).await;
     lengthen(&site, 2 * EPOCH).await;
@@ -119,7 +121,7 @@ async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
     aggregator.stop().await;
 }
 
-/// ev-node's full node of a site's chain, which reads the namespace of forced transactions too.
+/// Creates an ev-node full node for the site's chain that also reads the forced-inclusion namespace.
 async fn full_node(program: &Path, site: &Site, pace: &[&str]) -> EvNode {
     let url = site.da_url();
     let place = ["--evnode.da.address", &url, "--evnode.da.namespace", "chaos-headers"];
@@ -144,14 +146,14 @@ async fn ev_nodes_full_node_detects_if_a_node_omits_forced_txs() {
         let (first, more) = (format!("forced{round}=1"), format!("more{round}=1"));
         begin_epoch(&site, 0, epoch).await;
         site.force("forced", &[&first, "no assignment", &more]).await;
-        // A client's own transaction between them.
+        // Add an ordinary transaction between the forced ones.
         let (code, why) = site.post(&format!("sent{round}=1"), "committed").await;
         assert_eq!(code, 200, "{why}");
         begin_epoch(&site, 0, epoch).await;
         let key = format!("more{round}");
         site.until("what was forced", || site.kv_has(&key)).await;
         site.drain().await;
-        // Beyond the grace.
+        // Advance DA beyond the grace period.
         lengthen(&site, 2 * epoch).await;
         node.kill().await;
         node = site.start(std::slice::from_ref(&honest));
@@ -174,7 +176,7 @@ async fn ev_nodes_full_node_detects_if_a_node_omits_forced_txs() {
     full.stop().await;
     node.terminate().await;
 
-    // It is not that ev-node does not look: the proposer of a chain that takes nothing censors.
+    // Confirm that ev-node does check: it must detect a proposer that includes no forced transactions.
     let site = Site::new(&[&TESTAPP[..], &pace].concat()).await;
     let node = site.start(&[]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;

@@ -1,6 +1,6 @@
-//! The EVM engine beside geth: the same transactions make the same blocks, and the same requests have the same answers.
+//! Compares the built-in EVM with geth: both must build the same blocks and return the same RPC responses.
 //!
-//! geth runs where `BATON_GETH` names it (`scripts/geth.sh` builds it).
+//! The tests are skipped unless `BATON_GETH` names geth, which `scripts/geth.sh` builds.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -21,16 +21,17 @@ use serde_json::{Value, json};
 use sim::process::{Child, free_ports};
 use sim::skip;
 
-/// Blocks that are compared.
+/// Number of blocks to compare.
 const BLOCKS: u64 = 120;
 
-/// After so many blocks geth is sent the requests of `ANSWERS`, with which `baton-evm` tests its JSON-RPC.
-const ASKED_AT: u64 = 20;
+/// Height at which the requests in `ANSWERS` are sent to geth. `baton-evm` tests its JSON-RPC against the
+/// same file.
+const REQUESTS_HEIGHT: u64 = 20;
 
-/// Requests and geth's answers.
+/// Recorded requests and geth's responses.
 const ANSWERS: &str = include_str!("../../../node/evm/src/rpc/tests/geth-1.17.11.json");
 
-/// A geth that builds what it is told.
+/// A geth process that builds blocks from given transactions.
 struct Geth {
     eth: String,
     engine: String,
@@ -101,7 +102,7 @@ impl Geth {
         }
     }
 
-    /// An answer with its result or its error.
+    /// Returns only the `result` or `error` field of a response.
     async fn answer(&self, url: &str, method: &str, params: Value) -> reqwest::Result<Value> {
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
         let answer = self.client.post(url).bearer_auth(self.token()).json(&request).send().await?;
@@ -112,7 +113,8 @@ impl Geth {
         Ok(answer)
     }
 
-    /// Sends the recorded requests and compares, or records the answers where `BATON_WRITE_ANSWERS` names a file.
+    /// Sends the recorded requests and compares the responses. If `BATON_WRITE_ANSWERS` names a file, writes
+    /// them there instead.
     async fn check_answers(&self) {
         let mut all: Vec<Value> = serde_json::from_str(ANSWERS).unwrap();
         let mut different = vec![];
@@ -134,7 +136,7 @@ impl Geth {
         }
     }
 
-    /// What the engine's port wants to see (HS256).
+    /// Returns an HS256 JWT for the Engine API.
     fn token(&self) -> String {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
         let encode = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
@@ -148,7 +150,7 @@ impl Geth {
         format!("{claims}.{}", URL_SAFE_NO_PAD.encode(outer.0))
     }
 
-    /// Builds the block after `parent` and makes it the head; returns its hash.
+    /// Builds a block on `parent`, makes it the head, and returns its hash.
     async fn block(&self, parent: &str, number: u64, time: u64, txs: &[Tx]) -> String {
         let zero = format!("0x{}", "0".repeat(64));
         let attributes = json!({
@@ -173,7 +175,7 @@ impl Geth {
     }
 }
 
-/// The engine with block 0.
+/// Returns the built-in engine at block 0, and its disk.
 async fn begin(genesis: &str) -> (Disk, Evm) {
     let shared = Shared::new(Arc::new(Chain::read(genesis).unwrap()));
     let disk = Disk::new();
@@ -191,7 +193,7 @@ async fn ev_nodes_genesis_makes_the_block_0_that_geth_makes() {
     };
     let genesis = evnode::genesis();
     let (disk, _engine) = begin(&genesis).await;
-    // geth refuses the file without the limits of blobs, which are no part of block 0.
+    // geth refuses a genesis without a blob schedule. The schedule does not affect block 0.
     let mut with_blobs: Value = serde_json::from_str(&genesis).unwrap();
     with_blobs["config"]["blobSchedule"] = json!({
         "cancun": { "target": 3, "max": 6, "baseFeeUpdateFraction": 3_338_477 },
@@ -234,7 +236,7 @@ async fn the_evm_makes_the_blocks_that_geth_makes() {
         parent = geth.block(&parent, number, seconds, &txs).await;
         assert_eq!(ours(number), (parent.clone(), txs.len()), "block {number}");
         hashes.push(parent.clone());
-        if number == ASKED_AT {
+        if number == REQUESTS_HEIGHT {
             geth.check_answers().await;
         }
     }

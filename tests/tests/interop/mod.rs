@@ -1,6 +1,7 @@
-//! Baton and ev-node on one chain: either follows what the other produces, over DA and from peers.
+//! Tests that Baton and ev-node follow each other's chains, from DA and from peers.
 //!
-//! They run where `BATON_EVNODE` names ev-node's `testapp` (docs/interop.md says how it is built).
+//! The tests are skipped unless `BATON_EVNODE` names ev-node's `testapp`. `docs/interop.md` explains how to
+//! build it.
 
 mod clients;
 mod forced;
@@ -15,7 +16,7 @@ use sim::skip;
 
 const TESTAPP: [&str; 2] = ["--engine.kv_roots", "testapp"];
 
-/// ev-node's program, or a word about its absence.
+/// Returns the path of ev-node, or records a skip.
 fn evnode(check: &str) -> Option<PathBuf> {
     let program = EvNode::program();
     if program.is_none() {
@@ -28,7 +29,7 @@ async fn ours(follower: &Follower, height: u64) -> Value {
     follower.store_service("GetBlock", &json!({"height": height.to_string()})).await["block"].clone()
 }
 
-/// Where a full node has its blocks from.
+/// The source of a full node's blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum From {
     Da,
@@ -36,9 +37,9 @@ enum From {
     Both,
 }
 
-/// Baton follows a thousand blocks of ev-node's aggregator, through restarts of either side.
+/// Follows 1 000 blocks of ev-node's aggregator with a Baton full node, restarting both on the way.
 async fn follows_ev_node(program: &Path, from: From) {
-    // The DA layer is ours; its site's node never starts.
+    // The site provides only the DA server. Its node is never started.
     let site = Site::new(&[]).await;
     let url = site.da_url();
     let pace = [
@@ -124,7 +125,7 @@ async fn a_full_node_follows_ev_node_from_both_across_restarts() {
     follows_ev_node(&program, From::Both).await;
 }
 
-/// Waits until ev-node's full node has a height, and compares it with ours from the first block on.
+/// Waits until ev-node's full node reaches `goal`, and compares all its blocks with Baton's.
 async fn follows(full: &EvNode, goal: u64, block: impl AsyncFn(u64) -> Value) {
     full.until("a height", || async { full.height().await >= goal }).await;
     for height in 1..=goal {
@@ -132,7 +133,7 @@ async fn follows(full: &EvNode, goal: u64, block: impl AsyncFn(u64) -> Value) {
         assert!(theirs.is_object(), "height {height}: {}", full.tail());
         assert_eq!(theirs, block(height).await, "height {height}");
     }
-    // Errors about our data would be errors of these parts of it.
+    // These ev-node components would log any error in Baton's data.
     for line in full.errors() {
         let ours = ["syncer", "da_retriever", "da_follower", "executor", "sync"];
         assert!(!ours.iter().any(|part| line.contains(&format!("component={part}"))), "{line}");
@@ -172,7 +173,7 @@ async fn ev_nodes_full_node_follows_a_node_from_da() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// ev-node's full node of a cluster, which knows these peers; its namespace of DA is empty or ours.
+/// Creates an ev-node full node for a cluster. With `From::Peers`, the node reads an unused DA namespace.
 async fn full_node(program: &Path, members: &Members, from: From) -> EvNode {
     let url = members.da_url();
     let mut peers = Vec::new();
@@ -241,7 +242,7 @@ async fn ev_nodes_full_node_follows_a_node_from_peers() {
     let site = Site::new(&flags).await;
     let node = site.started().await;
     let peer = peer_address(&reqwest::Client::new(), &site.rpc_url()).await;
-    // Some history first, which the full node must ask for.
+    // Produce some history first, which the full node must fetch.
     site.until("a history", || async { site.height().await >= 50 }).await;
     let url = site.da_url();
     let place = ["--evnode.da.address", &url, "--evnode.da.namespace", "nobody-posts-here"];
