@@ -13,9 +13,9 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             documented(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "md") && !path.ends_with("metrics.md")
-        {
-            // The reference is skipped: it also lists labelled metrics that have no series in this test.
+        } else if path.ends_with("metrics.md") {
+            // The reference also lists labelled metrics that have no series in this test.
+        } else if path.extension().is_some_and(|extension| extension == "md") {
             let text = fs::read_to_string(&path).expect("text");
             let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
             let metric = |word: &&str| word.starts_with("evnode_") || word.starts_with("process_");
