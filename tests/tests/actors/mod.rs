@@ -3,17 +3,17 @@
 //! A probe is a scripted actor that records the messages it receives. A `Stage` is an in-memory store with a
 //! chain that the test controls.
 
-mod the_da_retriever;
-mod the_da_submitter;
-mod the_executor;
-mod the_inbox;
-mod the_notary;
-mod the_raft;
-mod the_reaper;
-mod the_sequencer;
-mod the_supervisor;
-mod the_syncer;
-mod the_timekeeper;
+mod da_retriever;
+mod da_submitter;
+mod executor;
+mod inbox;
+mod notary;
+mod raft;
+mod reaper;
+mod sequencer;
+mod supervisor;
+mod syncer;
+mod timekeeper;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,14 +23,7 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient, ResponseFuture};
 use baton_actors::child::{self, Child};
-use baton_actors::executor::{self, Executor};
-use baton_actors::notary::{self, Notary};
-use baton_actors::reaper::{self, Reaper};
-use baton_actors::sequencer::{self, Sequencer};
 use baton_actors::signer::key::{FileKey, Key};
-use baton_actors::supervisor::{self, Producer, Supervisor};
-use baton_actors::syncer::{self, Syncer};
-use baton_actors::timekeeper::{self, Timekeeper};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Block;
 use baton_messages::cluster::{

@@ -1,24 +1,24 @@
 //! Tests of whole clusters in virtual time.
 
 mod basics;
-mod borrowed;
-mod censored;
+mod censorship;
 mod chaos;
+mod corner_cases;
 mod da;
 mod damage;
 mod failover;
 mod forced;
-mod found;
 mod gossip;
 mod handoff;
 mod hints;
-mod leaving;
 mod log;
 mod membership;
 mod pause;
 mod recovery;
-mod reviewed;
+mod regressions;
+mod removal;
 mod settings;
 mod snapshots;
 mod transactions;
+mod upstream_bugs;
 mod wire;

@@ -3,15 +3,15 @@
 //! Faults are injected without privileges, through a proxy on each connection, fail points, signals and clock
 //! offsets. Only the `namespaces` module needs kernel support.
 
-mod apart;
+mod commands;
 mod disks;
+mod foreign_nodes;
 mod membership;
+mod namespaces;
 mod networks;
-mod operating;
-mod orders;
+mod planned_restarts;
 mod recovery;
-mod strangers;
-mod telling;
+mod status_latency;
 
 use std::fs;
 use std::path::Path;

@@ -2,6 +2,7 @@
 //!
 //! This module holds the shared rig. The tests are in the child modules.
 
+use baton_actors::executor::{self, Executor};
 use baton_actors::supervisor::plan::Halt;
 use baton_messages::command::{Command, FORCED_VERSION, ForcedPosition};
 use baton_messages::forced::{Forced, ForcedTx, NextForced};
@@ -165,7 +166,7 @@ impl std::io::Write for Logged {
 #[test]
 fn what_is_logged_about_a_block_names_its_height_and_term() {
     // Runs in its own process: a thread-local subscriber loses events while other tests add and drop theirs.
-    if !is_alone("actors::the_executor::what_is_logged_about_a_block_names_its_height_and_term") {
+    if !is_alone("actors::executor::what_is_logged_about_a_block_names_its_height_and_term") {
         return;
     }
     let logged = Logged::default();

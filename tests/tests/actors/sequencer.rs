@@ -1,5 +1,6 @@
 //! Tests the sequencer's queue, replay window, forwarding and shutdown on an in-memory store.
 
+use baton_actors::sequencer::{self, Sequencer};
 use baton_messages::sequencer::{FindTxs, HoldTxs, PostEach};
 use baton_messages::supervisor::Shutdown;
 

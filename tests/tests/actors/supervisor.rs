@@ -5,7 +5,7 @@
 use baton_actors::supervisor::peers::Unfit;
 use baton_actors::supervisor::plan::Halt;
 use baton_actors::supervisor::watchdog::Stuck;
-use baton_actors::supervisor::{DIFFERS, Takeover};
+use baton_actors::supervisor::{self, DIFFERS, Producer, Supervisor, Takeover};
 
 use super::*;
 
@@ -1205,7 +1205,7 @@ fn flaky(name: &'static str, ledger: &SharedLedger, rng: &Rc<RefCell<rand::rngs:
 #[test]
 fn producers_start_and_stop_exactly_once_under_random_failures() {
     let (starts, slow) = (std::cell::Cell::new(0), std::cell::Cell::new(0));
-    sim::listed_seeds("the_supervisor::in_any_order", 60, |seed| {
+    sim::listed_seeds("supervisor::in_any_order", 60, |seed| {
         let (started, hanging) = sim_run(seed, move || async move {
             let rng = Rc::new(RefCell::new(rand::rngs::StdRng::seed_from_u64(seed)));
             let ledger = SharedLedger::default();

@@ -1,5 +1,7 @@
 //! Tests that the notary advances a follower's guard to the signatures in the log.
 
+use baton_actors::notary::{self, Notary};
+
 use super::*;
 
 /// Starts a notary on `stage`, and returns probes for its signer requests and its integrity alarms.

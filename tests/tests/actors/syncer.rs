@@ -1,5 +1,7 @@
 //! Tests the syncer's replay, rollback, finality and backfill against a fake engine.
 
+use baton_actors::syncer::{self, Syncer};
+
 use super::*;
 
 /// A fake engine whose only state is its position.

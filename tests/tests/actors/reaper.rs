@@ -1,5 +1,7 @@
 //! Tests that the reaper moves transactions from the engine's pool to the sequencer's queue.
 
+use baton_actors::reaper::{self, Reaper};
+
 use super::*;
 
 fn config() -> reaper::Config {

@@ -19,21 +19,21 @@ fn nothing_breaks(history: &History) {
 /// block from peers until the newest block's timestamp had passed.
 #[test]
 fn l1_a_full_node_takes_what_is_due_below_blocks_of_the_future() {
-    holds(include_str!("found/l1_below_the_future.json"));
+    holds(include_str!("regressions/l1_below_the_future.json"));
 }
 
 /// Seed 2676, hazard H22: a full node stopped reading DA at the first block with a future timestamp. Blocks
 /// from peers did not become final, although DA held them.
 #[test]
 fn l1_blocks_of_a_full_node_become_final_despite_future_ones() {
-    holds(include_str!("found/l1_final_below_the_future.json"));
+    holds(include_str!("regressions/l1_final_below_the_future.json"));
 }
 
 /// Seed 530, hazard B13: a member with a hung disk acknowledged a snapshot that an earlier call was still
 /// writing.
 #[test]
 fn b13_a_snapshot_is_acknowledged_only_after_it_is_written() {
-    holds(include_str!("found/b13_a_snapshot_being_written.json"));
+    holds(include_str!("regressions/b13_a_snapshot_being_written.json"));
 }
 
 /// Seed 557: a partitioned leader added a new member, and crashed before the change reached the other voters.
@@ -51,7 +51,7 @@ fn l1_who_was_left_out_by_a_change_of_leader_asks_to_join_again() {
 /// permanently.
 #[test]
 fn l1_who_has_only_voted_makes_no_cluster_of_its_own() {
-    holds(include_str!("found/l1_who_has_only_voted.json"));
+    holds(include_str!("regressions/l1_who_has_only_voted.json"));
 }
 
 /// Seed 10972: a stalled leader stopped its heartbeats to trigger an election. The other members could not
@@ -67,7 +67,7 @@ fn l1_a_silent_leader_speaks_again_when_nobody_can_succeed_it() {
 /// an outdated copy.
 #[test]
 fn l1_who_becomes_the_only_voter_signs_on() {
-    holds(include_str!("found/l1_the_only_voter_signs_on.json"));
+    holds(include_str!("regressions/l1_the_only_voter_signs_on.json"));
 }
 
 /// Seed 46612, hazard E4: a new node knew its cluster, but lost the leader's vote in a disk failure. The
@@ -98,5 +98,5 @@ fn l4_a_new_leader_does_not_wait_for_a_future_block_time() {
 /// below that block.
 #[test]
 fn l1_a_signature_that_no_member_has_any_more_is_made_again() {
-    holds(include_str!("found/l1_a_signature_no_member_has.json"));
+    holds(include_str!("regressions/l1_a_signature_no_member_has.json"));
 }

@@ -27,7 +27,7 @@ async fn apart(test: &str) -> Option<(Members, Arc<Namespaces>, Load)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_way_and_two_way_packet_loss_stop_production_only_briefly() {
-    let test = "cluster_faults::apart::one_way_and_two_way_packet_loss_stop_production_only_briefly";
+    let test = "cluster_faults::namespaces::one_way_and_two_way_packet_loss_stop_production_only_briefly";
     let Some((members, nets, load)) = apart(test).await else { return };
     // Drop packets in both directions, which leaves the leader in the minority.
     let leader = members.leader().await;
@@ -72,7 +72,7 @@ async fn large(members: &Members, number: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
-    let test = "cluster_faults::apart::slow_and_lossy_links_work_or_halt_the_chain_safely";
+    let test = "cluster_faults::namespaces::slow_and_lossy_links_work_or_halt_the_chain_safely";
     let Some((mut members, nets, load)) = apart(test).await else { return };
     // 1 Mbit/s is enough for this load and the heartbeats.
     (0..3).for_each(|number| nets.narrow(number, 1_000));
@@ -105,7 +105,7 @@ async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
-    let test = "cluster_faults::apart::a_leader_with_a_full_file_system_is_replaced_and_recovers";
+    let test = "cluster_faults::namespaces::a_leader_with_a_full_file_system_is_replaced_and_recovers";
     if Apart::of(test) == Apart::Done {
         return;
     }
