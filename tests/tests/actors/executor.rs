@@ -31,6 +31,20 @@ fn guard_at(stage: &Stage, height: Option<u64>) -> Recipient<GetSignerView> {
     probe(move |_: &GetSignerView| view.clone()).0
 }
 
+/// Returns an engine position that always equals the stage's tip.
+fn engine_at_tip(stage: &Stage) -> Recipient<GetPosition> {
+    let reader = stage.reader();
+    probe(move |_: &GetPosition| {
+        let Tip { height, .. } = reader.tip();
+        Ok(EnginePosition { height, root: root_of(height), ..Default::default() })
+    })
+    .0
+}
+
+fn stop_request() -> StopProducing {
+    StopProducing { reason: "scripted".to_owned() }
+}
+
 impl Rig {
     fn new() -> Self {
         let stage = Stage::new();
@@ -109,6 +123,11 @@ impl Rig {
             rising_seconds: false,
         };
         Self { stage, links, config, proposed, executed, signed, noted, dropped, paused, alarms }
+    }
+
+    /// Returns the heights sent to the signer since the last call.
+    fn signed_heights(&self) -> Vec<u64> {
+        self.signed.take().iter().map(|signed| signed.block.height().0).collect()
     }
 
     fn start(&self) -> Child {
@@ -312,12 +331,7 @@ fn a_refused_proposal_makes_it_learn_the_tip() {
             Ok(stage.committed(&proposal.block))
         });
         rig.links.propose = propose;
-        let reader = rig.stage.reader();
-        rig.links.position = probe(move |_: &GetPosition| {
-            let Tip { height, .. } = reader.tip();
-            Ok(EnginePosition { height, root: root_of(height), ..Default::default() })
-        })
-        .0;
+        rig.links.position = engine_at_tip(&rig.stage);
         let _executor = rig.start();
         pass(350).await;
         let proposed = proposed.take();
@@ -547,7 +561,7 @@ fn the_parent_of_the_guarded_block_is_signed_again() {
         (rig.links.sign_again, again) = probe(|_: &SignAgain| Ok(Bytes::from(vec![3; 64])));
         let _executor = rig.start();
         pass(2_000).await;
-        let heights: Vec<u64> = rig.signed.take().iter().map(|signed| signed.block.height().0).collect();
+        let heights = rig.signed_heights();
         assert_eq!(heights[..3], [4, 4, 5]);
         let pairs: Vec<_> =
             again.take().iter().map(|it| (it.header.height.0, it.child.header.height.0)).collect();
@@ -602,8 +616,7 @@ fn a_stop_during_the_wait_for_a_signature_completes_the_due_block() {
         // The signature takes another 3 ms, and the next block is due in 1 ms.
         pass(1).await;
         assert_eq!(rig.proposed.count(), made);
-        let stop = StopProducing { reason: "scripted".to_owned() };
-        executor.send(stop).timeout(REPLY).await.expect("it answers");
+        executor.send(stop_request()).timeout(REPLY).await.expect("it answers");
         assert_eq!(rig.proposed.count(), made + 1);
     });
 }
@@ -745,7 +758,7 @@ fn unsigned_blocks_of_earlier_terms_are_signed_first_in_order() {
         rig.stage.sign(2);
         let _executor = rig.start();
         pass(2_000).await;
-        let heights: Vec<u64> = rig.signed.take().iter().map(|signed| signed.block.height().0).collect();
+        let heights = rig.signed_heights();
         assert_eq!(heights[..3], [3, 4, 5]);
     });
 }
@@ -845,12 +858,7 @@ fn first_proposal_after(ago_ms: i64) -> u64 {
         let clock = World::new(Arc::new(SimClock::showing(shows)), 1);
         // The engine has executed the tip.
         let mut links = rig.links.clone();
-        let reader = rig.stage.reader();
-        links.position = probe(move |_: &GetPosition| {
-            let Tip { height, .. } = reader.tip();
-            Ok(EnginePosition { height, root: root_of(height), ..Default::default() })
-        })
-        .0;
+        links.position = engine_at_tip(&rig.stage);
         let rig = Rig { links, ..rig };
         let began = tokio::time::Instant::now();
         let _executor = rig.start_at(clock);
@@ -886,8 +894,7 @@ fn a_stop_right_after_a_block_ends_production_at_once() {
         pass(205).await;
         let made = rig.proposed.count();
         let began = tokio::time::Instant::now();
-        let stop = StopProducing { reason: "scripted".to_owned() };
-        executor.send(stop).timeout(REPLY).await.expect("between two blocks nothing is on its way");
+        executor.send(stop_request()).timeout(REPLY).await.expect("between two blocks nothing is on its way");
         assert_eq!(began.elapsed(), Duration::ZERO);
         pass(1_000).await;
         assert_eq!(rig.proposed.count(), made);
@@ -902,8 +909,7 @@ fn a_stop_shortly_before_a_block_completes_exactly_that_block() {
         let (executor, _child) = rig.start_at(clock_after_blocks(0));
         pass(270).await;
         let made = rig.proposed.count();
-        let stop = StopProducing { reason: "scripted".to_owned() };
-        executor.send(stop).timeout(REPLY).await.expect("it answers");
+        executor.send(stop_request()).timeout(REPLY).await.expect("it answers");
         assert_eq!(rig.proposed.count(), made + 1, "whoever takes over has most of a block time");
         assert_eq!(rig.executed.count(), made + 1, "the last block is executed");
         pass(1_000).await;
@@ -920,8 +926,7 @@ fn a_stop_long_before_a_block_does_not_wait_for_it() {
         let (executor, _child) = rig.start_at(clock_after_blocks(0));
         pass(12_000 + 7_000).await;
         let (made, began) = (rig.proposed.count(), tokio::time::Instant::now());
-        let stop = StopProducing { reason: "scripted".to_owned() };
-        executor.send(stop).timeout(REPLY).await.expect("it answers");
+        executor.send(stop_request()).timeout(REPLY).await.expect("it answers");
         assert_eq!((began.elapsed(), rig.proposed.count()), (Duration::ZERO, made));
     });
 }
@@ -939,7 +944,7 @@ fn asked_to_stop_with_a_block_in_doubt_it_first_learns_its_fate() {
         rig.links.propose = propose;
         let (executor, _child) = rig.start_at(clock_after_blocks(0));
         pass(50).await;
-        let stop = executor.send(StopProducing { reason: "scripted".to_owned() }).timeout(REPLY);
+        let stop = executor.send(stop_request()).timeout(REPLY);
         let answered = Rc::new(Cell::new(false));
         let seen = answered.clone();
         tokio::task::spawn_local(async move {
@@ -965,8 +970,7 @@ fn after_it_was_asked_to_stop_it_records_nothing() {
         rig.links.record = record;
         let (executor, _child) = rig.start_at(clock_after_blocks(0));
         pass(205).await;
-        let stop = StopProducing { reason: "scripted".to_owned() };
-        executor.send(stop).timeout(REPLY).await.expect("it answers");
+        executor.send(stop_request()).timeout(REPLY).await.expect("it answers");
         let before = recorded.count();
         pass(2_000).await;
         assert_eq!(recorded.count(), before, "whoever takes over has matched the last entry");
@@ -1029,7 +1033,7 @@ fn nothing_is_signed_before_the_guard_was_compared() {
         pass(900).await;
         assert_eq!(rig.signed.count(), 0);
         pass(500).await;
-        let heights: Vec<u64> = rig.signed.take().iter().map(|signed| signed.block.height().0).collect();
+        let heights = rig.signed_heights();
         assert_eq!(heights[..2], [4, 5]);
     });
 }
@@ -1169,8 +1173,7 @@ fn a_stop_during_a_pause_does_not_wait_for_an_undecided_block() {
         rig.stage.apply(paused(Some("a look")));
         pass(200).await;
         let asked = proposed.count();
-        let stop = StopProducing { reason: "scripted".to_owned() };
-        executor.send(stop).timeout(REPLY).await.expect("what was on its way is decided");
+        executor.send(stop_request()).timeout(REPLY).await.expect("what was on its way is decided");
         assert_eq!((proposed.count(), rig.stage.tip().height), (asked, Height(0)));
     });
 }

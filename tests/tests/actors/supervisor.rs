@@ -156,6 +156,31 @@ impl Rig {
         }
     }
 
+    /// Makes this node one of three voters.
+    fn of_three(self) -> Self {
+        self.voters(3);
+        self
+    }
+
+    /// Makes this node the caught-up leader of three voters in term 1.
+    fn leading(self) -> Self {
+        let rig = self.of_three();
+        elect(&rig.supervisor, 1);
+        rig
+    }
+
+    /// Makes this node one of three voters, following member 2 in term 1.
+    fn following(self) -> Self {
+        let rig = self.of_three();
+        rig.supervisor.do_send(follows(1, 2));
+        rig
+    }
+
+    /// Reports an engine failure, or the engine's recovery if `trouble` is `None`.
+    fn engine_trouble(&self, trouble: Option<&str>) {
+        self.supervisor.do_send(EngineHealthChanged { trouble: trouble.map(str::to_owned) });
+    }
+
     /// Sets a membership of `count` voters, with this node as member 1.
     fn voters(&self, count: u64) {
         let member = |id| (MemberId(id), Member { name: format!("n{id}"), ..Member::default() });
@@ -209,13 +234,23 @@ fn supervisor(producers: Vec<Producer>) -> (Addr<Supervisor>, Probe<IntegritySto
     (rig.supervisor, rig.alarms)
 }
 
+/// Returns the event that the engine has reached the tip of an empty chain.
+fn caught_up() -> ExecutionFollowed {
+    ExecutionFollowed { height: Height(0), root: root_of(Height(0)) }
+}
+
+/// Returns a transfer to member `id` in term 1.
+fn transfer_to(id: u64) -> TransferLeadership {
+    TransferLeadership { term: Term(1), to: MemberId(id) }
+}
+
 fn leads(term: u64) -> LeadershipChanged {
     LeadershipChanged { term: Term(term), role: Role::Leader, leader: Some(MemberId(1)), handed_over: false }
 }
 
 fn elect(supervisor: &Addr<Supervisor>, term: u64) {
     supervisor.do_send(leads(term));
-    supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+    supervisor.do_send(caught_up());
     supervisor.do_send(TermApplied { term: Term(term), tip: Tip::default() });
 }
 
@@ -225,7 +260,7 @@ fn producers_start_after_the_first_entry_of_the_term_is_applied() {
         let log = Log::default();
         let (supervisor, _) = supervisor(vec![logging("last stage", &log), logging("first stage", &log)]);
         supervisor.do_send(leads(3));
-        supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        supervisor.do_send(caught_up());
         pass(10).await;
         let view = supervisor.send(GetSupervisorView).await.expect("alive");
         assert_eq!((log.borrow().len(), view.grant), (0, None), "P5: its own entry is not applied");
@@ -285,7 +320,7 @@ fn a_producer_that_pauses_is_told_of_changes_and_no_other() {
         let pause = Some("scripted".to_owned());
         rig.supervisor.do_send(ProductionChanged { term: Term(1), pause, due: false });
         rig.supervisor.do_send(Applied { tip: Tip::default() });
-        rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        rig.supervisor.do_send(caught_up());
         pass(10).await;
         assert_eq!(checks.get(), 2);
     });
@@ -369,13 +404,12 @@ fn follows(term: u64, leader: u64) -> LeadershipChanged {
 #[test]
 fn a_node_reports_its_condition_per_heartbeat_and_on_change() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
+        let rig = Rig::new(vec![]).of_three();
         pass(305).await;
         let reported = rig.reported.take();
         assert!((10..=12).contains(&reported.len()), "{} in ten heartbeats", reported.len());
         assert!(reported.iter().all(|reported| !reported.0.is_eligible()), "the engine has not said where it is");
-        rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        rig.supervisor.do_send(caught_up());
         pass(1).await;
         let reported = rig.reported.take();
         assert!(reported.len() == 1 && reported[0].0.is_eligible(), "{reported:?}");
@@ -390,10 +424,8 @@ fn a_node_reports_its_condition_per_heartbeat_and_on_change() {
 #[test]
 fn a_caught_up_member_reports_at_once_to_a_waiting_leader() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        rig.supervisor.do_send(follows(1, 2));
-        rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        let rig = Rig::new(vec![]).following();
+        rig.supervisor.do_send(caught_up());
         rig.advance(60, &[Condition { producing: true, ..fit(2) }]).await;
         pass(5).await;
         let _ = rig.reported.take();
@@ -408,9 +440,8 @@ fn a_caught_up_member_reports_at_once_to_a_waiting_leader() {
 #[test]
 fn a_returned_former_leader_does_not_prevent_a_caretaker() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
+        let rig = Rig::new(vec![]).of_three();
+        rig.engine_trouble(Some("away"));
         rig.supervisor.do_send(follows(1, 2));
         rig.advance(900, &[fit(2)]).await;
         assert_eq!(rig.stand.count(), 0, "it is heard as a leader");
@@ -425,10 +456,8 @@ fn a_returned_former_leader_does_not_prevent_a_caretaker() {
 #[test]
 fn a_new_leaders_settings_are_the_reference_for_eligibility() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        rig.supervisor.do_send(follows(1, 2));
-        rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        let rig = Rig::new(vec![]).following();
+        rig.supervisor.do_send(caught_up());
         rig.advance(60, &[Condition { config: Hash::of(b"other"), ..fit(2) }]).await;
         let reasons = rig.view().await.eligibility.reasons;
         assert_eq!(reasons, [differs()], "D11");
@@ -444,9 +473,7 @@ fn a_new_leaders_settings_are_the_reference_for_eligibility() {
 fn a_hand_off_completes_the_last_block_and_transfers_leadership() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![logging("submitter", &log), finishing(&log, 5)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![logging("submitter", &log), finishing(&log, 5)]).leading();
         rig.advance(60, &[fit(2), fit(3)]).await;
         let end = rig.hand_off(Some("n3"));
         rig.advance(60, &[fit(2), fit(3)]).await;
@@ -454,7 +481,7 @@ fn a_hand_off_completes_the_last_block_and_transfers_leadership() {
         assert_eq!(gone[0], "last block", "{gone:?}");
         assert_eq!(gone.len(), 3, "{gone:?}");
         let transfers = rig.transfers.take();
-        assert_eq!(transfers, [TransferLeadership { term: Term(1), to: MemberId(3) }]);
+        assert_eq!(transfers, [transfer_to(3)]);
         assert!(
             matches!(&*end.borrow(), Some(Ok(done)) if done.to == "n2" && done.term == Term(2)),
             "{end:?}"
@@ -470,10 +497,8 @@ fn a_hand_off_completes_the_last_block_and_transfers_leadership() {
 fn a_failed_transfer_resumes_production_in_the_same_term() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![finishing(&log, 5)]);
+        let rig = Rig::new(vec![finishing(&log, 5)]).leading();
         *rig.answer.borrow_mut() = Err(TransferError::Target("it does not answer".to_owned()));
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
         rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
         rig.advance(60, &[fit(2)]).await;
@@ -488,9 +513,7 @@ fn a_failed_transfer_resumes_production_in_the_same_term() {
 fn a_target_lost_during_the_last_block_aborts_the_hand_off() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![finishing(&log, 400)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![finishing(&log, 400)]).leading();
         rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
         // The target sends no more heartbeats.
@@ -506,9 +529,7 @@ fn a_target_lost_during_the_last_block_aborts_the_hand_off() {
 fn a_last_block_that_is_not_decided_in_time_aborts_the_hand_off() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![finishing(&log, 60_000)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![finishing(&log, 60_000)]).leading();
         rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
         rig.advance(3_000, &[fit(2)]).await;
@@ -522,9 +543,7 @@ fn a_last_block_that_is_not_decided_in_time_aborts_the_hand_off() {
 fn there_is_one_hand_off_at_a_time_and_one_transfer() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![finishing(&log, 50)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![finishing(&log, 50)]).leading();
         rig.advance(60, &[fit(2), fit(3)]).await;
         let first = rig.hand_off(Some("n2"));
         pass(1).await;
@@ -541,8 +560,7 @@ fn there_is_one_hand_off_at_a_time_and_one_transfer() {
 #[test]
 fn a_hand_off_without_a_target_or_without_leadership_says_why() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
+        let rig = Rig::new(vec![]).of_three();
         rig.advance(60, &[Condition { rpc: "10.0.0.2:7331".to_owned(), ..fit(2) }]).await;
         rig.supervisor.do_send(follows(1, 2));
         let end = rig.hand_off(None);
@@ -567,9 +585,7 @@ fn a_hand_off_without_a_target_or_without_leadership_says_why() {
 fn a_stopping_leader_transfers_leadership_and_never_campaigns() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![finishing(&log, 5)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![finishing(&log, 5)]).leading();
         rig.advance(60, &[fit(2)]).await;
         let (ended, supervisor) = (Rc::new(Cell::new(false)), rig.supervisor.clone());
         let seen = ended.clone();
@@ -590,9 +606,7 @@ fn a_stopping_leader_transfers_leadership_and_never_campaigns() {
 fn a_leader_that_shuts_down_with_nobody_to_take_over_just_stops() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![logging("a", &log)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![logging("a", &log)]).leading();
         rig.advance(60, &[unfit(2, "engine: away")]).await;
         rig.supervisor.send(Shutdown).await.expect("answered at the end");
         assert_eq!(*log.borrow(), ["start a", "gone a"]);
@@ -604,14 +618,12 @@ fn a_leader_that_shuts_down_with_nobody_to_take_over_just_stops() {
 fn a_leader_with_an_unresponsive_engine_transfers_leadership() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![logging("a", &log)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![logging("a", &log)]).leading();
         rig.advance(60, &[unfit(2, "disk: full"), fit(3)]).await;
-        rig.supervisor.do_send(EngineHealthChanged { trouble: Some("silent".to_owned()) });
+        rig.engine_trouble(Some("silent"));
         rig.advance(60, &[unfit(2, "disk: full"), fit(3)]).await;
         assert_eq!(*log.borrow(), ["start a", "gone a"]);
-        let to_three = TransferLeadership { term: Term(1), to: MemberId(3) };
+        let to_three = transfer_to(3);
         assert_eq!(rig.transfers.take(), [to_three], "E18");
     });
 }
@@ -620,12 +632,10 @@ fn a_leader_with_an_unresponsive_engine_transfers_leadership() {
 fn without_an_eligible_member_the_leader_stays_as_caretaker() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![logging("a", &log)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![logging("a", &log)]).leading();
         let ill = [unfit(2, "engine: away"), unfit(3, "engine: away")];
         rig.advance(60, &ill).await;
-        rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
+        rig.engine_trouble(Some("away"));
         rig.advance(3_000, &ill).await;
         let view = rig.view().await;
         assert!(view.caretaker);
@@ -633,7 +643,7 @@ fn without_an_eligible_member_the_leader_stays_as_caretaker() {
         assert!(pause.starts_with("engine: away; "), "{pause}");
         assert!(pause.ends_with(": n2: engine: away; n3: engine: away"), "{pause}");
         assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0), "S5: the leader stays");
-        rig.supervisor.do_send(EngineHealthChanged { trouble: None });
+        rig.engine_trouble(None);
         pass(1).await;
         assert!(rig.view().await.grant.is_some());
         assert_eq!(*log.borrow(), ["start a", "gone a", "start a"]);
@@ -644,15 +654,14 @@ fn without_an_eligible_member_the_leader_stays_as_caretaker() {
 fn a_caretaker_waits_until_the_best_voter_is_level() {
     sim_run(1, || async {
         let config = supervisor::Config { witness: true, ..supervisor::Config::default() };
-        let rig = Rig::with(config, vec![]);
-        rig.voters(3);
+        let rig = Rig::with(config, vec![]).of_three();
         rig.supervisor.do_send(leads(1));
         let behind = Condition { tip: Height(7), executed: Height(5), ..fit(2) };
         rig.advance(600, std::slice::from_ref(&behind)).await;
         assert_eq!(rig.transfers.count(), 0, "F2");
         assert!(rig.view().await.hand_over.is_some_and(|waits| waits.contains("n2")));
         rig.advance(60, &[Condition { executed: Height(7), ..behind }]).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }]);
+        assert_eq!(rig.transfers.take(), [transfer_to(2)]);
     });
 }
 
@@ -660,15 +669,13 @@ fn a_caretaker_waits_until_the_best_voter_is_level() {
 fn a_leader_with_a_hung_disk_and_no_transfer_stops_heartbeats() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![logging("a", &log)]);
+        let rig = Rig::new(vec![logging("a", &log)]).leading();
         *rig.answer.borrow_mut() = Err(TransferError::NoSuccessor(300));
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
         let others = [fit(2), fit(3)];
         rig.advance(60, &others).await;
         rig.busy.set(Some(Duration::from_secs(1)));
         rig.advance(90, &others).await;
-        let to_two = TransferLeadership { term: Term(1), to: MemberId(2) };
+        let to_two = transfer_to(2);
         assert_eq!(rig.transfers.take(), [to_two], "F1: one in a term");
         let stopped = [Heartbeats { enabled: false }];
         assert_eq!(rig.heartbeats.take(), stopped, "E3");
@@ -749,10 +756,8 @@ fn a_stalled_leader_transfers_leadership_but_not_repeatedly() {
         let log = Log::default();
         let config =
             supervisor::Config { stalled_after: Duration::from_secs(1), ..supervisor::Config::default() };
-        let rig = Rig::with(config, vec![finishing(&log, 60_000)]);
+        let rig = Rig::with(config, vec![finishing(&log, 60_000)]).leading();
         *rig.answer.borrow_mut() = Err(TransferError::Target("scripted".to_owned()));
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
         rig.advance(900, &[fit(2)]).await;
         assert_eq!(rig.transfers.count(), 0);
         rig.advance(2_600, &[fit(2)]).await;
@@ -767,9 +772,7 @@ fn a_stalled_leader_transfers_leadership_but_not_repeatedly() {
 #[test]
 fn who_waits_for_transactions_is_not_taken_for_stalled() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![]).leading();
         pass(10).await;
         rig.supervisor.do_send(ProductionChanged { term: Term(1), pause: None, due: false });
         rig.advance(20_000, &[fit(2)]).await;
@@ -787,10 +790,8 @@ fn no_stall_detection() -> supervisor::Config {
     supervisor::Config { stalled_after: Duration::from_secs(3_600), ..supervisor::Config::default() }
 }
 
-/// Elects this node, and then keeps its DA layer unavailable for a minute.
+/// Keeps the leader's DA layer unavailable for a minute.
 async fn without_da(rig: &Rig, others: &[Condition]) {
-    rig.voters(3);
-    elect(&rig.supervisor, 1);
     rig.advance(60, others).await;
     let trouble = Some("the DA layer is not available: connection refused".to_owned());
     rig.supervisor.do_send(DaStateChanged { trouble, included: Height(0), max_block_bytes: None });
@@ -804,10 +805,10 @@ async fn without_da(rig: &Rig, others: &[Condition]) {
 fn a_leader_without_da_access_transfers_to_a_member_with_it() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::with(no_stall_detection(), vec![finishing(&log, 5)]);
+        let rig = Rig::with(no_stall_detection(), vec![finishing(&log, 5)]).leading();
         *rig.da.borrow_mut() = da_heads(&[(3, 7)]);
         without_da(&rig, &[fit(2), fit(3)]).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(3) }], "P7");
+        assert_eq!(rig.transfers.take(), [transfer_to(3)], "P7");
         assert_eq!(
             *log.borrow(),
             ["start finishing", "last block", "gone finishing"],
@@ -825,17 +826,17 @@ fn a_leader_without_da_access_transfers_to_a_member_with_it() {
 #[test]
 fn a_leader_with_a_stalled_da_node_transfers_leadership() {
     sim_run(1, || async {
-        let rig = Rig::with(no_stall_detection(), vec![]);
+        let rig = Rig::with(no_stall_detection(), vec![]).leading();
         *rig.da.borrow_mut() = da_heads(&[(1, 100), (2, 110), (3, 111)]);
         without_da(&rig, &[fit(2), fit(3)]).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(3) }]);
+        assert_eq!(rig.transfers.take(), [transfer_to(3)]);
     });
 }
 
 #[test]
 fn when_nobody_reaches_da_the_leader_stays_and_goes_on_asking() {
     sim_run(1, || async {
-        let rig = Rig::with(no_stall_detection(), vec![]);
+        let rig = Rig::with(no_stall_detection(), vec![]).leading();
         let others = [fit(2), fit(3)];
         without_da(&rig, &others).await;
         rig.advance(60_000, &others).await;
@@ -847,18 +848,16 @@ fn when_nobody_reaches_da_the_leader_stays_and_goes_on_asking() {
         assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0), "S5");
         assert!(rig.view().await.grant.is_some());
         rig.advance(12_000, &others).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }]);
+        assert_eq!(rig.transfers.take(), [transfer_to(2)]);
     });
 }
 
 #[test]
 fn a_leader_waiting_for_da_polls_members_but_not_while_paused() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
+        let rig = Rig::new(vec![]).leading();
         *rig.da.borrow_mut() = da_heads(&[(1, 7), (2, 7), (3, 7)]);
         let others = [fit(2), fit(3)];
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
         pass(10).await;
         let waits =
             |pause: &str| ProductionChanged { term: Term(1), pause: Some(pause.to_owned()), due: false };
@@ -877,11 +876,9 @@ fn a_leader_waiting_for_da_polls_members_but_not_while_paused() {
 #[test]
 fn a_da_layer_that_comes_and_goes_moves_no_leadership() {
     sim_run(1, || async {
-        let rig = Rig::with(no_stall_detection(), vec![]);
+        let rig = Rig::with(no_stall_detection(), vec![]).leading();
         *rig.da.borrow_mut() = da_heads(&[(2, 7), (3, 7)]);
         let others = [fit(2), fit(3)];
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
         for _ in 0..5 {
             for (trouble, lasts) in [(Some("away".to_owned()), 58_000), (None, 1_000)] {
                 rig.supervisor.do_send(DaStateChanged {
@@ -900,9 +897,7 @@ fn a_da_layer_that_comes_and_goes_moves_no_leadership() {
 fn a_leader_paused_by_an_operator_keeps_leadership_and_grant() {
     sim_run(1, || async {
         let log = Log::default();
-        let rig = Rig::new(vec![logging("a", &log)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![logging("a", &log)]).leading();
         rig.advance(60, &[fit(2)]).await;
         rig.pause(Some("upgrade of DA"));
         rig.advance(3_000, &[fit(2)]).await;
@@ -923,8 +918,7 @@ fn a_leader_paused_by_an_operator_keeps_leadership_and_grant() {
 #[test]
 fn a_pause_in_the_log_applies_from_startup_and_in_every_term() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
+        let rig = Rig::new(vec![]).of_three();
         // A pause that arrives in a snapshot causes no notification.
         rig.stage.apply(Command::Pause(Some("a look".to_owned())));
         rig.advance(60, &[fit(2)]).await;
@@ -946,9 +940,7 @@ fn a_pause_in_the_log_applies_from_startup_and_in_every_term() {
 #[test]
 fn a_node_that_is_needed_says_so_before_it_stops() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![]).leading();
         rig.advance(60, &[fit(2)]).await;
         let ask = |force| rig.supervisor.send(PrepareStop { force });
         let needed = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 };
@@ -965,11 +957,10 @@ fn a_node_that_is_needed_says_so_before_it_stops() {
 #[test]
 fn shutdown_transfers_leadership_despite_differing_settings() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
+        let rig = Rig::new(vec![]).of_three();
         let old = Condition { config: Hash::of(b"old"), producing: true, ..fit(2) };
         rig.supervisor.do_send(follows(1, 2));
-        rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        rig.supervisor.do_send(caught_up());
         rig.advance(60, &[old]).await;
         let view = rig.view().await;
 
@@ -1001,20 +992,18 @@ fn a_leading_witness_transfers_despite_differing_settings() {
             settings: Hash::of(b"none"),
             ..supervisor::Config::default()
         };
-        let rig = Rig::with(config, vec![]);
-        rig.voters(3);
+        let rig = Rig::with(config, vec![]).of_three();
         rig.supervisor.do_send(leads(1));
         rig.advance(60, &[Condition { config: Hash::of(b"one"), ..fit(2) }]).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }], "P6");
+        assert_eq!(rig.transfers.take(), [transfer_to(2)], "P6");
     });
 }
 
 #[test]
 fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        rig.supervisor.do_send(ExecutionFollowed { height: Height(0), root: root_of(Height(0)) });
+        let rig = Rig::new(vec![]).of_three();
+        rig.supervisor.do_send(caught_up());
         rig.supervisor.do_send(follows(1, 3));
         let other = Condition { config: Hash::of(b"old"), ..fit(3) };
         rig.advance(60, std::slice::from_ref(&other)).await;
@@ -1033,29 +1022,25 @@ fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
 #[test]
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![]).leading();
         let others = [2, 3].map(|id| Condition { config: Hash::of(b"new"), ..unfit(id, &differs()) });
         rig.advance(60, &others).await;
         assert_eq!(rig.transfers.count(), 0, "D11: it makes blocks");
-        rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
+        rig.engine_trouble(Some("away"));
         rig.advance(60, &others).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }], "L3");
+        assert_eq!(rig.transfers.take(), [transfer_to(2)], "L3");
     });
 }
 
 #[test]
 fn a_leader_without_a_grant_prefers_its_own_settings() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![]).leading();
         let others = [Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) }, fit(3)];
         rig.advance(60, &others).await;
-        rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
+        rig.engine_trouble(Some("away"));
         rig.advance(60, &others).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(3) }], "D11");
+        assert_eq!(rig.transfers.take(), [transfer_to(3)], "D11");
     });
 }
 
@@ -1063,9 +1048,7 @@ fn a_leader_without_a_grant_prefers_its_own_settings() {
 #[test]
 fn a_transfer_to_differing_settings_ends_if_the_leader_recovers() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::new(vec![]).leading();
         let behind = Condition {
             config: Hash::of(b"new"),
             tip: Height(7),
@@ -1073,10 +1056,10 @@ fn a_transfer_to_differing_settings_ends_if_the_leader_recovers() {
             ..unfit(2, &differs())
         };
         rig.advance(60, std::slice::from_ref(&behind)).await;
-        rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) });
+        rig.engine_trouble(Some("away"));
         rig.advance(60, std::slice::from_ref(&behind)).await;
         assert!(rig.view().await.hand_over.is_some_and(|waits| waits.contains("n2")), "F2: it waits");
-        rig.supervisor.do_send(EngineHealthChanged { trouble: None });
+        rig.engine_trouble(None);
         rig.advance(60, std::slice::from_ref(&behind)).await;
         let view = rig.view().await;
         assert_eq!((view.hand_over, view.grant.map(|grant| grant.term)), (None, Some(Term(1))));
@@ -1091,23 +1074,19 @@ fn a_stalled_leader_transfers_despite_differing_settings() {
         let config =
             supervisor::Config { stalled_after: Duration::from_secs(1), ..supervisor::Config::default() };
         let log = Log::default();
-        let rig = Rig::with(config, vec![finishing(&log, 5)]);
-        rig.voters(3);
-        elect(&rig.supervisor, 1);
+        let rig = Rig::with(config, vec![finishing(&log, 5)]).leading();
         let other = Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) };
         rig.advance(900, std::slice::from_ref(&other)).await;
         assert_eq!(rig.transfers.count(), 0);
         rig.advance(600, &[other]).await;
-        assert_eq!(rig.transfers.take(), [TransferLeadership { term: Term(1), to: MemberId(2) }], "L3");
+        assert_eq!(rig.transfers.take(), [transfer_to(2)], "L3");
     });
 }
 
 #[test]
 fn who_is_not_fit_stands_only_when_no_leader_appears() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        rig.supervisor.do_send(follows(1, 2));
+        let rig = Rig::new(vec![]).following();
         rig.advance(3_000, &[fit(2), fit(3)]).await;
         assert_eq!(rig.campaign.take(), [Campaign { allowed: false }]);
         assert_eq!(rig.stand.count(), 0);
@@ -1122,9 +1101,7 @@ fn who_is_not_fit_stands_only_when_no_leader_appears() {
 #[test]
 fn each_change_of_leader_is_audited_once_with_its_cause() {
     sim_run(1, || async {
-        let rig = Rig::new(vec![]);
-        rig.voters(3);
-        rig.supervisor.do_send(follows(1, 2));
+        let rig = Rig::new(vec![]).following();
         rig.advance(90, &[Condition { producing: true, ..fit(2) }]).await;
         rig.supervisor.do_send(follows(1, 2));
         pass(500).await;
@@ -1210,8 +1187,7 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
             let rng = Rc::new(RefCell::new(rand::rngs::StdRng::seed_from_u64(seed)));
             let ledger = SharedLedger::default();
             let producers = ["da submitter", "executor", "reaper"].map(|name| flaky(name, &ledger, &rng));
-            let rig = Rig::new(producers.into());
-            rig.voters(3);
+            let rig = Rig::new(producers.into()).of_three();
             let mut term = 1;
             for _ in 0..80 {
                 let (what, wait) = {
@@ -1224,8 +1200,8 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
                         term
                     }),
                     2 => rig.supervisor.do_send(follows(term, 2)),
-                    3 => rig.supervisor.do_send(EngineHealthChanged { trouble: Some("away".to_owned()) }),
-                    4 => rig.supervisor.do_send(EngineHealthChanged { trouble: None }),
+                    3 => rig.engine_trouble(Some("away")),
+                    4 => rig.engine_trouble(None),
                     5 => drop(rig.hand_off(None)),
                     6 => *rig.answer.borrow_mut() = Err(TransferError::Target("scripted".to_owned())),
                     7 => *rig.answer.borrow_mut() = Err(TransferError::NoSuccessor(300)),
@@ -1234,7 +1210,7 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
                 rig.pause(None);
                 rig.advance(wait, &[fit(2), fit(3)]).await;
             }
-            rig.supervisor.do_send(EngineHealthChanged { trouble: None });
+            rig.engine_trouble(None);
             rig.supervisor.send(Shutdown).await.expect("answered when all are gone");
             let ledger = ledger.borrow();
             assert!(ledger.alive.values().all(|alive| *alive == 0), "left behind: {:?}", ledger.alive);

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use sim::{Cluster, cluster_run};
 
+use super::highest_tip;
+
 #[test]
 fn three_nodes_form_a_cluster_and_produce_one_chain() {
     cluster_run(1, |seed| {
@@ -43,7 +45,7 @@ fn a_killed_leader_is_succeeded_and_comes_back_as_a_follower() {
         cluster.reach(5);
         let leader = cluster.wait_for_leader();
         cluster.kill(leader);
-        let before = cluster.heights().into_iter().max().expect("three nodes");
+        let before = highest_tip(&cluster);
         cluster.reach(before.0 + 5);
         assert_ne!(cluster.leader(), Some(leader));
         cluster.restart(leader);

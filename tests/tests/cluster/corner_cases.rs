@@ -13,6 +13,8 @@ use baton_storage::memory::Keep;
 use baton_storage::{LogIdRecord, VoteRecord};
 use sim::{Cluster, ClusterPlan, HEARTBEAT, Weather, address, cluster_run, member, name};
 
+use super::running_cluster;
+
 /// Reports a nearly full disk to a member, which makes it ineligible.
 fn make_ineligible(cluster: &mut Cluster, index: usize) {
     disk(cluster, index, Some("in trouble by script".to_owned()));
@@ -32,8 +34,7 @@ fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
 #[test]
 fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     cluster_run(66, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
         for other in &others {
@@ -58,8 +59,7 @@ fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
 #[test]
 fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
     cluster_run(61, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
         for other in &others {
@@ -134,8 +134,7 @@ fn begin_change(cluster: &mut Cluster, index: usize, change: MemberChange) {
 #[test]
 fn a_busy_new_leader_completes_an_unfinished_membership_change() {
     cluster_run(62, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let learner = cluster.join();
         cluster.until("the learner to follow", |cluster| cluster.heights()[learner].0 >= 10);
         // This node runs but is unreachable.
@@ -176,8 +175,7 @@ fn a_busy_new_leader_completes_an_unfinished_membership_change() {
 #[test]
 fn an_unfinished_replacement_is_completed_by_the_next_leader() {
     cluster_run(67, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let learner = cluster.join();
         cluster.until("the learner to follow", |cluster| cluster.heights()[learner].0 >= 10);
         cluster.net().set_weather(Weather { min_ms: 8, max_ms: 10, ..Weather::default() });
@@ -226,8 +224,7 @@ fn an_unfinished_replacement_is_completed_by_the_next_leader() {
 #[test]
 fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
     cluster_run(63, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let damaged = (0..3).find(|index| *index != leader).expect("three");
         let witness = (0..3).find(|index| ![leader, damaged].contains(index)).expect("three");
@@ -279,8 +276,7 @@ fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
 #[test]
 fn a_new_leader_that_is_never_acknowledged_is_replaced() {
     cluster_run(64, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         cluster.net().set_weather(Weather { min_ms: 8, max_ms: 10, ..Weather::default() });
         let old = cluster.wait_for_leader();
         let next = (old + 1) % 3;

@@ -5,6 +5,8 @@ use std::time::Duration;
 use baton_messages::types::Height;
 use sim::{Cluster, ClusterPlan, cluster_run, listed_seeds};
 
+use super::{highest_tip, running_cluster};
+
 /// Duration of a DA outage after which a simulated leader polls the other members.
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -29,7 +31,7 @@ fn the_leader_alone_loses_da(seed: u64, plan: ClusterPlan) {
     let took = cluster.elapsed() - since;
     assert!(took >= LIMIT, "S6: DA comes back mostly, and it took {took:?}");
     assert!(took < LIMIT * 2, "L3: it took {took:?}");
-    let tip = cluster.heights().into_iter().max().expect("three");
+    let tip = highest_tip(&cluster);
     reach_on_da(&mut cluster, Height(tip.0 + 10));
     // Leadership stays with a member that reaches DA, although the old leader is otherwise healthy.
     let leader = cluster.wait_for_leader();
@@ -37,7 +39,7 @@ fn the_leader_alone_loses_da(seed: u64, plan: ClusterPlan) {
     assert_eq!(cluster.leader(), Some(leader));
     // A member without DA access can still be elected, and then transfers leadership again.
     cluster.elect(cut);
-    let tip = cluster.heights().into_iter().max().expect("three");
+    let tip = highest_tip(&cluster);
     reach_on_da(&mut cluster, Height(tip.0 + 100));
     assert_ne!(cluster.leader(), Some(cut));
     cluster.cut_da(cut, false);
@@ -67,8 +69,7 @@ fn a_leader_that_alone_cannot_read_what_is_forced_is_succeeded() {
 fn an_outage_that_all_share_moves_no_leadership() {
     listed_seeds("an_outage_that_all_share_moves_no_leadership", 4, |seed| {
         cluster_run(seed, |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let leader = cluster.wait_for_leader();
             let term = cluster.reader(leader).tip().term;
             if seed % 2 == 0 {
@@ -107,8 +108,7 @@ fn an_outage_that_all_share_moves_no_leadership() {
 fn a_leader_whose_da_comes_and_goes_keeps_leadership() {
     listed_seeds("a_leader_whose_da_comes_and_goes_keeps_leadership", 3, |seed| {
         cluster_run(seed, |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let leader = cluster.wait_for_leader();
             for _ in 0..10 {
                 cluster.cut_da(leader, true);

@@ -9,6 +9,8 @@ use baton_storage::backend::{Family, StoreError};
 use baton_storage::memory::{Effect, EffectOutcome};
 use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run};
 
+use super::{highest_tip, running_cluster};
+
 /// The corrupt record is read only when the next snapshot is built. The node must report it and stop (P8),
 /// instead of reopening its store repeatedly. The other members continue.
 #[test]
@@ -24,7 +26,7 @@ fn damage_that_only_a_snapshot_meets_is_told_and_ends_the_node() {
         cluster.node(victim).announce_alarm("checksum in index");
         cluster.until("a person is asked for", |cluster| !cluster.node(victim).alarms().is_empty());
         cluster.kill(victim);
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 10);
     });
 }
@@ -34,8 +36,7 @@ fn damage_that_only_a_snapshot_meets_is_told_and_ends_the_node() {
 #[test]
 fn a_damaged_queue_is_told_and_ends_the_node() {
     cluster_run(74, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let victim = (leader + 1) % 3;
         cluster.partition(&[victim]);
@@ -49,7 +50,7 @@ fn a_damaged_queue_is_told_and_ends_the_node() {
         cluster.pass(HEARTBEAT);
         cluster.until("a person is asked for", |cluster| !cluster.node(victim).alarms().is_empty());
         cluster.kill(victim);
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 10);
     });
 }

@@ -7,6 +7,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::{Cluster, HEARTBEAT, cluster_run, listed_seeds};
 
+use super::{highest_tip, running_cluster};
+
 /// Crashes the leader `kills` times, and returns the virtual time from each crash to the next commit.
 fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
     cluster_run(seed, move |seed| {
@@ -17,13 +19,13 @@ fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
             let leader = cluster.wait_for_leader();
             // Vary the time of the crash relative to heartbeats and blocks.
             cluster.pass(Duration::from_millis((seed * 7 + kill as u64 * 13) % 130));
-            let before = cluster.heights().into_iter().max().unwrap_or_default();
+            let before = highest_tip(&cluster);
             let since = cluster.elapsed();
             cluster.crash(leader, keep);
             cluster.reach(before.0 + 1);
             gaps.push(cluster.elapsed() - since);
             cluster.restart(leader);
-            let height = cluster.heights().into_iter().max().unwrap_or_default();
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 3);
         }
         cluster.check();
@@ -65,8 +67,7 @@ fn a_leader_without_power_is_replaced_after_a_time_out() {
 /// Resets a live leader's connections to `count` members. Returns the terms before and after.
 fn with_broken_lines(seed: u64, count: usize) -> (u64, u64) {
     cluster_run(seed, move |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let before = cluster.view(leader).leader.expect("it leads").term.0;
         for other in (0..3).filter(|index| *index != leader).take(count) {
@@ -124,7 +125,7 @@ fn misleading_resets_never_fork_or_stop_the_chain() {
                 }
                 cluster.pass(Duration::from_millis(rng.random_range(0..300)));
                 cluster.heal();
-                let highest = cluster.heights().into_iter().max().unwrap_or_default();
+                let highest = highest_tip(&cluster);
                 cluster.reach_everywhere(highest.0 + 2);
             }
             cluster.come_to_rest();
@@ -135,8 +136,7 @@ fn misleading_resets_never_fork_or_stop_the_chain() {
 #[test]
 fn a_leader_in_the_minority_makes_no_block_and_comes_back() {
     cluster_run(3, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let old = cluster.wait_for_leader();
         cluster.partition(&[old]);
         cluster.pass(Duration::from_millis(200));
@@ -157,13 +157,12 @@ fn a_leader_in_the_minority_makes_no_block_and_comes_back() {
 #[test]
 fn a_leader_that_receives_no_replies_is_replaced() {
     cluster_run(4, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let old = cluster.wait_for_leader();
         for other in (0..3).filter(|index| *index != old) {
             cluster.cut_one_way(other, old);
         }
-        let before = cluster.heights().into_iter().max().expect("three");
+        let before = highest_tip(&cluster);
         let since = cluster.elapsed();
         cluster.reach(before.0 + 5);
         let took = cluster.elapsed() - since;
@@ -178,8 +177,7 @@ fn a_leader_that_receives_no_replies_is_replaced() {
 #[test]
 fn a_node_that_is_not_heard_disturbs_nobody() {
     cluster_run(5, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let mute = (0..3).find(|index| *index != leader).expect("three");
         for other in (0..3).filter(|index| *index != mute) {
@@ -199,15 +197,14 @@ fn a_node_that_is_not_heard_disturbs_nobody() {
 #[test]
 fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     cluster_run(7, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         (0..3).for_each(|index| cluster.slow_disk(index, Some(Duration::from_millis(130))));
         let leader = cluster.wait_for_leader();
         let before = cluster.heights()[leader];
         cluster.reach(before.0 + 5);
         cluster.kill(leader);
         let since = cluster.elapsed();
-        let before = cluster.heights().into_iter().max().expect("three");
+        let before = highest_tip(&cluster);
         cluster.reach(before.0 + 5);
         let took = cluster.elapsed() - since;
         assert!(took < Duration::from_secs(15), "it took {took:?}");
@@ -221,18 +218,16 @@ fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
 #[test]
 fn l3_disks_that_are_all_slow_under_load_do_not_stop_the_chain() {
     cluster_run(8, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         (0..3).for_each(|index| cluster.slow_disk(index, Some(Duration::from_millis(600))));
-        let highest = |cluster: &Cluster| cluster.heights().into_iter().max().expect("three").0;
-        let before = highest(&cluster);
+        let before = highest_tip(&cluster).0;
         for round in 0..120 {
             if let Some(leader) = cluster.leader() {
                 cluster.submit(leader, &format!("r{round}=v"));
             }
             cluster.pass(Duration::from_millis(500));
         }
-        let made = highest(&cluster) - before;
+        let made = highest_tip(&cluster).0 - before;
         assert!(made >= 10, "{made} blocks in a minute; {}", cluster.describe());
         (0..3).for_each(|index| cluster.slow_disk(index, None));
         cluster.come_to_rest();
@@ -242,8 +237,7 @@ fn l3_disks_that_are_all_slow_under_load_do_not_stop_the_chain() {
 #[test]
 fn a_flapping_link_does_not_stop_the_chain() {
     cluster_run(6, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for round in 0..40 {
             let away = round % 3;
             cluster.partition(&[away]);
@@ -260,7 +254,7 @@ fn the_whole_cluster_loses_power_and_comes_back() {
     cluster_run(7, |seed| {
         let mut cluster = Cluster::start(3, seed);
         for round in 0..10_u64 {
-            let height = cluster.heights().into_iter().max().unwrap_or_default();
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 4);
             let leader = cluster.wait_for_leader();
             cluster.submit(leader, &format!("r{round}=v"));

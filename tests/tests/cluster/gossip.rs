@@ -14,6 +14,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::{Cluster, ClusterPlan, P2pNet, cluster_run, listed_seeds, name};
 
+use super::highest_tip;
+
 /// Returns a plan whose members gossip on `net`.
 fn gossiping(net: &P2pNet) -> ClusterPlan {
     let net = net.clone();
@@ -71,7 +73,7 @@ fn gossip_has_one_header_per_height_across_twenty_leader_kills() {
             let mut cluster = Cluster::start_with(3, seed, gossiping(&net));
             for round in 0..20 {
                 let leader = cluster.wait_for_leader();
-                let height = cluster.heights().into_iter().max().expect("three").0;
+                let height = highest_tip(&cluster).0;
                 cluster.reach(height + 2);
                 cluster.submit(leader, &format!("r{round}=v"));
                 // The crash can hit any stage of a block: proposed, committed, signed or published.
@@ -88,7 +90,7 @@ fn gossip_has_one_header_per_height_across_twenty_leader_kills() {
                 cluster.pass(Duration::from_millis(random.random_range(0..400)));
                 cluster.restart(leader);
             }
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             cluster.reach_everywhere(height + 5);
             observer.listen(&net);
 

@@ -7,6 +7,8 @@ use baton_messages::supervisor::{DiskHealthChanged, Shutdown};
 use baton_messages::types::Height;
 use sim::{Cluster, cluster_run, listed_seeds, name};
 
+use super::{highest_tip, running_cluster};
+
 const BLOCK_TIME: Duration = Duration::from_millis(100);
 
 fn hand_off(cluster: &mut Cluster, from: usize, to: Option<usize>) -> Result<HandedOff, HandOffError> {
@@ -31,8 +33,7 @@ fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
 fn a_hand_off_misses_no_slot() {
     listed_seeds("a_hand_off_misses_no_slot", 10, |seed| {
         cluster_run(seed, |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let mut longest = 0.0_f64;
             for order in 0..30_u64 {
                 let from = cluster.wait_for_leader();
@@ -55,8 +56,7 @@ fn a_hand_off_misses_no_slot() {
 #[test]
 fn a_stopping_leader_hands_over_without_missing_a_slot() {
     cluster_run(51, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for _ in 0..10 {
             let from = cluster.wait_for_leader();
             let before = cluster.reader(from).tip().height.0;
@@ -81,8 +81,7 @@ fn a_stopping_leader_hands_over_without_missing_a_slot() {
 fn a_hand_off_target_that_fails_costs_at_most_one_failover() {
     for moment in 0..25_u64 {
         cluster_run(moment, move |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let from = cluster.wait_for_leader();
             let to = (from + 1) % 3;
             let asked = HandOff { to: Some(name(to)), reason: "scripted".to_owned() };
@@ -90,7 +89,7 @@ fn a_hand_off_target_that_fails_costs_at_most_one_failover() {
                 node.ports().hand_off.send(asked).timeout(Duration::from_secs(20)).await
             });
             cluster.pass(Duration::from_millis(moment * 4));
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.kill(to);
             let since = cluster.elapsed();
             cluster.reach(height.0 + 5);
@@ -106,8 +105,7 @@ fn a_hand_off_target_that_fails_costs_at_most_one_failover() {
 #[test]
 fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
     cluster_run(53, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let ill = cluster.wait_for_leader();
         let before = cluster.reader(ill).tip().height.0;
         let trouble = || DiskHealthChanged { trouble: Some("scripted".to_owned()) };
@@ -142,12 +140,11 @@ fn causes(cluster: &mut Cluster) -> Vec<&'static str> {
 #[test]
 fn a_failure_is_never_recorded_as_a_hand_off() {
     cluster_run(59, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for moment in 0..12 {
             let from = cluster.wait_for_leader();
             hand_off(&mut cluster, from, Some((from + 1) % 3)).expect("everybody is well");
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             cluster.reach_everywhere(height + 3);
             // A member does not learn the cause if the new leader's heartbeat arrives before its vote
             // request.
@@ -160,7 +157,7 @@ fn a_failure_is_never_recorded_as_a_hand_off() {
             hand_off(&mut cluster, from, Some(to)).expect("everybody is well");
             cluster.pass(Duration::from_millis(moment));
             cluster.kill(to);
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             cluster.reach(height + 3);
             assert_eq!(causes(&mut cluster), ["lost"; 2], "{moment}");
             cluster.restart(to);

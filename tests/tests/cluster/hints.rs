@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use sim::{Cluster, ClusterPlan, cluster_run};
 
+use super::highest_tip;
+
 /// Starts a cluster in which only the members selected by `shares` use hints. The rest act like an older
 /// version.
 fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
@@ -54,7 +56,7 @@ fn leaders_die_with_their_hints_and_the_chain_continues() {
                 let leader = cluster.wait_for_leader();
                 cluster.pass(Duration::from_millis((seed * 7 + kill * 13) % 130));
                 cluster.kill(leader);
-                let height = cluster.heights().into_iter().max().unwrap_or_default();
+                let height = highest_tip(&cluster);
                 let since = cluster.elapsed();
                 cluster.reach(height.0 + 3);
                 let took = cluster.elapsed() - since;
@@ -74,7 +76,7 @@ fn members_that_share_nothing_follow_and_lead() {
         cluster.reach_everywhere(5);
         for leader in [0, 1] {
             cluster.elect(leader);
-            let height = cluster.heights().into_iter().max().unwrap_or_default();
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 20);
         }
         assert_eq!(counted(&cluster, 0).0, 0, "its leader sent no hints");

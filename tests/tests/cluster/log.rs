@@ -8,6 +8,8 @@ use baton_messages::types::Height;
 use baton_storage::StoreError;
 use sim::{Cluster, ClusterPlan, cluster_run};
 
+use super::{highest_tip, running_cluster};
+
 /// Hazard E19: committing a block takes one quorum round trip and at most one fsync per node.
 #[test]
 fn a_block_costs_one_round_and_one_fsync_per_node() {
@@ -52,7 +54,7 @@ fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
         cluster.restart_knowing(1, 2);
         cluster.pass(Duration::from_secs(1));
         assert_eq!(cluster.reader(1).command_version(), 2, "it is part of what is stored");
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach_everywhere(height.0 + 10);
     });
 }
@@ -73,7 +75,7 @@ fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
         cluster.until("the older node to stop", |cluster| !cluster.node(2).alarms().is_empty());
         assert_eq!(cluster.node(2).alarms().remove(0), newer);
         // The other members continue.
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 10);
     });
 }
@@ -84,8 +86,7 @@ fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
 fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
     for seed in 0..12 {
         cluster_run(seed, |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let old = cluster.wait_for_leader();
             cluster.submit(old, "first=v");
             // The next entry reaches none, one or all of the followers, and the acknowledgements are lost.
@@ -102,7 +103,7 @@ fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
             let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
             cluster
                 .until("a successor", |cluster| others.iter().any(|index| cluster.leader() == Some(*index)));
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 3);
             cluster.heal();
             cluster.come_to_rest();
@@ -115,8 +116,7 @@ fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
 #[test]
 fn every_member_refuses_what_apply_refuses() {
     cluster_run(34, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let block = cluster.reader(leader).block(Height(2)).expect("readable").expect("there");
         let term = cluster.reader(leader).tip().term;

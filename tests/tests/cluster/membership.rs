@@ -10,6 +10,8 @@ use baton_messages::types::Height;
 use baton_storage::memory::Keep;
 use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run, name};
 
+use super::{highest_tip, running_cluster};
+
 fn promote(members: &[usize]) -> MemberChange {
     MemberChange::Promote(members.iter().map(|index| name(*index)).collect())
 }
@@ -56,7 +58,7 @@ fn a_cluster_grows_to_five_and_shrinks_back_under_load() {
         cluster.kill(leader);
         let next = cluster.wait_for_leader();
         cluster.kill(next);
-        let height = cluster.heights().into_iter().max().expect("five");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 5);
         cluster.restart(leader);
         cluster.restart(next);
@@ -68,7 +70,7 @@ fn a_cluster_grows_to_five_and_shrinks_back_under_load() {
         assert_eq!(voters(&mut cluster, leader).len(), 3);
         // A removed node receives no more entries, so switch it off.
         cluster.crash(out[1], Keep::All);
-        let height = cluster.heights().into_iter().max().expect("five");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 10);
         cluster.check();
     });
@@ -91,8 +93,7 @@ fn two_voters_require_force() {
 #[test]
 fn a_dead_machine_is_replaced_while_blocks_are_made() {
     cluster_run(13, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let dead = (0..3).find(|index| *index != leader).expect("three");
         cluster.crash(dead, Keep::None);
@@ -108,7 +109,7 @@ fn a_dead_machine_is_replaced_while_blocks_are_made() {
         cluster.pass(Duration::from_secs(3));
         assert_eq!(cluster.leader(), Some(leader));
         cluster.crash(dead, Keep::All);
-        let height = cluster.heights().into_iter().max().expect("four");
+        let height = highest_tip(&cluster);
         cluster.until("the fresh one to follow", |cluster| cluster.heights()[fresh] >= height);
         cluster.check();
     });
@@ -143,8 +144,7 @@ fn a_wiped_disk_comes_back_as_a_stranger_and_is_refused() {
 #[test]
 fn empty_nodes_never_form_a_cluster_beside_the_one_there_is() {
     cluster_run(15, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for index in [0, 1] {
             cluster.kill(index);
             cluster.wipe(index);
@@ -181,8 +181,7 @@ fn joining_nodes_follow_a_leader_that_was_renamed_while_growing() {
 #[test]
 fn leadership_is_handed_over_and_the_old_leader_follows() {
     cluster_run(16, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for round in 0..6 {
             let from = cluster.wait_for_leader();
             let to = (from + 1 + round % 2) % 3;
@@ -200,7 +199,7 @@ fn leadership_is_handed_over_and_the_old_leader_follows() {
             }
             assert!(handed.is_some(), "it is always behind");
             assert_eq!(cluster.leader(), Some(to));
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 5);
         }
         cluster.come_to_rest();
@@ -211,8 +210,7 @@ fn leadership_is_handed_over_and_the_old_leader_follows() {
 #[test]
 fn a_transfer_that_nobody_takes_ends_with_raft_built_anew() {
     cluster_run(17, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let from = cluster.wait_for_leader();
         let to = (from + 1) % 3;
         // The leader is isolated from the start of the transfer.
@@ -228,7 +226,7 @@ fn a_transfer_that_nobody_takes_ends_with_raft_built_anew() {
         };
         assert!(matches!(outcome, Err(TransferError::NoSuccessor(_))), "nobody heard of it: {outcome:?}");
         cluster.heal();
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach_everywhere(height.0 + 10);
         cluster.come_to_rest();
     });
@@ -251,7 +249,7 @@ fn a_late_learner_backfills_after_a_snapshot_and_can_lead() {
         assert!(reader.block(Height(1)).expect("readable").is_some());
         cluster.change_at_leader(&promote(&[late]));
         cluster.elect(late);
-        let height = cluster.heights().into_iter().max().expect("four");
+        let height = highest_tip(&cluster);
         cluster.reach_everywhere(height.0 + 30);
         cluster.come_to_rest();
     });
@@ -262,8 +260,7 @@ fn a_late_learner_backfills_after_a_snapshot_and_can_lead() {
 #[test]
 fn a_member_that_was_away_finds_a_cluster_it_does_not_know() {
     cluster_run(19, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let away = (0..3).find(|index| *index != leader).expect("three");
         let other = (0..3).find(|index| *index != leader && *index != away).expect("three");
@@ -279,7 +276,7 @@ fn a_member_that_was_away_finds_a_cluster_it_does_not_know() {
         cluster.kill(leader);
         // The returning voter knows neither of the two running voters.
         cluster.restart(away);
-        let height = cluster.heights().into_iter().max().expect("five");
+        let height = highest_tip(&cluster);
         cluster.until("the one that was away to follow", |cluster| cluster.heights()[away].0 > height.0 + 5);
         cluster.check();
     });

@@ -22,3 +22,18 @@ mod snapshots;
 mod transactions;
 mod upstream_bugs;
 mod wire;
+
+use baton_messages::types::Height;
+use sim::Cluster;
+
+/// Starts three members, and waits until each has five blocks.
+fn running_cluster(seed: u64) -> Cluster {
+    let mut cluster = Cluster::start(3, seed);
+    cluster.reach_everywhere(5);
+    cluster
+}
+
+/// Returns the highest tip of any member.
+fn highest_tip(cluster: &Cluster) -> Height {
+    cluster.heights().into_iter().max().expect("a cluster has members")
+}

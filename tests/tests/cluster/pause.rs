@@ -9,6 +9,8 @@ use baton_messages::command::PAUSE_VERSION;
 use baton_messages::types::LogIndex;
 use sim::{Cluster, ClusterPlan, cluster_run};
 
+use super::{highest_tip, running_cluster};
+
 fn pause(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> {
     let asked = Pause { reason: "scripted".to_owned() };
     let answer = cluster.ask(index, |node| async move { node.ports().pause.send(asked).await });
@@ -22,8 +24,7 @@ fn resume(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> 
 
 /// Starts a cluster and waits until its entry version supports pauses.
 fn started(seed: u64) -> Cluster {
-    let mut cluster = Cluster::start(3, seed);
-    cluster.reach_everywhere(5);
+    let mut cluster = running_cluster(seed);
     cluster.until("entries of the newer version", |cluster| {
         (0..3).all(|index| cluster.reader(index).command_version() >= PAUSE_VERSION)
     });
@@ -73,7 +74,7 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
                 cluster.until("another leader", |cluster| cluster.leader().is_some());
             }
             assert_paused(&mut cluster);
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             resume(&mut cluster, other).expect("somebody leads");
             cluster.reach_everywhere(height + 5);
             resume(&mut cluster, one).expect("it may be asked again, when the answer was lost");
@@ -85,7 +86,7 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
 /// Waits until every running member knows that all committed blocks are included. Asserts that no block was
 /// added.
 fn drains(cluster: &mut Cluster) {
-    let tip = cluster.heights().into_iter().max().expect("three");
+    let tip = highest_tip(cluster);
     cluster.until("everything committed to be DA-included", |cluster| {
         cluster.up().all(|index| {
             let reader = cluster.reader(index);
@@ -161,7 +162,7 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
             if round > 0 {
                 cluster.restart(leader);
             }
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             let leader = cluster.wait_for_leader();
             resume(&mut cluster, leader).expect("it leads");
             cluster.reach_everywhere(height + 5);

@@ -13,6 +13,8 @@ use baton_storage::memory::{Effect, EffectOutcome, Keep};
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run, name};
 
+use super::{highest_tip, running_cluster};
+
 /// Returns a plan with a log long enough for a re-added member to catch up without a snapshot.
 fn long_log() -> ClusterPlan {
     ClusterPlan { keep_entries: 100_000, ..ClusterPlan::default() }
@@ -105,8 +107,7 @@ fn a_removed_member_rejects_transactions_until_it_is_readded() {
 #[test]
 fn a_member_without_a_leader_accepts_txs_and_they_commit_later() {
     cluster_run(72, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let away = (cluster.wait_for_leader() + 1) % 3;
         cluster.partition(&[away]);
         cluster.pass(Duration::from_secs(3));
@@ -142,7 +143,7 @@ fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
         cluster.pass(HEARTBEAT * 3);
         refuses_posts(&mut cluster, out, "c=1");
         cluster.crash(out, Keep::All);
-        let height = cluster.heights().into_iter().max().expect("five");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 5);
         cluster.check();
     });

@@ -9,6 +9,8 @@ use baton_storage::Snapshots;
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, P2pNet, Sources, cluster_run, name};
 
+use super::highest_tip;
+
 /// Returns a plan with short logs, so that a new member receives the chain's head but no old blocks from
 /// Raft.
 fn plan() -> ClusterPlan {
@@ -60,7 +62,7 @@ fn a_member_joins_through_a_snapshot_while_leaders_die() {
             cluster.pass(Duration::from_millis(350));
         }
         cluster.until("the new member to continue from a snapshot", |cluster| taken(cluster, late) > 0);
-        let height = cluster.heights().into_iter().max().expect("four");
+        let height = highest_tip(&cluster);
         cluster.until("the new member to follow", |cluster| {
             let executed = cluster.metrics(late).engine.height.get();
             executed >= i64::try_from(height.0 + 10).expect("small")
@@ -87,7 +89,7 @@ fn a_member_that_dies_while_it_takes_a_snapshot_continues_it() {
             cluster.restart(late);
             cluster.pass(Duration::from_millis(60));
         }
-        let height = cluster.heights().into_iter().max().expect("four");
+        let height = highest_tip(&cluster);
         cluster.until("the new member to follow", |cluster| {
             cluster.metrics(late).engine.height.get() >= i64::try_from(height.0 + 10).expect("small")
         });
@@ -113,7 +115,7 @@ fn a_member_joins_a_cluster_whose_old_blocks_are_pruned() {
         });
         cluster.change_at_leader(&MemberChange::Promote(vec![name(late)]));
         cluster.elect(late);
-        let height = cluster.heights().into_iter().max().expect("four");
+        let height = highest_tip(&cluster);
         cluster.reach_everywhere(height.0 + 20);
     });
 }
@@ -130,7 +132,7 @@ fn damaged_snapshots_cost_a_joining_member_nothing_but_time() {
             }
         }
         let late = join(&mut cluster);
-        let height = cluster.heights().into_iter().max().expect("four");
+        let height = highest_tip(&cluster);
         cluster.until("the new member to follow", |cluster| {
             cluster.metrics(late).engine.height.get() >= i64::try_from(height.0 + 10).expect("small")
         });
@@ -161,7 +163,7 @@ fn taken_by_full(cluster: &Cluster) -> (u64, u64) {
 /// Waits until the full node has installed a snapshot and caught up.
 fn follow_from_a_snapshot(cluster: &mut Cluster) {
     cluster.until("the full node to continue from a snapshot", |cluster| taken_by_full(cluster).0 > 0);
-    let height = cluster.heights().into_iter().max().expect("three");
+    let height = highest_tip(cluster);
     cluster.until("the full node to follow", |cluster| {
         cluster.full_node().is_some_and(|node| {
             let reader = node.reader();
@@ -198,7 +200,7 @@ fn a_full_node_with_a_history_keeps_it_complete() {
         cluster.until("some history", |cluster| cluster.full_is_level(Height(60)));
         cluster.crash_full(baton_storage::memory::Keep::All);
         grow(&mut cluster, 160);
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.start_full();
         cluster.until("the full node to follow", |cluster| cluster.full_is_level(height));
         let reader = cluster.full_node().expect("it runs").reader().clone();

@@ -8,6 +8,8 @@ use baton_messages::types::{Hash, Height, MemberId, Tx};
 use baton_storage::Reader;
 use sim::{Cluster, ClusterPlan, cluster_run};
 
+use super::highest_tip;
+
 /// Counts the occurrences of a transaction in a node's stored blocks.
 fn times(reader: &Reader, text: &str) -> usize {
     let (hash, tip) = (Hash::of(text.as_bytes()), reader.tip().height);
@@ -53,7 +55,7 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
             // At the kill, transactions may be accepted, forwarded or committed.
             cluster.pass(Duration::from_millis(5 * round));
             cluster.kill(leader);
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 3);
             cluster.restart(leader);
         }
@@ -133,7 +135,7 @@ fn a_member_away_for_longer_than_the_window_runs_nothing_twice() {
         cluster.pass(Duration::from_millis(500));
         let leader = cluster.wait_for_leader();
         cluster.submit(leader, "twice=1");
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 100);
         assert_eq!(times(&cluster.reader(leader), "twice=1"), 1);
         cluster.heal();

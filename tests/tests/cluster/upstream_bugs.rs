@@ -14,6 +14,8 @@ use baton_storage::memory::Keep;
 use sim::history::{Among, Deed, DiskFault, EngineFault, EventKind, History, Left, Outcome, What, Who};
 use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, cluster_run, name};
 
+use super::{highest_tip, running_cluster};
+
 /// Runs a three-node history with only these faults, and asserts that no promise is broken.
 fn run_faults(seed: u64, deeds: &[(u64, What)]) -> Outcome {
     let deeds = deeds.iter().map(|(at_ms, what)| Deed { at_ms: *at_ms, what: what.clone() }).collect();
@@ -42,10 +44,6 @@ fn view(cluster: &mut Cluster, index: usize) -> SupervisorView {
     let asked =
         cluster.ask(index, |node| async move { node.ports().supervisor.send(GetSupervisorView).await });
     asked.expect("the node runs").expect("the supervisor answers")
-}
-
-fn highest(cluster: &Cluster) -> Height {
-    cluster.heights().into_iter().max().unwrap_or_default()
 }
 
 fn term(cluster: &mut Cluster, index: usize) -> Term {
@@ -121,10 +119,10 @@ fn openraft_1246_a_restart_applies_committed_entries_first() {
     cluster_run(12, |seed| {
         let mut cluster = Cluster::start(3, seed);
         for round in 0..5_u64 {
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 5);
             cluster.pass(Duration::from_millis(round * 13));
-            let before = highest(&cluster);
+            let before = highest_tip(&cluster);
             (0..3).for_each(|index| cluster.crash(index, Keep::All));
             (0..3).for_each(|index| cluster.restart(index));
             let granted = loop {
@@ -166,10 +164,10 @@ fn openraft_1808_a_snapshot_does_not_restore_old_membership() {
         let away = (0..3).find(|index| cluster.leader() != Some(*index)).expect("three");
         cluster.kill(away);
         cluster.change_at_leader(&MemberChange::Remove(name(third)));
-        let height = highest(&cluster);
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 60);
         cluster.restart(away);
-        let height = highest(&cluster);
+        let height = highest_tip(&cluster);
         cluster.until("the node to be level", |cluster| cluster.heights()[away] > height);
         let leader = cluster.wait_for_leader();
         let members = |cluster: &mut Cluster, index| {
@@ -187,13 +185,13 @@ fn fluree_db_1845_two_survivors_elect_one_of_them_every_time() {
         cluster.reach_everywhere(3);
         for _ in 0..40 {
             let leader = cluster.wait_for_leader();
-            let (height, since) = (highest(&cluster), cluster.elapsed());
+            let (height, since) = (highest_tip(&cluster), cluster.elapsed());
             cluster.kill(leader);
             cluster.reach(height.0 + 2);
             let took = cluster.elapsed() - since;
             assert!(took < Duration::from_secs(2), "two survivors took {took:?}");
             cluster.restart(leader);
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 2);
         }
         cluster.come_to_rest();
@@ -204,8 +202,7 @@ fn fluree_db_1845_two_survivors_elect_one_of_them_every_time() {
 #[test]
 fn zksync_os_server_1295_a_returning_node_deposes_no_leader() {
     cluster_run(15, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let before = term(&mut cluster, leader);
         for round in 0..10 {
@@ -226,7 +223,7 @@ fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
     cluster_run(16, |seed| {
         let mut cluster = Cluster::start(3, seed);
         for effect in 1..30_u64 {
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 2);
             let leader = cluster.wait_for_leader();
             let follower = (leader + 1) % 3;
@@ -237,7 +234,7 @@ fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
             // Kill the old leader, so that the next quorum must include the crashed follower.
             cluster.kill(leader);
             cluster.restart(follower);
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 2);
             cluster.restart(leader);
         }
@@ -250,15 +247,14 @@ fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
 fn async_raft_6202138f_a_heartbeat_commits_only_leader_entries() {
     for seed in 0..6 {
         cluster_run(seed, |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let old = cluster.wait_for_leader();
             cluster.pass(Duration::from_millis(seed * 17));
             cluster.partition(&[old]);
             cluster.submit(old, "never=seen");
             cluster.pass(Duration::from_millis(110));
             cluster.kill(old);
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 5);
             cluster.heal();
             cluster.restart(old);
@@ -303,8 +299,7 @@ fn async_raft_6c0ccaf3_a_restarted_node_does_not_elect_itself() {
 #[test]
 fn async_raft_d60f1e85_a_leader_that_is_cut_off_says_so_itself() {
     cluster_run(17, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         assert!(!view(&mut cluster, leader).lease_lapsed);
         cluster.partition(&[leader]);
@@ -328,17 +323,16 @@ fn report_disk_trouble(cluster: &mut Cluster, index: usize) {
 #[test]
 fn optimism_9248_and_18697_the_one_healthy_node_leads() {
     cluster_run(18, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let healthy = (leader + 2) % 3;
         report_disk_trouble(&mut cluster, (leader + 1) % 3);
         report_disk_trouble(&mut cluster, leader);
         cluster.until("the healthy one to lead", |cluster| cluster.leader() == Some(healthy));
-        let before = (highest(&cluster), term(&mut cluster, healthy));
+        let before = (highest_tip(&cluster), term(&mut cluster, healthy));
         cluster.pass(Duration::from_secs(10));
         assert_eq!((cluster.leader(), term(&mut cluster, healthy)), (Some(healthy), before.1), "S5");
-        assert!(highest(&cluster).0 > before.0.0 + 80, "it produces");
+        assert!(highest_tip(&cluster).0 > before.0.0 + 80, "it produces");
     });
 }
 
@@ -346,22 +340,21 @@ fn optimism_9248_and_18697_the_one_healthy_node_leads() {
 #[test]
 fn optimism_22143_and_ev_node_3255_a_member_far_behind_can_lead() {
     cluster_run(19, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let behind = (leader + 1) % 3;
         cluster.partition(&[behind]);
-        let height = highest(&cluster);
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 150);
         cluster.heal();
         // Kill the leader, so that the quorum needs the lagging member.
-        let height = highest(&cluster);
+        let height = highest_tip(&cluster);
         cluster.pass(HEARTBEAT * 2);
         cluster.kill(leader);
         cluster.reach(height.0 + 5);
         cluster.elect(behind);
-        let height = highest(&cluster);
-        cluster.until("blocks by the one that was behind", |cluster| highest(cluster).0 > height.0 + 5);
+        let height = highest_tip(&cluster);
+        cluster.until("blocks by the one that was behind", |cluster| highest_tip(cluster).0 > height.0 + 5);
         assert_eq!(cluster.leader(), Some(behind));
         cluster.restart(leader);
         cluster.come_to_rest();
@@ -409,7 +402,7 @@ fn optimism_13363_a_snapshot_without_a_block_is_as_good_as_any() {
                 .applied()
                 .is_some_and(|(index, _)| index >= cluster.reader(leader).applied().expect("it leads").0)
         });
-        assert_eq!(highest(&cluster), Height(0));
+        assert_eq!(highest_tip(&cluster), Height(0));
         let names = vec![name(joined)];
         cluster.change_at_leader(&MemberChange::Promote(names));
         let left = |index: usize| index != leader;
@@ -436,7 +429,7 @@ fn optimism_17899_growing_from_one_to_three_misses_no_block() {
         let mut cluster = Cluster::start(1, seed);
         cluster.reach(10);
         let joined = [cluster.join(), cluster.join()];
-        let (since, height) = (cluster.elapsed(), highest(&cluster));
+        let (since, height) = (cluster.elapsed(), highest_tip(&cluster));
         cluster.until("both to be level", |cluster| {
             let heights = cluster.heights();
             joined.iter().all(|index| heights[*index].0 + 2 >= heights[0].0)
@@ -446,7 +439,7 @@ fn optimism_17899_growing_from_one_to_three_misses_no_block() {
         cluster.change_at_leader(&MemberChange::Promote(names));
         cluster.pass(Duration::from_secs(2));
         let slots = (cluster.elapsed() - since).as_millis() / 100;
-        let made = u128::from(highest(&cluster).0 - height.0);
+        let made = u128::from(highest_tip(&cluster).0 - height.0);
         assert!(made + 3 >= slots, "{made} blocks in {slots} slots");
         cluster.come_to_rest();
     });
@@ -456,8 +449,7 @@ fn optimism_17899_growing_from_one_to_three_misses_no_block() {
 #[test]
 fn optimism_22925_a_repeated_transfer_request_runs_once() {
     cluster_run(22, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let from = cluster.wait_for_leader();
         let to = (from + 1) % 3;
         let before = term(&mut cluster, from);
@@ -482,8 +474,7 @@ fn optimism_22925_a_repeated_transfer_request_runs_once() {
 #[test]
 fn ev_node_3265_all_nodes_learn_a_new_leader_within_heartbeats() {
     cluster_run(23, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for _ in 0..5 {
             let old = cluster.wait_for_leader();
             cluster.kill(old);
@@ -495,7 +486,7 @@ fn ev_node_3265_all_nodes_learn_a_new_leader_within_heartbeats() {
                 assert_eq!(hint.name, name(leader), "n{index}");
             }
             cluster.restart(old);
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 3);
         }
     });
@@ -529,10 +520,10 @@ fn yugabyte_db_32875_acknowledged_writes_survive_power_loss() {
     cluster_run(24, |seed| {
         let mut cluster = Cluster::start(3, seed);
         for round in 0..8_u64 {
-            let height = highest(&cluster);
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 3);
             cluster.pass(Duration::from_millis(round * 11));
-            let before = highest(&cluster);
+            let before = highest_tip(&cluster);
             (0..3).for_each(|index| cluster.crash(index, Keep::None));
             (0..3).for_each(|index| cluster.restart(index));
             cluster.reach(before.0 + 1);

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use sim::{Cluster, ClusterPlan, HEARTBEAT, Way, Weather, cluster_run, listed_seeds};
 
+use super::highest_tip;
+
 fn over_tcp() -> ClusterPlan {
     ClusterPlan { way: Way::Tcp, ..ClusterPlan::default() }
 }
@@ -18,7 +20,7 @@ fn over_tcp_three_nodes_form_a_cluster_and_survive_their_leader() {
             let leader = cluster.wait_for_leader();
             cluster.submit(leader, &format!("r{round}=v"));
             cluster.pass(Duration::from_millis(13 * round));
-            let before = cluster.heights().into_iter().max().expect("three");
+            let before = highest_tip(&cluster);
             let since = cluster.elapsed();
             cluster.kill(leader);
             cluster.reach(before.0 + 1);
@@ -40,11 +42,11 @@ fn over_tcp_an_isolated_leader_is_replaced_and_follows_later() {
         for _ in 0..3 {
             let old = cluster.wait_for_leader();
             cluster.partition(&[old]);
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 10);
             assert_ne!(cluster.leader(), Some(old));
             cluster.heal();
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 5);
         }
         cluster.come_to_rest();
@@ -61,7 +63,7 @@ fn over_tcp_one_node_grows_to_three() {
         let names = vec![sim::name(second), sim::name(third)];
         cluster.change_at_leader(&baton_messages::cluster::MemberChange::Promote(names));
         cluster.kill(0);
-        let height = cluster.heights().into_iter().max().expect("three");
+        let height = highest_tip(&cluster);
         cluster.reach(height.0 + 5);
         cluster.come_to_rest();
     });

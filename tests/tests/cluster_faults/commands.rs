@@ -40,9 +40,7 @@ async fn assert_paused(members: &Members) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     let leader = members.leader().await;
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
     // The follower forwards the command to the leader.
@@ -86,9 +84,7 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
 /// Hazard F8: a rolling restart stops the next member before the previous one has caught up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     let leader = members.leader().await;
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let (code, output) = members.command(one, &["stop"]).await;
@@ -127,9 +123,7 @@ async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
 /// Hazard S17: each member in turn moves to a new address while the rest keep running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn running_members_find_members_that_moved_to_new_addresses() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     for number in 0..3 {
         members.terminate(number).await;
         let before = members.cluster_address(number);
@@ -160,9 +154,7 @@ async fn running_members_find_members_that_moved_to_new_addresses() {
 /// Hazard D11: a rolling restart changes settings that all members must share. The leader restarts last.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_settings_change_of_all_members_loses_nothing() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     let leader = members.leader().await;
     for number in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         members.terminate(number).await;

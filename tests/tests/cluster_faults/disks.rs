@@ -46,9 +46,7 @@ async fn a_leader_whose_actors_stand_still_is_succeeded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_costs_its_node_the_lead_and_not_the_chain() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     let leader = members.leader().await;
     members.terminate(leader).await;
     // With less free space than `disk.min_free`, the member can follow but cannot lead.
@@ -101,9 +99,7 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copied_disk_is_refused_while_the_chain_continues() {
-    let mut members = Members::new(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
     let leader = members.leader().await;
     let copied = (leader + 1) % 3;
     members.terminate(copied).await;
@@ -136,9 +132,7 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
 /// start raises the boot number, which soon exceeds that of the original disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_member_never_counts_towards_a_quorum() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     let leader = members.leader().await;
     let (reverted, other) = ((leader + 1) % 3, (leader + 2) % 3);
     members.terminate(reverted).await;

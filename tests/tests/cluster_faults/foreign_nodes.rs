@@ -4,9 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_with_a_foreign_certificate_is_excluded_until_fixed() {
-    let mut members = Members::new(Wish { tls: true, ..Wish::of(3, &TIMES) }).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish { tls: true, ..Wish::of(3, &TIMES) }).await;
     let leader = members.leader().await;
     let stranger = (leader + 1) % 3;
     members.terminate(stranger).await;
@@ -33,9 +31,7 @@ async fn a_member_with_a_foreign_certificate_is_excluded_until_fixed() {
 /// A second cluster is started by mistake from the same genesis and key. The two clusters must stay separate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
-    let mut members = Members::new(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
     // The fourth node has the same genesis and key, and forms its own cluster.
     let alone = ["--raft.join", "", "--evnode.da.address", "http://127.0.0.1:9"];
     members.set_flags(3, &alone);

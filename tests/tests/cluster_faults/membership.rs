@@ -4,9 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
-    let mut members = Members::new(Wish { later: 4, ..Wish::of(1, &TIMES) }).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish { later: 4, ..Wish::of(1, &TIMES) }).await;
     for (new, names) in [([1, 2], ["n1", "n2"]), ([3, 4], ["n3", "n4"])] {
         for number in new {
             members.start(number, &[]);
@@ -58,9 +56,7 @@ async fn stop_and_verify(mut members: Members, load: Load) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_under_load_loses_no_transactions() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     for _ in 0..2 {
         for number in 0..3 {
             members.terminate(number).await;
@@ -77,9 +73,7 @@ async fn a_rolling_restart_under_load_loses_no_transactions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_and_two_machines_survive_the_loss_of_either() {
-    let mut members = Members::new(Wish { witnesses: vec![2], ..Wish::of(3, &TIMES) }).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish { witnesses: vec![2], ..Wish::of(3, &TIMES) }).await;
     for _ in 0..2 {
         let leader = members.leader().await;
         assert_ne!(leader, 2, "a witness produces");
@@ -98,9 +92,8 @@ async fn a_witness_and_two_machines_survive_the_loss_of_either() {
 /// on, and must not produce.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
-    let mut members = Members::new(Wish { witnesses: vec![2], links: true, ..Wish::of(3, &TIMES) }).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) =
+        under_load(Wish { witnesses: vec![2], links: true, ..Wish::of(3, &TIMES) }).await;
     for _ in 0..2 {
         let leader = members.leader().await;
         let other = 1 - leader;
@@ -130,9 +123,7 @@ async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
 /// Every engine is behind the tip. A leader must execute all committed blocks before it produces.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn if_all_engines_lag_one_catches_up_before_any_block_is_made() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     // Stop DA, because only blocks that are not final can be rolled back.
     members.end_da().await;
     let height = members.height().await;

@@ -27,12 +27,17 @@ use tokio::time::{Instant, sleep};
 /// A duration long enough for several elections.
 const SEVERAL_ELECTIONS: Duration = Duration::from_secs(3);
 
-/// Starts three members that connect through fault-injecting proxies, and their clients.
-async fn linked() -> (Members, Load) {
-    let mut members = Members::new(Wish { links: true, ..Wish::of(3, &TIMES) }).await;
+/// Starts the members of `wish`, and clients that post to all of them.
+async fn under_load(wish: Wish) -> (Members, Load) {
+    let mut members = Members::new(wish).await;
     members.start_all().await;
     let load = clients(&members);
     (members, load)
+}
+
+/// Starts three members that connect through fault-injecting proxies, and their clients.
+async fn linked() -> (Members, Load) {
+    under_load(Wish { links: true, ..Wish::of(3, &TIMES) }).await
 }
 
 fn clients(members: &Members) -> Load {

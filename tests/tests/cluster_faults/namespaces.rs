@@ -19,9 +19,7 @@ async fn apart(test: &str) -> Option<(Members, Arc<Namespaces>, Load)> {
     }
     let namespaces = Arc::new(Namespaces::new(3));
     let wish = Wish { tls: true, apart: Some(namespaces.clone()), ..Wish::of(3, &TIMES) };
-    let mut members = Members::new(wish).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (members, load) = under_load(wish).await;
     Some((members, namespaces, load))
 }
 

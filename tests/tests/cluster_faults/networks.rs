@@ -4,9 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_suspended_leader_that_resumes_does_nothing_in_its_old_term() {
-    let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    members.start_all().await;
-    let load = clients(&members);
+    let (members, load) = under_load(Wish::of(3, &TIMES)).await;
     for _ in 0..2 {
         let leader = members.leader().await;
         members.signal(leader, Signal::STOP);
