@@ -1,4 +1,4 @@
-//! Everything that runs real processes. One program: each links the whole node.
+//! All tests that run real processes. They share one binary, because each test binary links the whole node.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 mod any_language;
@@ -6,7 +6,7 @@ mod catch_up_node;
 mod cluster_faults;
 mod cluster_kill;
 mod cluster_long;
-mod da_away;
+mod da_outage;
 mod damaged;
 mod devnet;
 mod disk;
@@ -18,11 +18,11 @@ mod follow_p2p;
 mod follow_snapshot;
 mod forced;
 mod guide;
-mod hostile;
 mod import;
 mod interop;
 mod kill;
 mod light_node;
+mod malformed_input;
 mod metrics;
 mod operator;
 mod page;

@@ -1,9 +1,14 @@
-//! Connects the actors of a cluster member. This is the only module that refers to all of them.
+//! Connects the actors of a node. This is the only module that refers to all of them.
+//!
+//! [`Wiring`] starts a cluster member, and [`crate::following::Following`] starts a full or light node. Seeded
+//! simulations depend on the order in which the actors are created and started.
 //!
 //! The contexts of the long-lived actors are created first and run later, so that each actor can be given the
 //! others' addresses. The fields of [`Wiring`] are public, so a test can replace any actor or external
 //! dependency before the node starts.
 
+mod full_node;
+mod member;
 mod ports;
 mod producers;
 mod replacing;
@@ -30,15 +35,13 @@ use baton_messages::supervisor::{
     DiskHealthChanged, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
 };
 use baton_storage::{Reader, Store};
-use prometheus_client::registry::Registry;
 
-pub(crate) use ports::port;
+use ports::port;
 pub use ports::{
     Between, ClusterPorts, DaPorts, EnginePorts, Hears, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
     SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
 };
 pub use producers::{checking_producer, finishing_producer, producer};
-pub(crate) use producers::{context, start_blocking};
 pub use replacing::{Links, OnStart};
 
 /// The configuration of each actor.
@@ -65,38 +68,23 @@ pub struct Settings {
     pub keep_blocks: Option<u64>,
 }
 
-/// The metrics of each actor.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    pub raft: raft::Metrics,
-    pub sequencer: sequencer::Metrics,
-    pub engine: engine::Metrics,
-    pub executor: executor::Metrics,
-    pub reaper: reaper::Metrics,
-    pub da: da::Metrics,
-    pub da_submitter: da_submitter::Metrics,
-    pub syncer: syncer::Metrics,
-    pub timekeeper: timekeeper::Metrics,
-    pub supervisor: supervisor::Metrics,
-    pub p2p: p2p::Metrics,
-    pub inbox: inbox::Metrics,
-}
-
-impl Metrics {
-    /// Registers all metrics.
-    pub fn register(&self, registry: &mut Registry) {
-        self.raft.register(registry);
-        self.sequencer.register(registry);
-        self.engine.register(registry);
-        self.executor.register(registry);
-        self.reaper.register(registry);
-        self.da.register(registry);
-        self.da_submitter.register(registry);
-        self.syncer.register(registry);
-        self.timekeeper.register(registry);
-        self.supervisor.register(registry);
-        self.p2p.register(registry);
-        self.inbox.register(registry);
+baton_actors::metrics! {
+    /// The metrics of each actor.
+    pub struct Metrics {
+        prefix "" {
+            pub raft: raft::Metrics;
+            pub sequencer: sequencer::Metrics;
+            pub engine: engine::Metrics;
+            pub executor: executor::Metrics;
+            pub reaper: reaper::Metrics;
+            pub da: da::Metrics;
+            pub da_submitter: da_submitter::Metrics;
+            pub syncer: syncer::Metrics;
+            pub timekeeper: timekeeper::Metrics;
+            pub supervisor: supervisor::Metrics;
+            pub p2p: p2p::Metrics;
+            pub inbox: inbox::Metrics;
+        }
     }
 }
 

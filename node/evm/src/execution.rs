@@ -1,8 +1,8 @@
-//! The engine: blocks in, state roots out.
+//! The built-in EVM engine: executes committed blocks and returns their state roots.
 //!
-//! Everything that follows from a block goes into one batch, unsynced: state, trees, receipts, the way back and
-//! the position. It follows the block in the store's write-ahead log, so after a crash the engine may be behind the
-//! blocks but never ahead of them (P4), and is replayed.
+//! All results of a block (state, tries, receipts, undo log and the engine's position) are written in one
+//! unsynced batch. That batch follows the block in the store's write-ahead log. After a crash, the engine can
+//! therefore be behind the stored blocks but never ahead of them (P4), and the missing blocks are replayed.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -33,19 +33,19 @@ use crate::state::{self, State};
 use crate::tables::{self, BlockRecord, Head, Key, PlaceRecord, ReceiptRecord, damaged};
 use crate::tx::{Refusal, Senders, Sent};
 
-/// The key of the position.
+/// Key of the engine's position in `Family::KvMeta`.
 pub(crate) const HEAD: &[u8] = b"evm";
 
-/// The key of the first block after the genesis that is kept; absent while that is the first one.
+/// Key of the number of the oldest retained block after the genesis. If absent, that number is 1.
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
 
-/// The position of a key-value app, which may have used the store before.
-const OTHER_HEAD: &[u8] = b"head";
+/// Key of the key-value app's position. Its presence shows that the store belongs to that app.
+const KV_APP_HEAD: &[u8] = b"head";
 
-/// What can be set.
+/// Settings of the EVM engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// States of so many of the last blocks are kept: for the way back, and for who asks about the past. Zero: all.
+    /// Number of recent block states to keep for rollbacks and historical queries. Zero keeps all.
     pub keep_states: u64,
 }
 
@@ -55,23 +55,22 @@ impl Default for Config {
     }
 }
 
-/// What engine and JSON-RPC share.
+/// State shared by the engine and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Shared {
-    /// The rules.
     pub chain: Arc<Chain>,
-    /// Who sent what.
+    /// Cache of recovered senders.
     pub senders: Senders,
-    /// What waits.
+    /// Pending transactions.
     pub pool: Pool,
     /// The number of the last executed block.
     pub head: Arc<watch::Sender<u64>>,
-    /// Its header, where the engine is in this process.
+    /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Arc<Header>>>>,
 }
 
 impl Shared {
-    /// Nothing is known yet but the rules.
+    /// Creates the shared state with an empty pool and no head block.
     #[must_use]
     pub fn new(chain: Arc<Chain>) -> Self {
         Self {
@@ -83,53 +82,55 @@ impl Shared {
         }
     }
 
-    /// The header of the last executed block; `None` before the chain has begun. Each transaction is judged by it.
+    /// Returns the header of the last executed block, or `None` before the chain is initialised.
+    ///
+    /// New transactions are validated against this header.
     #[must_use]
     pub fn newest(&self) -> Option<Arc<Header>> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn stand_at(&self, header: &Header) {
+    fn set_head(&self, header: &Header) {
         let newest = Some(Arc::new(header.clone()));
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
         self.head.send_replace(header.number);
     }
 }
 
-/// The engine.
+/// The built-in EVM engine.
 pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
     config: Config,
     pub(crate) shared: Shared,
     /// `None` before `init_chain`.
-    at: Option<At>,
-    /// A write failed: what is stored is read again before anything else.
-    doubtful: bool,
-    /// The store's generation that the position was read in.
+    at: Option<LoadedState>,
+    /// Whether `at` may differ from the store after a failed write, and must be reloaded before use.
+    needs_reload: bool,
+    /// The store generation from which `at` was loaded. The generation changes when the store is reopened.
     generation: u64,
-    /// A snapshot that is taken in.
+    /// The snapshot import in progress.
     pub(crate) importing: Import,
 }
 
-/// Where the engine stands.
-pub(crate) struct At {
+/// The engine's position, last executed block and state writer.
+pub(crate) struct LoadedState {
     pub(crate) head: Head,
     block: BlockRecord,
     state: State,
 }
 
-/// Why the engine's state cannot be used.
+/// Reason why the engine's state cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// It cannot be read.
+    /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The store is another chain's.
+    /// The store belongs to a different chain.
     #[error("{0}")]
     OtherChain(&'static str),
 }
 
-/// What each failure of the store means to who asks the engine.
+/// Converts a store error into an engine error.
 pub(crate) fn failed(error: StoreError) -> EngineError {
     match error {
         StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
@@ -141,58 +142,59 @@ pub(crate) fn root(hash: B256) -> StateRoot {
     StateRoot(Bytes::copy_from_slice(hash.as_slice()))
 }
 
-/// The record of a block; `None` when it is not executed or not kept.
+/// Reads a block record. Returns `None` if the block has not been executed or has been pruned.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn block_record(backend: &dyn Backend, number: u64) -> Result<Option<BlockRecord>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Block(number).bytes())?;
     bytes.map(|bytes| tables::decode("a block", &bytes)).transpose()
 }
 
-/// Where a transaction stands; `None` when it was not executed.
+/// Reads the block number and index of a transaction. Returns `None` if no stored block executed it.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn place(backend: &dyn Backend, hash: &B256) -> Result<Option<PlaceRecord>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Place(*hash).bytes())?;
     bytes.map(|bytes| tables::decode("the place of a transaction", &bytes)).transpose()
 }
 
-/// What is kept of a block's receipts; `None` when it is not executed.
+/// Reads a block's receipts. Returns `None` if the block has not been executed or has been pruned.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn receipts(backend: &dyn Backend, number: u64) -> Result<Option<Vec<ReceiptRecord>>, StoreError> {
     let bytes = backend.get(Family::KvState, &Key::Receipts(number).bytes())?;
     bytes.map(|bytes| tables::decode("receipts", &bytes)).transpose()
 }
 
-/// The first block after the genesis that is kept here: older ones were never here, or are pruned.
+/// Returns the number of the oldest retained block after the genesis. Older blocks were pruned or skipped by
+/// a snapshot.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn first_block(backend: &dyn Backend) -> Result<u64, StoreError> {
     let Some(bytes) = backend.get(Family::KvMeta, FIRST_BLOCK)? else { return Ok(1) };
     let number = <[u8; 8]>::try_from(&bytes[..]);
     number.map(u64::from_be_bytes).map_err(|_| damaged("the first block", &"it is no number"))
 }
 
-/// Where the engine stands; `None` before the chain has begun.
+/// Reads the engine's position. Returns `None` before the chain is initialised.
 ///
 /// # Errors
 ///
-/// `StoreError` when it cannot be read.
+/// Returns an error if the store cannot be read.
 pub fn head(backend: &dyn Backend) -> Result<Option<Head>, StoreError> {
     let bytes = backend.get(Family::KvMeta, HEAD)?;
     bytes.map(|bytes| tables::decode("the engine's position", &bytes)).transpose()
 }
 
-impl At {
+impl LoadedState {
     fn load(backend: &dyn Backend) -> Result<Option<Self>, StoreError> {
         let Some(head) = head(backend)? else { return Ok(None) };
         let missing =
@@ -204,19 +206,20 @@ impl At {
 }
 
 impl Evm {
-    /// Opens the engine's state in a store; a new store is empty.
+    /// Opens the engine's state in a store, which may be empty.
     ///
     /// # Errors
     ///
-    /// `OtherChain` when the store belongs to a chain that began otherwise, or executed blocks under other rules.
+    /// Returns an error if the store cannot be read, belongs to a different engine or genesis, or has blocks
+    /// that were executed under different fork rules.
     pub fn open(backend: Arc<dyn Backend>, shared: Shared, config: Config) -> Result<Self, OpenError> {
         let generation = backend.generation();
-        if backend.get(Family::KvMeta, OTHER_HEAD)?.is_some() {
+        if backend.get(Family::KvMeta, KV_APP_HEAD)?.is_some() {
             return Err(OpenError::OtherChain(
                 "the store holds the state of a key-value app (engine.kind: kv)",
             ));
         }
-        let at = At::load(backend.as_ref())?;
+        let at = LoadedState::load(backend.as_ref())?;
         if let Some(at) = &at {
             if at.head.genesis != shared.chain.fingerprint() {
                 return Err(OpenError::OtherChain(
@@ -229,31 +232,31 @@ impl Evm {
                      was: blocks were executed under other rules",
                 ));
             }
-            shared.stand_at(&at.block.header);
+            shared.set_head(&at.block.header);
         }
         let importing = Import::default();
-        Ok(Self { backend, config, shared, at, doubtful: false, generation, importing })
+        Ok(Self { backend, config, shared, at, needs_reload: false, generation, importing })
     }
 
-    fn begun(&mut self) -> Result<Option<&mut At>, EngineError> {
-        // A store that was opened again may have lost the last executions.
+    fn loaded_state(&mut self) -> Result<Option<&mut LoadedState>, EngineError> {
+        // A reopened store may have lost its most recent unsynced writes.
         let generation = self.backend.generation();
-        if self.doubtful || generation != self.generation {
-            self.at = At::load(self.backend.as_ref()).map_err(failed)?;
+        if self.needs_reload || generation != self.generation {
+            self.at = LoadedState::load(self.backend.as_ref()).map_err(failed)?;
             if let Some(at) = &self.at {
-                self.shared.stand_at(&at.block.header);
+                self.shared.set_head(&at.block.header);
             }
-            self.doubtful = false;
+            self.needs_reload = false;
             self.generation = generation;
         }
         Ok(self.at.as_mut())
     }
 
-    pub(crate) fn at(&mut self) -> Result<&mut At, EngineError> {
-        self.begun()?.ok_or_else(|| EngineError::Unavailable("the chain is not initialised".into()))
+    pub(crate) fn at(&mut self) -> Result<&mut LoadedState, EngineError> {
+        self.loaded_state()?.ok_or_else(|| EngineError::Unavailable("the chain is not initialised".into()))
     }
 
-    /// Writes a batch with the new position; only then it holds.
+    /// Writes `batch` together with the new position, and updates the in-memory position on success.
     pub(crate) fn commit(
         &mut self,
         mut batch: Batch,
@@ -274,12 +277,12 @@ impl Evm {
         if let Some(block) = block {
             at.block = block;
         }
-        self.doubtful = false;
-        self.shared.stand_at(&at.block.header);
+        self.needs_reload = false;
+        self.shared.set_head(&at.block.header);
         Ok(())
     }
 
-    /// The transactions as Ethereum has them, with their senders.
+    /// Decodes transactions and recovers their senders, reusing entries of the pool.
     fn read(&self, txs: &[Tx]) -> Vec<Result<Sent, Refusal>> {
         let known = |tx: &Tx| self.shared.pool.by_id(&tx.hash()).map(|waiting| (*waiting.tx).clone());
         let known: Vec<Option<Sent>> = txs.iter().map(known).collect();
@@ -306,12 +309,12 @@ impl Evm {
         }
         let txs = self.read(block.txs());
         let time = block.header().time.0 / 1_000_000_000;
-        // Until the batch is written, what is in memory may be ahead.
-        self.doubtful = true;
+        // The in-memory state is ahead of the store until the batch is written.
+        self.needs_reload = true;
         let result = self.run(hash, time, &txs);
         let (ran, batch, head, record) = result.map_err(failed)?;
         self.commit(batch, head, Some(record))?;
-        self.forget_used(&txs);
+        self.remove_from_pool(&txs);
         let results = ran.skipped.iter().map(|skipped| match skipped {
             None => TxResult::Applied(Bytes::new()),
             Some(reason) => TxResult::Skipped(reason.to_string()),
@@ -331,7 +334,7 @@ impl Evm {
         let chain = &self.shared.chain;
         let at = self.at.as_mut().expect("the caller has read it");
         let parent = &at.block;
-        // Blocks may follow each other within a second, but no clock goes back.
+        // Consecutive blocks may share a timestamp, but timestamps never decrease.
         let time = time.max(parent.header.timestamp);
         let (env, context) = (chain.next(&parent.header, time), block::after(parent.hash));
         let mut batch = Batch::default();
@@ -340,19 +343,19 @@ impl Evm {
         let number = record.header.number;
         let mut head = Head { number, rules: chain.rules_until(record.header.timestamp), ..at.head.clone() };
         let keep = if self.config.keep_states == 0 { u64::MAX } else { self.config.keep_states };
-        forget_states(backend, &mut batch, &mut head, number.saturating_sub(keep))?;
+        prune_states(backend, &mut batch, &mut head, number.saturating_sub(keep))?;
         Ok((ran, batch, head, record))
     }
 
-    /// What a block has used up waits no longer.
-    fn forget_used(&self, txs: &[Result<Sent, Refusal>]) {
+    /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
+    fn remove_from_pool(&self, txs: &[Result<Sent, Refusal>]) {
         for tx in txs.iter().flatten() {
             self.shared.pool.forget(tx.tx_hash());
             self.shared.pool.used(tx.signer(), tx.nonce());
         }
     }
 
-    /// Writes the state before the first block.
+    /// Writes the genesis state and block 0, and returns the state root.
     fn begin(&mut self, chain_id: String) -> Result<B256, EngineError> {
         let chain = Arc::clone(&self.shared.chain);
         let (mut batch, mut state) = (Batch::default(), State::new(EMPTY_ROOT_HASH));
@@ -362,15 +365,15 @@ impl Evm {
         let root = record.header.state_root;
         let rules = chain.rules_until(record.header.timestamp);
         let head = Head { chain_id, genesis: chain.fingerprint(), rules, number: 0, finalized: 0, oldest: 0 };
-        self.at = Some(At { head: head.clone(), block: record, state });
-        self.doubtful = true;
+        self.at = Some(LoadedState { head: head.clone(), block: record, state });
+        self.needs_reload = true;
         self.commit(batch, head, None)?;
         Ok(root)
     }
 
-    /// Takes the last block back.
-    fn step_back(&mut self) -> Result<(), EngineError> {
-        self.doubtful = true;
+    /// Reverts the last executed block.
+    fn revert_last_block(&mut self) -> Result<(), EngineError> {
+        self.needs_reload = true;
         let backend = Arc::clone(&self.backend);
         let at = self.at.as_mut().expect("the caller has read it");
         let (number, record) = (at.head.number, at.block.clone());
@@ -398,8 +401,9 @@ impl Evm {
         self.commit(batch, head, Some(parent))
     }
 
-    /// What looks damaged while the store is opened again is read anew.
-    fn settled<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
+    /// Reports a corruption error as temporary if the store was reopened during the call, so that the caller
+    /// retries.
+    fn retryable_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
                 Err(EngineError::Unavailable(format!("the store was opened again: {reason}")))
@@ -408,7 +412,7 @@ impl Evm {
         }
     }
 
-    fn standing(&mut self) -> Result<EnginePosition, EngineError> {
+    fn current_position(&mut self) -> Result<EnginePosition, EngineError> {
         let at = self.at()?;
         Ok(EnginePosition {
             height: Height(at.head.number),
@@ -419,8 +423,11 @@ impl Evm {
     }
 }
 
-/// Forgets states below a block, never those that may be gone back to. A few at a time: a block is waited for.
-fn forget_states(
+/// Prunes the states of blocks below `below`, but keeps all states from the last final block onwards for
+/// rollbacks.
+///
+/// Prunes at most 16 states per call, because it delays the block being executed.
+fn prune_states(
     backend: &dyn Backend,
     batch: &mut Batch,
     head: &mut Head,
@@ -444,7 +451,7 @@ impl Execution for Evm {
                 "an Ethereum chain begins with block 1, and the genesis says initial_height {initial_height}"
             )));
         }
-        if let Some(at) = self.begun()? {
+        if let Some(at) = self.loaded_state()? {
             if at.head.chain_id != chain_id {
                 return Err(EngineError::Corrupt(format!(
                     "the engine holds chain {}, not {chain_id}",
@@ -458,7 +465,7 @@ impl Execution for Evm {
         self.begin(chain_id).map(root)
     }
 
-    /// Transactions are in the sequencer's queue.
+    /// Always returns an empty list, because pending transactions are already in the sequencer's queue.
     async fn pending_txs(&mut self, _: PendingTxs) -> Result<Vec<Tx>, EngineError> {
         Ok(vec![])
     }
@@ -471,12 +478,12 @@ impl Execution for Evm {
         let base_fee = Chain::next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| state::account(backend.as_ref(), sender));
-        self.settled(judged.map_err(failed))
+        self.retryable_if_reopened(judged.map_err(failed))
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         let answer = self.execute(&block);
-        self.settled(answer)
+        self.retryable_if_reopened(answer)
     }
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
@@ -486,7 +493,7 @@ impl Execution for Evm {
             return Ok(());
         }
         let head = Head { finalized, ..at.head.clone() };
-        self.doubtful = true;
+        self.needs_reload = true;
         self.commit(Batch::default(), head, None)
     }
 
@@ -495,8 +502,8 @@ impl Execution for Evm {
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
-        let answer = self.standing();
-        self.settled(answer)
+        let answer = self.current_position();
+        self.retryable_if_reopened(answer)
     }
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
@@ -509,15 +516,15 @@ impl Execution for Evm {
             return Err(EngineError::NotNext { asked: height, at: Height(number) });
         }
         while self.at()?.head.number > height.0 {
-            let answer = self.step_back();
-            self.settled(answer)?;
+            let answer = self.revert_last_block();
+            self.retryable_if_reopened(answer)?;
         }
-        self.standing()
+        self.current_position()
     }
 
     async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
-        let answer = self.forget_blocks(height.0);
-        self.settled(answer)
+        let answer = self.prune_blocks(height.0);
+        self.retryable_if_reopened(answer)
     }
 
     async fn export_state(&mut self) -> Result<StateExport, EngineError> {

@@ -1,4 +1,7 @@
-//! Ethereum's JSON-RPC, as geth answers it. Nothing that changes the node is reachable here.
+//! A geth-compatible Ethereum JSON-RPC API. It exposes no administrative methods.
+//!
+//! Cheap requests are answered from memory. Requests that read the store or run the EVM use a bounded number
+//! of blocking threads. Transactions go to this member's queue or, on a full node, are forwarded to a member.
 
 mod accounts;
 mod blocks;
@@ -45,28 +48,28 @@ use self::methods::Number;
 use self::params::Params;
 use crate::execution::Shared;
 
-/// What a request may ask for.
+/// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Most gas of a call that is run for a request.
+    /// Gas cap for calls such as `eth_call`.
     pub call_gas: u64,
-    /// Most blocks that are searched for logs.
+    /// Maximum block range of a log query.
     pub log_blocks: u64,
-    /// Most logs of an answer.
+    /// Maximum number of logs in a response.
     pub logs: usize,
-    /// Most requests that read or run something at a time; others wait for their turn.
+    /// Maximum number of requests that read the store or run the EVM concurrently. Further requests wait.
     pub at_a_time: usize,
-    /// Most bytes of a request, batches included.
+    /// Maximum size of a request or batch.
     pub request_bytes: usize,
-    /// Most requests of a batch.
+    /// Maximum number of requests in a batch.
     pub batch: usize,
-    /// Most bytes of an answer to a batch.
+    /// Maximum size of a batch response.
     pub answer_bytes: usize,
-    /// Most web sockets at a time.
+    /// Maximum number of open WebSocket connections.
     pub sockets: usize,
-    /// Pages of these origins may send requests; `*`: all.
+    /// Allowed CORS origins. `*` allows all.
     pub origins: Vec<String>,
-    /// Requests may name this node by these host names; `*`: all. Addresses and `localhost` always may.
+    /// Allowed names in the `Host` header. `*` allows all. IP addresses and `localhost` are always allowed.
     pub hosts: Vec<String>,
 }
 
@@ -87,27 +90,27 @@ impl Default for Config {
     }
 }
 
-/// Where signed transactions go.
+/// Destination of submitted transactions.
 #[derive(Debug)]
 pub enum Submission {
-    /// Into the durable queue of this member.
+    /// This member's durable queue.
     Queue(Recipient<PostTxs>),
-    /// On to members: this node follows the chain and has no queue.
+    /// The cluster's members. Used by a full node, which has no queue.
     Forward(Forward),
 }
 
-/// What a request needs before it can be answered.
+/// The resource that a request needs, which determines how it is dispatched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Needs {
-    /// Nothing: the answer is in memory.
+    /// None: the result is in memory.
     Nothing,
-    /// A turn on a thread that may block.
-    Turn,
-    /// An answer of the queue, of a member or of a later block.
-    Others,
+    /// A blocking thread, to read the store or run the EVM.
+    BlockingThread,
+    /// A reply from the sequencer or a member, or a future block.
+    AsyncReply,
 }
 
-/// Everything that answers a request.
+/// The JSON-RPC request handler. Clones share their state.
 #[derive(Clone)]
 pub struct Api {
     config: Arc<Config>,
@@ -116,7 +119,7 @@ pub struct Api {
     reader: Reader,
     submission: Arc<Submission>,
     filters: Arc<logs::Filters>,
-    turns: Arc<Semaphore>,
+    blocking_permits: Arc<Semaphore>,
     sockets: Arc<Semaphore>,
 }
 
@@ -126,12 +129,12 @@ impl std::fmt::Debug for Api {
     }
 }
 
-fn shown(value: impl Serialize) -> Result<Value, RpcError> {
+fn to_json(value: impl Serialize) -> Result<Value, RpcError> {
     serde_json::to_value(value).map_err(|error| RpcError::new(-32603, error.to_string()))
 }
 
 impl Api {
-    /// Answers from this store and hands transactions on.
+    /// Creates a handler that reads from the given store and passes transactions to `submission`.
     #[must_use]
     pub fn new(
         config: Config,
@@ -140,27 +143,27 @@ impl Api {
         reader: Reader,
         submission: Submission,
     ) -> Self {
-        let turns = Arc::new(Semaphore::new(config.at_a_time));
+        let blocking_permits = Arc::new(Semaphore::new(config.at_a_time));
         let sockets = Arc::new(Semaphore::new(config.sockets));
         let (config, submission, filters) = (config.into(), submission.into(), Arc::default());
-        Self { config, shared, backend, reader, submission, filters, turns, sockets }
+        Self { config, shared, backend, reader, submission, filters, blocking_permits, sockets }
     }
 
-    /// Runs what blocks on threads that may, a few at a time.
+    /// Runs a closure on a blocking thread. At most `Config::at_a_time` closures run concurrently.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
-        what: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
+        work: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        let turn = Arc::clone(&self.turns).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&self.blocking_permits).acquire_owned().await.expect("the semaphore is never closed");
         #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
         let done = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            what()
+            let _permit = permit;
+            work()
         });
         done.await.unwrap_or_else(|error| Err(RpcError::new(-32603, error.to_string())))
     }
 
-    /// What a request needs.
+    /// Determines how a request is dispatched.
     fn needs(&self, method: &str, params: &Value) -> Needs {
         let forwards = matches!(&*self.submission, Submission::Forward(members) if !members.is_empty());
         let is_pending = || {
@@ -168,49 +171,49 @@ impl Api {
             id.is_some_and(|id| id.is_pending())
         };
         match method {
-            "eth_sendRawTransaction" | "eth_sendRawTransactionSync" => Needs::Others,
-            "eth_fillTransaction" if forwards => Needs::Others,
-            "eth_getTransactionCount" if forwards && is_pending() => Needs::Others,
+            "eth_sendRawTransaction" | "eth_sendRawTransactionSync" => Needs::AsyncReply,
+            "eth_fillTransaction" if forwards => Needs::AsyncReply,
+            "eth_getTransactionCount" if forwards && is_pending() => Needs::AsyncReply,
             "eth_chainId" | "eth_blockNumber" | "net_version" | "web3_clientVersion" | "eth_accounts"
             | "eth_syncing" | "net_listening" | "rpc_modules" => Needs::Nothing,
-            _ => Needs::Turn,
+            _ => Needs::BlockingThread,
         }
     }
 
-    /// Answers one request.
+    /// Handles one request.
     ///
     /// # Errors
     ///
-    /// What the client receives.
+    /// Returns the JSON-RPC error for the client if the request is invalid or cannot be served.
     pub async fn answer(&self, method: &str, params: Value) -> Result<Value, RpcError> {
         match self.needs(method, &params) {
             Needs::Nothing => self.read(method, Params::new(params)?),
-            Needs::Others => self.wait_for(method, params).await,
-            Needs::Turn => {
+            Needs::AsyncReply => self.wait_for(method, params).await,
+            Needs::BlockingThread => {
                 let (this, method, params) = (self.clone(), method.to_owned(), Params::new(params)?);
                 self.blocking(move || this.read(&method, params)).await
             }
         }
     }
 
-    /// Answers a request that needs others.
+    /// Handles a request that waits for the sequencer, a member or a future block.
     async fn wait_for(&self, method: &str, list: Value) -> Result<Value, RpcError> {
         let mut params = Params::new(list.clone())?;
         match (method, &*self.submission) {
-            ("eth_sendRawTransaction", _) => shown(self.send(params.only()?).await?),
+            ("eth_sendRawTransaction", _) => to_json(self.send(params.only()?).await?),
             ("eth_sendRawTransactionSync", _) => {
                 let (raw, timeout) = (params.next()?, params.optional::<Number>()?);
-                shown(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
+                to_json(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
             }
-            // What is pending is in the queues of members.
+            // Only members know the pending nonce, because they hold the queues.
             ("eth_getTransactionCount", Submission::Forward(members)) => {
-                members.ask(method, list).await?.result
+                members.send_request(method, list).await?.result
             }
             (_, Submission::Forward(members)) => {
                 let mut request: serde_json::Map<String, Value> = params.next()?;
                 if request.get("nonce").is_none_or(Value::is_null) {
                     let from = request.get("from").cloned().unwrap_or_else(|| json!(Address::ZERO));
-                    let next = members.ask("eth_getTransactionCount", json!([from, "pending"])).await?;
+                    let next = members.send_request("eth_getTransactionCount", json!([from, "pending"])).await?;
                     request.insert("nonce".to_owned(), next.result?);
                 }
                 let (this, params) = (self.clone(), Params::new(json!([request]))?);

@@ -1,4 +1,4 @@
-//! Leaders that die, are cut off, or are half cut off.
+//! Tests failover after a leader crashes or is partitioned in one or both directions.
 
 use std::time::Duration;
 
@@ -7,7 +7,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::{Cluster, HEARTBEAT, cluster_run, listed_seeds};
 
-/// From the end of a leader to the next committed block, in virtual time. One cluster loses many leaders.
+use super::{highest_tip, running_cluster};
+
+/// Crashes the leader `kills` times, and returns the virtual time from each crash to the next commit.
 fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
     cluster_run(seed, move |seed| {
         let mut cluster = Cluster::start(3, seed);
@@ -15,15 +17,15 @@ fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
         let mut gaps = vec![];
         for kill in 0..kills {
             let leader = cluster.wait_for_leader();
-            // Anywhere between two heartbeats and two blocks.
+            // Vary the time of the crash relative to heartbeats and blocks.
             cluster.pass(Duration::from_millis((seed * 7 + kill as u64 * 13) % 130));
-            let before = cluster.heights().into_iter().max().unwrap_or_default();
+            let before = highest_tip(&cluster);
             let since = cluster.elapsed();
             cluster.crash(leader, keep);
             cluster.reach(before.0 + 1);
             gaps.push(cluster.elapsed() - since);
             cluster.restart(leader);
-            let height = cluster.heights().into_iter().max().unwrap_or_default();
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 3);
         }
         cluster.check();
@@ -31,7 +33,7 @@ fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
     })
 }
 
-/// The median and the 99th percentile of 300 leaders, in heartbeats.
+/// Returns the median and the 99th percentile of 300 failover times, in heartbeats.
 fn bounds(what: &str, keep: Keep) -> (f64, f64) {
     let mut all: Vec<f64> = (0..10)
         .flat_map(|seed| gaps(seed, 30, keep))
@@ -62,11 +64,10 @@ fn a_leader_without_power_is_replaced_after_a_time_out() {
     assert!(p50 <= 11.0 && p99 <= 16.0, "p50 {p50:.1}, p99 {p99:.1} heartbeats");
 }
 
-/// The connections of the leader to some members break, and it lives.
+/// Resets a live leader's connections to `count` members. Returns the terms before and after.
 fn with_broken_lines(seed: u64, count: usize) -> (u64, u64) {
     cluster_run(seed, move |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let before = cluster.view(leader).leader.expect("it leads").term.0;
         for other in (0..3).filter(|index| *index != leader).take(count) {
@@ -96,34 +97,35 @@ fn a_leader_whose_lines_all_break_costs_an_election_at_most() {
     }
 }
 
-/// Resets of a living leader's connections, half-open connections, and restarts within the election time-out.
+/// Combines resets of a live leader's connections, half-open connections, and restarts within the election
+/// timeout.
 #[test]
 fn misleading_resets_never_fork_or_stop_the_chain() {
     listed_seeds("misleading_resets_never_fork_or_stop_the_chain", 12, |seed| {
         cluster_run(seed, |seed| {
-            let (mut chance, count) = (StdRng::seed_from_u64(seed), if seed % 3 == 0 { 5 } else { 3 });
+            let (mut rng, count) = (StdRng::seed_from_u64(seed), if seed % 3 == 0 { 5 } else { 3 });
             let mut cluster = Cluster::start(count, seed);
             cluster.reach_everywhere(3);
             for round in 0..15 {
                 let leader = cluster.wait_for_leader();
                 cluster.submit(leader, &format!("r{round}=v"));
                 for other in (0..count).filter(|other| *other != leader) {
-                    match chance.random_range(0..5) {
+                    match rng.random_range(0..5) {
                         0 => cluster.cut_one_way(leader, other),
                         1 => cluster.cut_one_way(other, leader),
                         _ => {}
                     }
                     cluster.break_line(leader, other);
-                    cluster.pass(Duration::from_millis(chance.random_range(0..15)));
+                    cluster.pass(Duration::from_millis(rng.random_range(0..15)));
                 }
-                if chance.random() {
+                if rng.random() {
                     cluster.kill(leader);
-                    cluster.pass(Duration::from_millis(chance.random_range(0..60)));
+                    cluster.pass(Duration::from_millis(rng.random_range(0..60)));
                     cluster.restart(leader);
                 }
-                cluster.pass(Duration::from_millis(chance.random_range(0..300)));
+                cluster.pass(Duration::from_millis(rng.random_range(0..300)));
                 cluster.heal();
-                let highest = cluster.heights().into_iter().max().unwrap_or_default();
+                let highest = highest_tip(&cluster);
                 cluster.reach_everywhere(highest.0 + 2);
             }
             cluster.come_to_rest();
@@ -134,8 +136,7 @@ fn misleading_resets_never_fork_or_stop_the_chain() {
 #[test]
 fn a_leader_in_the_minority_makes_no_block_and_comes_back() {
     cluster_run(3, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let old = cluster.wait_for_leader();
         cluster.partition(&[old]);
         cluster.pass(Duration::from_millis(200));
@@ -151,18 +152,17 @@ fn a_leader_in_the_minority_makes_no_block_and_comes_back() {
     });
 }
 
-/// Its heartbeats arrive, nothing comes back: without the silence of a leader without a quorum its
-/// followers would hear it for ever (hazard S9).
+/// Hazard S9: the leader's heartbeats arrive, but all replies are lost. Followers start an election only
+/// because a leader without a quorum stops its heartbeats.
 #[test]
 fn a_leader_that_receives_no_replies_is_replaced() {
     cluster_run(4, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let old = cluster.wait_for_leader();
         for other in (0..3).filter(|index| *index != old) {
             cluster.cut_one_way(other, old);
         }
-        let before = cluster.heights().into_iter().max().expect("three");
+        let before = highest_tip(&cluster);
         let since = cluster.elapsed();
         cluster.reach(before.0 + 5);
         let took = cluster.elapsed() - since;
@@ -173,12 +173,11 @@ fn a_leader_that_receives_no_replies_is_replaced() {
     });
 }
 
-/// It hears everybody and nobody hears it: with pre-votes it does not depose the new leader.
+/// A follower receives messages but cannot send any. Pre-vote keeps it from deposing the leader.
 #[test]
 fn a_node_that_is_not_heard_disturbs_nobody() {
     cluster_run(5, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let mute = (0..3).find(|index| *index != leader).expect("three");
         for other in (0..3).filter(|index| *index != mute) {
@@ -193,20 +192,19 @@ fn a_node_that_is_not_heard_disturbs_nobody() {
     });
 }
 
-/// A vote is on two disks before it counts, and a block on as many. With disks that are slower than an election
-/// blocks are made all the same, and no leader would ever be elected with the time-outs that are set (hazard S6).
+/// Hazard S6: votes and blocks both need a sync on two disks. If a sync takes longer than the election
+/// timeout, blocks still commit, but no election could succeed with the configured timeouts.
 #[test]
 fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     cluster_run(7, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         (0..3).for_each(|index| cluster.slow_disk(index, Some(Duration::from_millis(130))));
         let leader = cluster.wait_for_leader();
         let before = cluster.heights()[leader];
         cluster.reach(before.0 + 5);
         cluster.kill(leader);
         let since = cluster.elapsed();
-        let before = cluster.heights().into_iter().max().expect("three");
+        let before = highest_tip(&cluster);
         cluster.reach(before.0 + 5);
         let took = cluster.elapsed() - since;
         assert!(took < Duration::from_secs(15), "it took {took:?}");
@@ -216,22 +214,20 @@ fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     });
 }
 
-/// Nobody is better than whoever leads, and clients keep every disk busy (hazard S6).
+/// Hazard S6: clients keep every disk busy, so no member would be a better leader.
 #[test]
 fn l3_disks_that_are_all_slow_under_load_do_not_stop_the_chain() {
     cluster_run(8, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         (0..3).for_each(|index| cluster.slow_disk(index, Some(Duration::from_millis(600))));
-        let highest = |cluster: &Cluster| cluster.heights().into_iter().max().expect("three").0;
-        let before = highest(&cluster);
+        let before = highest_tip(&cluster).0;
         for round in 0..120 {
             if let Some(leader) = cluster.leader() {
                 cluster.submit(leader, &format!("r{round}=v"));
             }
             cluster.pass(Duration::from_millis(500));
         }
-        let made = highest(&cluster) - before;
+        let made = highest_tip(&cluster).0 - before;
         assert!(made >= 10, "{made} blocks in a minute; {}", cluster.describe());
         (0..3).for_each(|index| cluster.slow_disk(index, None));
         cluster.come_to_rest();
@@ -241,8 +237,7 @@ fn l3_disks_that_are_all_slow_under_load_do_not_stop_the_chain() {
 #[test]
 fn a_flapping_link_does_not_stop_the_chain() {
     cluster_run(6, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for round in 0..40 {
             let away = round % 3;
             cluster.partition(&[away]);
@@ -259,7 +254,7 @@ fn the_whole_cluster_loses_power_and_comes_back() {
     cluster_run(7, |seed| {
         let mut cluster = Cluster::start(3, seed);
         for round in 0..10_u64 {
-            let height = cluster.heights().into_iter().max().unwrap_or_default();
+            let height = highest_tip(&cluster);
             cluster.reach(height.0 + 4);
             let leader = cluster.wait_for_leader();
             cluster.submit(leader, &format!("r{round}=v"));
@@ -275,7 +270,7 @@ fn the_whole_cluster_loses_power_and_comes_back() {
     });
 }
 
-/// Any number of fresh nodes, started in any order, within seconds of each other or not.
+/// Clusters of several sizes start their nodes in varying order, with varying delays.
 #[test]
 fn fresh_nodes_in_any_order_produce_within_three_seconds() {
     for count in [3, 5, 7] {

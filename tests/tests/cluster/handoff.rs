@@ -1,4 +1,4 @@
-//! Leadership that is given away: by an order, by a node that shuts down, by one that is not fit.
+//! Tests hand-offs on command, at shutdown, and by an ineligible leader.
 
 use std::time::Duration;
 
@@ -6,6 +6,8 @@ use baton_messages::cluster::{HandOff, HandOffError, HandedOff};
 use baton_messages::supervisor::{DiskHealthChanged, Shutdown};
 use baton_messages::types::Height;
 use sim::{Cluster, cluster_run, listed_seeds, name};
+
+use super::{highest_tip, running_cluster};
 
 const BLOCK_TIME: Duration = Duration::from_millis(100);
 
@@ -17,7 +19,7 @@ fn hand_off(cluster: &mut Cluster, from: usize, to: Option<usize>) -> Result<Han
     answer.expect("the node is up").expect("the supervisor answers")
 }
 
-/// The longest time between two headers from one height on, as a part of a block time.
+/// Returns the longest interval between consecutive headers from height `from`, in block times.
 fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     let reader = cluster.reader(cluster.up().next().expect("somebody is up"));
     let time = |height| reader.header(Height(height)).expect("readable").expect("there").time.0;
@@ -26,13 +28,12 @@ fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     gaps.max().unwrap_or_default() as f64 / BLOCK_TIME.as_nanos() as f64
 }
 
-/// The design's number: no missed slot (L4), at any moment between two blocks and two heartbeats.
+/// L4: a hand-off misses no slot, regardless of its timing relative to blocks and heartbeats.
 #[test]
 fn a_hand_off_misses_no_slot() {
     listed_seeds("a_hand_off_misses_no_slot", 10, |seed| {
         cluster_run(seed, |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let mut longest = 0.0_f64;
             for order in 0..30_u64 {
                 let from = cluster.wait_for_leader();
@@ -55,8 +56,7 @@ fn a_hand_off_misses_no_slot() {
 #[test]
 fn a_stopping_leader_hands_over_without_missing_a_slot() {
     cluster_run(51, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for _ in 0..10 {
             let from = cluster.wait_for_leader();
             let before = cluster.reader(from).tip().height.0;
@@ -81,8 +81,7 @@ fn a_stopping_leader_hands_over_without_missing_a_slot() {
 fn a_hand_off_target_that_fails_costs_at_most_one_failover() {
     for moment in 0..25_u64 {
         cluster_run(moment, move |seed| {
-            let mut cluster = Cluster::start(3, seed);
-            cluster.reach_everywhere(5);
+            let mut cluster = running_cluster(seed);
             let from = cluster.wait_for_leader();
             let to = (from + 1) % 3;
             let asked = HandOff { to: Some(name(to)), reason: "scripted".to_owned() };
@@ -90,7 +89,7 @@ fn a_hand_off_target_that_fails_costs_at_most_one_failover() {
                 node.ports().hand_off.send(asked).timeout(Duration::from_secs(20)).await
             });
             cluster.pass(Duration::from_millis(moment * 4));
-            let height = cluster.heights().into_iter().max().expect("three");
+            let height = highest_tip(&cluster);
             cluster.kill(to);
             let since = cluster.elapsed();
             cluster.reach(height.0 + 5);
@@ -106,8 +105,7 @@ fn a_hand_off_target_that_fails_costs_at_most_one_failover() {
 #[test]
 fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
     cluster_run(53, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         let ill = cluster.wait_for_leader();
         let before = cluster.reader(ill).tip().height.0;
         let trouble = || DiskHealthChanged { trouble: Some("scripted".to_owned()) };
@@ -121,7 +119,7 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
         assert!(longest_gap(&cluster, before - 1) <= 2.5, "a block or two late");
         let view = cluster.ask(ill, |node| async move { node.supervisor().await }).expect("up");
         assert_eq!(view.eligibility.reasons, ["disk: scripted"]);
-        // It is not given leadership back, and does not take it, while it is ill.
+        // While its disk is unhealthy, the node is neither a hand-off target nor elected.
         let leader = cluster.wait_for_leader();
         assert!(matches!(hand_off(&mut cluster, leader, Some(ill)), Err(HandOffError::NoTarget(_))));
         cluster.kill(leader);
@@ -130,7 +128,8 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
     });
 }
 
-/// Why there is the leader that each node knows, once that has made a block.
+/// Returns the cause of the last leader change on each running node. A node records the cause at the new
+/// leader's first block.
 fn causes(cluster: &mut Cluster) -> Vec<&'static str> {
     let up: Vec<usize> = cluster.up().collect();
     let views =
@@ -141,23 +140,24 @@ fn causes(cluster: &mut Cluster) -> Vec<&'static str> {
 #[test]
 fn a_failure_is_never_recorded_as_a_hand_off() {
     cluster_run(59, |seed| {
-        let mut cluster = Cluster::start(3, seed);
-        cluster.reach_everywhere(5);
+        let mut cluster = running_cluster(seed);
         for moment in 0..12 {
             let from = cluster.wait_for_leader();
             hand_off(&mut cluster, from, Some((from + 1) % 3)).expect("everybody is well");
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             cluster.reach_everywhere(height + 3);
-            // A member that hears the new leader before it is asked for its vote does not know why there is one.
+            // A member does not learn the cause if the new leader's heartbeat arrives before its vote
+            // request.
             let known = causes(&mut cluster).into_iter().filter(|cause| *cause == "hand-off").count();
             assert!(known >= 2, "{moment}: {known}");
-            // The next leader dies soon after its election: before its grant, before its first block, or later.
+            // The next leader dies soon after its election: before its grant, before its first block, or
+            // later.
             let from = cluster.wait_for_leader();
             let to = (from + 1) % 3;
             hand_off(&mut cluster, from, Some(to)).expect("everybody is well");
             cluster.pass(Duration::from_millis(moment));
             cluster.kill(to);
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             cluster.reach(height + 3);
             assert_eq!(causes(&mut cluster), ["lost"; 2], "{moment}");
             cluster.restart(to);

@@ -1,11 +1,14 @@
-//! Followers verify what the leader's engine built.
+//! Tests hints, which let followers verify the block that the leader's engine built instead of rebuilding it.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use sim::{Cluster, ClusterPlan, cluster_run};
 
-/// A cluster whose members share what their engines build; not all of them where some are of an earlier version.
+use super::highest_tip;
+
+/// Starts a cluster in which only the members selected by `shares` use hints. The rest act like an older
+/// version.
 fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
         wiring.settings.engine.hints = shares(index);
@@ -14,7 +17,8 @@ fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     Cluster::start_with(3, seed, plan)
 }
 
-/// Blocks verified and built by a member while another one led, since its start.
+/// Returns how many blocks a member has verified from a hint, and built without a hint, as a follower since
+/// its start.
 fn counted(cluster: &Cluster, index: usize) -> (u64, u64) {
     let engine = &cluster.metrics(index).engine;
     (engine.hints_used.get(), engine.hints_missing.get())
@@ -52,7 +56,7 @@ fn leaders_die_with_their_hints_and_the_chain_continues() {
                 let leader = cluster.wait_for_leader();
                 cluster.pass(Duration::from_millis((seed * 7 + kill * 13) % 130));
                 cluster.kill(leader);
-                let height = cluster.heights().into_iter().max().unwrap_or_default();
+                let height = highest_tip(&cluster);
                 let since = cluster.elapsed();
                 cluster.reach(height.0 + 3);
                 let took = cluster.elapsed() - since;
@@ -72,7 +76,7 @@ fn members_that_share_nothing_follow_and_lead() {
         cluster.reach_everywhere(5);
         for leader in [0, 1] {
             cluster.elect(leader);
-            let height = cluster.heights().into_iter().max().unwrap_or_default();
+            let height = highest_tip(&cluster);
             cluster.reach_everywhere(height.0 + 20);
         }
         assert_eq!(counted(&cluster, 0).0, 0, "its leader sent no hints");

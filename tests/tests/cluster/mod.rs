@@ -1,24 +1,39 @@
-//! Clusters in virtual time: what they promise, and what happens when members go.
+//! Tests of whole clusters in virtual time.
 
 mod basics;
-mod borrowed;
-mod censored;
+mod censorship;
 mod chaos;
+mod corner_cases;
 mod da;
 mod damage;
 mod failover;
 mod forced;
-mod found;
 mod gossip;
 mod handoff;
 mod hints;
-mod leaving;
 mod log;
 mod membership;
 mod pause;
 mod recovery;
-mod reviewed;
+mod regressions;
+mod removal;
 mod settings;
 mod snapshots;
 mod transactions;
+mod upstream_bugs;
 mod wire;
+
+use baton_messages::types::Height;
+use sim::Cluster;
+
+/// Starts three members, and waits until each has five blocks.
+fn running_cluster(seed: u64) -> Cluster {
+    let mut cluster = Cluster::start(3, seed);
+    cluster.reach_everywhere(5);
+    cluster
+}
+
+/// Returns the highest tip of any member.
+fn highest_tip(cluster: &Cluster) -> Height {
+    cluster.heights().into_iter().max().expect("a cluster has members")
+}

@@ -1,4 +1,4 @@
-//! An operator's pause is in the log: every leader honours it, until it is lifted, on any member.
+//! Tests that an operator's pause binds every leader until it is lifted through any member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,6 +8,8 @@ use baton_messages::cluster::{ChangeError, HandOff, Pause, Resume};
 use baton_messages::command::PAUSE_VERSION;
 use baton_messages::types::LogIndex;
 use sim::{Cluster, ClusterPlan, cluster_run};
+
+use super::{highest_tip, running_cluster};
 
 fn pause(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> {
     let asked = Pause { reason: "scripted".to_owned() };
@@ -20,18 +22,17 @@ fn resume(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> 
     answer.expect("the node is up").expect("raft answers")
 }
 
-/// A cluster that makes blocks and knows entries of the version of a pause.
+/// Starts a cluster and waits until its entry version supports pauses.
 fn started(seed: u64) -> Cluster {
-    let mut cluster = Cluster::start(3, seed);
-    cluster.reach_everywhere(5);
+    let mut cluster = running_cluster(seed);
     cluster.until("entries of the newer version", |cluster| {
         (0..3).all(|index| cluster.reader(index).command_version() >= PAUSE_VERSION)
     });
     cluster
 }
 
-/// Nobody makes a block for some seconds.
-fn rests(cluster: &mut Cluster) {
+/// Asserts that no block is produced for three seconds.
+fn assert_paused(cluster: &mut Cluster) {
     cluster.pass(Duration::from_millis(500));
     let before = cluster.heights().into_iter().max();
     cluster.pass(Duration::from_secs(3));
@@ -44,7 +45,7 @@ fn a_paused_leader_keeps_leadership_and_can_be_resumed() {
         let mut cluster = started(seed);
         let leader = cluster.wait_for_leader();
         pause(&mut cluster, leader).expect("it leads");
-        rests(&mut cluster);
+        assert_paused(&mut cluster);
         assert_eq!(cluster.leader(), Some(leader));
         resume(&mut cluster, leader).expect("it is paused");
         let height = cluster.reader(leader).tip().height.0;
@@ -60,20 +61,20 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
         for round in 0..4 {
             let leader = cluster.wait_for_leader();
             let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-            // Asked of one that follows: it is handed on.
+            // A follower forwards the request to the leader.
             pause(&mut cluster, if round % 2 == 0 { one } else { leader }).expect("somebody leads");
-            rests(&mut cluster);
+            assert_paused(&mut cluster);
             cluster.kill(leader);
             cluster.until("another leader", |cluster| cluster.leader().is_some());
-            rests(&mut cluster);
+            assert_paused(&mut cluster);
             cluster.restart(leader);
             if round == 3 {
                 (0..3).for_each(|index| cluster.kill(index));
                 (0..3).for_each(|index| cluster.restart(index));
                 cluster.until("another leader", |cluster| cluster.leader().is_some());
             }
-            rests(&mut cluster);
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            assert_paused(&mut cluster);
+            let height = highest_tip(&cluster).0;
             resume(&mut cluster, other).expect("somebody leads");
             cluster.reach_everywhere(height + 5);
             resume(&mut cluster, one).expect("it may be asked again, when the answer was lost");
@@ -82,9 +83,10 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
     });
 }
 
-/// Everything that is committed anywhere is on DA and known to be there, and no block came meanwhile.
+/// Waits until every running member knows that all committed blocks are included. Asserts that no block was
+/// added.
 fn drains(cluster: &mut Cluster) {
-    let tip = cluster.heights().into_iter().max().expect("three");
+    let tip = highest_tip(cluster);
     cluster.until("everything committed to be DA-included", |cluster| {
         cluster.up().all(|index| {
             let reader = cluster.reader(index);
@@ -140,7 +142,8 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
             pause(&mut cluster, leader).expect("it leads");
             cluster.pass(Duration::from_millis(500));
             assert!(lag(&cluster, leader) > 10, "P7: there is a tail to bring to DA");
-            // The first time it is handed over, then it is lost, before or after DA is back.
+            // The leader hands off in round 0, and is killed in later rounds. In round 2, DA stays down for
+            // longer.
             match round {
                 0 => {
                     let asked = HandOff { to: None, reason: "scripted".to_owned() };
@@ -159,7 +162,7 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
             if round > 0 {
                 cluster.restart(leader);
             }
-            let height = cluster.heights().into_iter().max().expect("three").0;
+            let height = highest_tip(&cluster).0;
             let leader = cluster.wait_for_leader();
             resume(&mut cluster, leader).expect("it leads");
             cluster.reach_everywhere(height + 5);

@@ -1,4 +1,4 @@
-//! Subscriptions over web sockets: new blocks, their logs, and transactions that wait.
+//! The gateway's WebSocket subscriptions: new blocks, logs and pending transactions.
 
 use alloy_primitives::{B128, U64, hex};
 use serde_json::value::RawValue;
@@ -7,17 +7,17 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;
 use tracing::debug;
 
-use super::gateway::{Answer, Gateway, shown};
+use super::gateway::{Answer, Gateway, to_raw_json};
 use super::server::Subscriptions;
 use crate::rpc::error::RpcError;
 
-/// Most subscriptions of one connection.
-const MOST: usize = 100;
+/// Maximum number of subscriptions per connection.
+const MAX_SUBSCRIPTIONS: usize = 100;
 
-/// What a block has besides its header.
-const NO_HEADER: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
+/// Block fields that are not part of the header.
+const NON_HEADER_FIELDS: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
 
-/// Begins a subscription; the answer is its name.
+/// Starts a subscription and returns its id.
 pub(super) fn subscribe(
     gateway: &Gateway,
     params: Option<&RawValue>,
@@ -25,7 +25,7 @@ pub(super) fn subscribe(
     subscriptions: &mut Subscriptions,
 ) -> Answer {
     subscriptions.retain(|_, task| !task.is_finished());
-    if subscriptions.len() >= MOST {
+    if subscriptions.len() >= MAX_SUBSCRIPTIONS {
         return Err(RpcError::limit("too many subscriptions"));
     }
     let params: Vec<Value> = serde_json::from_str(params.map_or("[]", RawValue::get))
@@ -49,10 +49,10 @@ pub(super) fn subscribe(
         }
     };
     subscriptions.insert(id.clone(), task.abort_handle());
-    shown(&id)
+    to_raw_json(&id)
 }
 
-/// Where the notifications of one subscription go.
+/// The sender of one subscription's notifications.
 struct Feed {
     gateway: Gateway,
     id: String,
@@ -60,20 +60,20 @@ struct Feed {
 }
 
 impl Feed {
-    /// `false`: the connection has ended, or reads too slowly.
+    /// Queues a notification. Returns `false` if the connection is closed or the subscriber reads too slowly.
     fn send(&self, result: &Value) -> bool {
         let params = json!({ "subscription": self.id, "result": result });
         let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
         self.notify.try_send(message.to_string().into_bytes()).is_ok()
     }
 
-    /// Each new block, or its logs that match.
+    /// Sends the header of each new block. With a filter, sends the block's matching logs instead.
     async fn blocks(self, filter: Option<Map<String, Value>>) {
         let mut heads = self.gateway.shared.head.subscribe();
         let mut seen = *heads.borrow_and_update();
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
-            // After a rollback the blocks come anew.
+            // After a rollback, report the re-executed blocks again.
             seen = seen.min(head);
             while seen < head {
                 let found = match &filter {
@@ -93,9 +93,9 @@ impl Feed {
     }
 
     async fn header(&self, number: u64) -> Result<Vec<Value>, RpcError> {
-        let block = self.gateway.ask("eth_getBlockByNumber", (U64::from(number), false)).await?;
+        let block = self.gateway.call_client("eth_getBlockByNumber", (U64::from(number), false)).await?;
         let mut block: Map<String, Value> = read(&block)?;
-        NO_HEADER.iter().for_each(|field| drop(block.remove(*field)));
+        NON_HEADER_FIELDS.iter().for_each(|field| drop(block.remove(*field)));
         Ok(vec![block.into()])
     }
 
@@ -104,7 +104,7 @@ impl Feed {
         filter.remove("blockHash");
         filter.insert("fromBlock".to_owned(), json!(U64::from(number)));
         filter.insert("toBlock".to_owned(), json!(U64::from(number)));
-        read(&self.gateway.ask("eth_getLogs", [filter]).await?)
+        read(&self.gateway.call_client("eth_getLogs", [filter]).await?)
     }
 
     async fn pending(self, full: bool) {
@@ -116,7 +116,7 @@ impl Feed {
                 Err(RecvError::Closed) => return,
             };
             let result = match full {
-                true => self.gateway.ask("eth_getTransactionByHash", [hash]).await.and_then(|tx| read(&tx)),
+                true => self.gateway.call_client("eth_getTransactionByHash", [hash]).await.and_then(|tx| read(&tx)),
                 false => Ok(json!(hash)),
             };
             if !result.is_ok_and(|result| self.send(&result)) {

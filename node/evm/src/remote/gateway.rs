@@ -1,7 +1,8 @@
-//! Ethereum's JSON-RPC of a node whose engine is a client beside it.
+//! The Ethereum JSON-RPC API of a node that uses an external execution client.
 //!
-//! A signed transaction goes into the node's durable queue, and into the client's pool so that wallets see it as pending.
-//! Everything else that users may ask is passed on to the client, with limits of size, number and time.
+//! A submitted transaction goes into the node's durable queue. It also goes into the client's pool, so that
+//! wallets see it as pending. Read-only methods are proxied to the client, with limits on size, concurrency
+//! and time.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,35 +23,36 @@ use crate::pool::Waiting;
 use crate::rpc::error::RpcError;
 use crate::tx::{MAX_TX_BYTES, Refusal};
 
-/// How long `eth_sendRawTransactionSync` waits when the request sets no time, and at the most.
-const WAIT: Duration = Duration::from_secs(20);
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// Default and maximum timeout of `eth_sendRawTransactionSync`.
+const DEFAULT_WAIT: Duration = Duration::from_secs(20);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
-/// Pause between two comparisons of what is pending with the queue.
-const TEND_EVERY: Duration = Duration::from_secs(2);
+/// Interval between comparisons of the pool with the queue.
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Seconds until an accepted transaction is in the queue for certain.
-const SETTLES: u64 = 5;
+/// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
+/// are not checked.
+const ENQUEUE_GRACE_SECS: u64 = 5;
 
-/// Transactions that the queue is asked about at a time.
+/// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
 
-/// The limits of requests.
+/// Limits and access rules of the gateway.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Longest time for one request to the client.
+    /// Timeout of each request to the execution client.
     pub within: Duration,
-    /// Most bytes of a request, batches included.
+    /// Maximum size of a request or batch.
     pub request_bytes: usize,
-    /// Most requests of a batch.
+    /// Maximum number of requests in a batch.
     pub batch: usize,
-    /// Most bytes of an answer.
+    /// Maximum size of a response.
     pub answer_bytes: usize,
-    /// Most requests at the client at a time; others wait for their turn.
+    /// Maximum number of concurrent requests to the execution client. Further requests wait.
     pub at_a_time: usize,
-    /// Most web sockets at a time.
+    /// Maximum number of open WebSocket connections.
     pub sockets: usize,
-    /// Pages of these origins may send requests; `*`: all.
+    /// Allowed CORS origins. `*` allows all.
     pub origins: Vec<String>,
 }
 
@@ -68,7 +70,7 @@ impl Default for Limits {
     }
 }
 
-/// Everything that answers a request.
+/// The JSON-RPC request handler. Clones share their state.
 #[derive(Clone)]
 pub struct Gateway {
     pub(super) limits: Arc<Limits>,
@@ -76,7 +78,7 @@ pub struct Gateway {
     pub(super) shared: Shared,
     post: Recipient<PostTxs>,
     clock: Seconds,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     pub(super) sockets: Arc<Semaphore>,
 }
 
@@ -89,33 +91,36 @@ impl fmt::Debug for Gateway {
     }
 }
 
-/// What a request is answered.
+/// The result of a request.
 pub type Answer = Result<Box<RawValue>, RpcError>;
 
-/// What to do with a method.
+/// The way in which the gateway handles a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    /// The client answers.
+enum Route {
+    /// Proxy the request to the execution client.
     Client,
-    /// The transaction goes into the queue.
+    /// Add the transaction to the queue.
     Queue,
-    /// As `Queue`, and the answer is the receipt.
+    /// Add the transaction to the queue and wait for its receipt.
     QueueAndWait,
-    /// It needs a key that the node does not keep.
+    /// Reject the method, because it needs a user's private key.
     Keyless,
-    /// It changes the client, or is of no use to users.
+    /// Reject the method, because it may modify the execution client or is not meant for users.
     Closed,
 }
 
-/// The way of a method. What is not known to be harmless is closed: clients have methods that change their chain.
-fn way(method: &str) -> Way {
+/// Returns the route for a method.
+///
+/// Only methods known to be harmless are proxied, because execution clients also have methods that modify
+/// their chain.
+fn route(method: &str) -> Route {
     match method {
-        "eth_sendRawTransaction" => Way::Queue,
-        "eth_sendRawTransactionSync" => Way::QueueAndWait,
-        "eth_sendTransaction" | "eth_sign" | "eth_signTransaction" | "eth_signTypedData" => Way::Keyless,
-        "rpc_modules" => Way::Client,
+        "eth_sendRawTransaction" => Route::Queue,
+        "eth_sendRawTransactionSync" => Route::QueueAndWait,
+        "eth_sendTransaction" | "eth_sign" | "eth_signTransaction" | "eth_signTypedData" => Route::Keyless,
+        "rpc_modules" => Route::Client,
         _ => {
-            let Some((space, name)) = method.split_once('_') else { return Way::Closed };
+            let Some((space, name)) = method.split_once('_') else { return Route::Closed };
             let reads = match space {
                 "eth" => !["send", "sign", "submit", "resend", "subscribe"]
                     .iter()
@@ -124,7 +129,7 @@ fn way(method: &str) -> Way {
                 "debug" => name.starts_with("trace") || name.starts_with("getRaw"),
                 _ => false,
             };
-            if reads { Way::Client } else { Way::Closed }
+            if reads { Route::Client } else { Route::Closed }
         }
     }
 }
@@ -141,15 +146,15 @@ impl From<CallError> for RpcError {
     }
 }
 
-/// The parameters of a method that takes a transaction.
+/// The parameters of `eth_sendRawTransaction` and `eth_sendRawTransactionSync`.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Sent {
+enum SendParams {
     One([Bytes; 1]),
     WithTimeout(Bytes, Option<u64>),
 }
 
-impl Sent {
+impl SendParams {
     fn read(params: Option<&RawValue>) -> Result<(Bytes, Option<u64>), RpcError> {
         let params = params.map_or("[]", RawValue::get);
         let read = serde_json::from_str(params)
@@ -161,18 +166,19 @@ impl Sent {
     }
 }
 
-/// The answer to a request while the client is away.
+/// Error message for requests while the execution client is unreachable.
 const NO_ENGINE: &str = "no reply from this node's engine: try again, or use another member";
 
-/// Whether the client's pool refuses a transaction for a reason that the node's queue does not have.
-fn is_no_obstacle(message: &str) -> bool {
+/// Returns whether an error from the client's pool can be ignored, because it does not apply to the node's
+/// queue.
+fn is_ignorable(message: &str) -> bool {
     ["already known", "txpool is full", "AlreadyKnown", "already imported"]
         .iter()
         .any(|text| message.contains(text))
 }
 
 impl Gateway {
-    /// Passes requests on to this client and puts transactions into this queue.
+    /// Creates a gateway that proxies requests to `eth` and submits transactions to `post`.
     #[must_use]
     pub fn new(
         limits: Limits,
@@ -181,51 +187,55 @@ impl Gateway {
         post: Recipient<PostTxs>,
         clock: Seconds,
     ) -> Self {
-        let turns = Arc::new(Semaphore::new(limits.at_a_time));
+        let permits = Arc::new(Semaphore::new(limits.at_a_time));
         let sockets = Arc::new(Semaphore::new(limits.sockets));
         let eth = eth.with_longest(limits.answer_bytes);
-        Self { limits: limits.into(), eth, shared, post, clock, turns, sockets }
+        Self { limits: limits.into(), eth, shared, post, clock, permits, sockets }
     }
 
-    /// Answers one request.
+    /// Handles one request.
     pub async fn answer(&self, method: &str, params: Option<&RawValue>) -> Answer {
-        match way(method) {
-            Way::Client => self.ask(method, params).await,
-            Way::Queue => {
-                let (raw, _) = Sent::read(params)?;
-                shown(&self.send(raw).await?)
+        match route(method) {
+            Route::Client => self.call_client(method, params).await,
+            Route::Queue => {
+                let (raw, _) = SendParams::read(params)?;
+                to_raw_json(&self.send(raw).await?)
             }
-            Way::QueueAndWait => {
-                let (raw, timeout) = Sent::read(params)?;
+            Route::QueueAndWait => {
+                let (raw, timeout) = SendParams::read(params)?;
                 self.send_and_wait(raw, timeout).await
             }
-            Way::Keyless => Err(RpcError::server(
+            Route::Keyless => Err(RpcError::server(
                 "unknown account: this node has no keys of users, send signed transactions",
             )),
-            Way::Closed => Err(RpcError::no_method(method)),
+            Route::Closed => Err(RpcError::no_method(method)),
         }
     }
 
-    /// Asks the client, in turn.
-    pub(super) async fn ask(&self, method: &str, params: impl serde::Serialize) -> Answer {
-        let _turn = self.turns.acquire().await.expect("the semaphore is never closed");
+    /// Sends a request to the execution client, waiting if the concurrency limit is reached.
+    pub(super) async fn call_client(&self, method: &str, params: impl serde::Serialize) -> Answer {
+        let _permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let answer: Option<Box<RawValue>> = self.eth.call(method, params).await?;
-        answer.map_or_else(|| shown(&()), Ok)
+        answer.map_or_else(|| to_raw_json(&()), Ok)
     }
 
-    /// Puts a transaction into the durable queue. It is on disk when this returns, and is forwarded to each new leader until
-    /// it is in a block.
+    /// Adds a transaction to the durable queue.
+    ///
+    /// On success, the transaction is on disk. The node forwards it to each new leader until it is in a
+    /// block.
     async fn send(&self, raw: Bytes) -> Result<B256, RpcError> {
         if raw.len() > MAX_TX_BYTES {
             return Err(Refusal::Oversized { size: raw.len(), limit: MAX_TX_BYTES }.into());
         }
         let hash = keccak256(&raw);
-        // The client's pool checks what only the state can show, and has the words that wallets know.
-        let pooled = match self.ask("eth_sendRawTransaction", [&raw]).await {
+        // Submit to the client's pool first. It validates against the state and returns the error messages
+        // that wallets expect.
+        let pooled = match self.call_client("eth_sendRawTransaction", [&raw]).await {
             Ok(_) => true,
-            Err(error) if is_no_obstacle(&error.message) => false,
+            Err(error) if is_ignorable(&error.message) => false,
             Err(error) if error.message == NO_ENGINE => {
-                // The queue outlives the client: what is well-formed is judged by the leader.
+                // The queue works without the client. Accept any well-formed transaction and leave the state
+                // checks to the leader.
                 self.shared.senders.read(&raw)?;
                 false
             }
@@ -254,16 +264,18 @@ impl Gateway {
         Err(refused)
     }
 
-    /// As `send`, and waits for the receipt: a quorum holds the block then (EIP-7966).
+    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
+    ///
+    /// A receipt implies that a quorum has stored the block.
     async fn send_and_wait(&self, raw: Bytes, timeout: Option<u64>) -> Answer {
         let wait =
-            timeout.filter(|timeout| *timeout > 0).map_or(WAIT, Duration::from_millis).min(LONGEST_WAIT);
+            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
         let mut heads = self.shared.head.subscribe();
         let hash = self.send(raw).await?;
         let receipt = async {
             loop {
                 heads.borrow_and_update();
-                let receipt = self.ask("eth_getTransactionReceipt", [hash]).await?;
+                let receipt = self.call_client("eth_getTransactionReceipt", [hash]).await?;
                 if receipt.get() != "null" {
                     return Ok(receipt);
                 }
@@ -279,20 +291,22 @@ impl Gateway {
         })
     }
 
-    /// Shows the client what was queued before this start, then keeps what is known as pending in step with the queue. Ends
-    /// with the node.
+    /// Sends the transactions queued before the restart to the client's pool.
+    ///
+    /// If there is a queue, then runs until the node stops, removing transactions that have left the queue
+    /// from the node's pool.
     pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>) {
         for tx in queued {
-            // A client that has it already, or cannot take it, changes nothing about the queue.
-            if let Err(error) = self.ask("eth_sendRawTransaction", [Bytes(tx.0)]).await {
+            // A rejection by the client does not affect the queue, so only log it.
+            if let Err(error) = self.call_client("eth_sendRawTransaction", [Bytes(tx.0)]).await {
                 debug!(%error, "the engine's pool does not accept a queued transaction");
             }
         }
         let Some(queue) = queue else { return };
         loop {
-            tokio::time::sleep(TEND_EVERY).await;
-            let settled = (self.clock)().saturating_sub(SETTLES);
-            for some in self.shared.pool.since_before(settled).chunks(CHUNK) {
+            tokio::time::sleep(SYNC_INTERVAL).await;
+            let cutoff = (self.clock)().saturating_sub(ENQUEUE_GRACE_SECS);
+            for some in self.shared.pool.since_before(cutoff).chunks(CHUNK) {
                 let Ok(waits) = queue.send(WhichWait(some.to_vec())).await else { return };
                 for (id, _) in some.iter().zip(waits).filter(|(_, waits)| !waits) {
                     if let Some(waiting) = self.shared.pool.by_id(id) {
@@ -304,7 +318,7 @@ impl Gateway {
     }
 }
 
-pub(super) fn shown(value: &impl serde::Serialize) -> Answer {
+pub(super) fn to_raw_json(value: &impl serde::Serialize) -> Answer {
     to_raw_value(value).map_err(|error| RpcError::new(-32603, error.to_string()))
 }
 
@@ -322,7 +336,7 @@ mod tests {
             "txpool_status",
             "web3_sha3",
         ] {
-            assert_eq!(way(open), Way::Client, "{open}");
+            assert_eq!(route(open), Route::Client, "{open}");
         }
         for closed in [
             "debug_setHead",
@@ -339,16 +353,16 @@ mod tests {
             "eth",
             "",
         ] {
-            assert_eq!(way(closed), Way::Closed, "{closed}");
+            assert_eq!(route(closed), Route::Closed, "{closed}");
         }
-        assert_eq!((way("eth_sendRawTransaction"), way("eth_sign")), (Way::Queue, Way::Keyless));
+        assert_eq!((route("eth_sendRawTransaction"), route("eth_sign")), (Route::Queue, Route::Keyless));
     }
 
     #[test]
     fn a_transaction_comes_with_or_without_a_time() {
         let read = |text: &str| {
             let params = RawValue::from_string(text.to_owned()).unwrap();
-            Sent::read(Some(&params)).map(|(raw, timeout)| (raw.len(), timeout))
+            SendParams::read(Some(&params)).map(|(raw, timeout)| (raw.len(), timeout))
         };
         assert_eq!(read(r#"["0x0102"]"#), Ok((2, None)));
         assert_eq!(read(r#"["0x0102", 500]"#), Ok((2, Some(500))));
@@ -356,6 +370,6 @@ mod tests {
         for bad in ["[]", "{}", r#"["zz"]"#, "[7]", "null"] {
             assert!(read(bad).is_err(), "{bad}");
         }
-        assert!(Sent::read(None).is_err());
+        assert!(SendParams::read(None).is_err());
     }
 }

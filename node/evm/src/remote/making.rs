@@ -1,4 +1,4 @@
-//! Having the client build and check a block from a committed list of transactions.
+//! Makes the execution client build and validate a block from a committed list of transactions.
 
 use std::collections::BTreeSet;
 
@@ -14,62 +14,65 @@ use super::execution::{Remote, unavailable};
 use super::payload::{Payload, Seen, Wanted, taken};
 use super::record::Head;
 use super::search::search;
-use super::standing::Standing;
+use super::standing::ClientPosition;
 use super::verdict::{Before, Verdict};
 use super::{Dialect, accounts, hint};
 use crate::chain::Chain;
 use crate::tx;
 
-/// Why a client that leaves out transactions has left one out.
+/// The skip reason for a transaction that the client omitted from its payload.
 pub(super) const LEFT_OUT: &str = "the engine left it out: it cannot run in this block";
 
-/// What became of a block.
-pub(super) struct Made {
+/// The result of executing a block on the client.
+pub(super) struct BlockOutcome {
     pub(super) hash: B256,
     pub(super) root: B256,
-    /// For each transaction: `None` when it is in the block, else why it is not.
+    /// One entry per transaction: the reason it was skipped, or `None` if it is in the client's block.
     pub(super) skipped: Vec<Option<String>>,
-    /// The client had it already.
+    /// Whether the client already had the block.
     pub(super) is_known: bool,
 }
 
-/// An error of the engine, for a search that has texts of its own.
-struct Trouble(EngineError);
+/// Wraps `EngineError` to provide the `From<String>` conversion that `search` requires.
+struct SearchError(EngineError);
 
-impl From<String> for Trouble {
+impl From<String> for SearchError {
     fn from(reason: String) -> Self {
         Self(unavailable(format!("the engine cannot build a block: {reason}")))
     }
 }
 
 impl Remote {
-    /// Has the client execute a block: the one that the leader's client built, or else one that it builds itself. Its head
-    /// stays where it is.
+    /// Makes the client execute a block, without making that block the head.
+    ///
+    /// Uses the payload that the leader shared (the *hint*) if it is valid. Otherwise the client builds the
+    /// payload itself.
     pub(super) async fn make(
         &self,
         head: &Head,
-        standing: &Standing,
+        position: &ClientPosition,
         wanted: &Wanted,
         txs: &[Tx],
         sharing: &mut Sharing,
-    ) -> Result<Made, EngineError> {
-        let finalized = self.finalized(head, standing.number())?;
-        if standing.latest.hash != standing.at.hash {
-            self.go_back(standing.number(), standing.at.hash, finalized).await?;
+    ) -> Result<BlockOutcome, EngineError> {
+        let finalized = self.finalized(head, position.number())?;
+        if position.latest.hash != position.at.hash {
+            self.roll_back_client(position.number(), position.at.hash, finalized).await?;
         }
         if let Some(hint) = sharing.hint()
-            && let Some(made) = self.verify(&hint, wanted, txs).await?
+            && let Some(outcome) = self.verify(&hint, wanted, txs).await?
         {
             sharing.used();
-            return Ok(made);
+            return Ok(outcome);
         }
         let mut invalid = None;
         for _ in 0..2 {
             let (payload, skipped) = match self.config.dialect {
                 Dialect::Evolve => self.build_leniently(wanted, txs, finalized).await?,
-                Dialect::Testing => self.build_strictly(&standing.at, wanted, txs).await?,
+                Dialect::Testing => self.build_strictly(&position.at, wanted, txs).await?,
             };
-            // Other members have the transactions, and find out by themselves which of them are malformed.
+            // A hint omits the transactions, and followers can only filter out the malformed ones. So share
+            // it only if no other transaction was skipped.
             if sharing.is_wanted() && skipped == self.malformed(txs) {
                 match hint::write(&payload) {
                     Ok(hint) => sharing.share(hint),
@@ -78,9 +81,9 @@ impl Remote {
             }
             match self.driver.accept(&payload).await {
                 Ok(()) => {
-                    return Ok(Made { hash: payload.hash, root: payload.root, skipped, is_known: false });
+                    return Ok(BlockOutcome { hash: payload.hash, root: payload.root, skipped, is_known: false });
                 }
-                // The client has built it itself. A second one may be right.
+                // The client rejected its own payload. A second build may succeed.
                 Err(fault @ Fault::Invalid { .. }) => invalid = Some(fault),
                 Err(fault) => return Err(fault.into()),
             }
@@ -89,8 +92,9 @@ impl Remote {
         Err(EngineError::Corrupt(format!("{reason}, although the engine built that block itself, twice")))
     }
 
-    /// Has the client execute what the leader's client built; `None` when that is another block, or an invalid one.
-    async fn verify(&self, hint: &[u8], wanted: &Wanted, txs: &[Tx]) -> Result<Option<Made>, EngineError> {
+    /// Makes the client execute the leader's payload. Returns `None` if the payload is invalid or belongs to
+    /// a different block.
+    async fn verify(&self, hint: &[u8], wanted: &Wanted, txs: &[Tx]) -> Result<Option<BlockOutcome>, EngineError> {
         let skipped = self.malformed(txs);
         let runs = txs.iter().zip(&skipped).filter(|(_, skipped)| skipped.is_none());
         let runs: Vec<Raw> = runs.map(|(tx, _)| Raw(tx.0.clone())).collect();
@@ -99,9 +103,9 @@ impl Remote {
             Ok(payload) => match self.driver.accept(&payload).await {
                 Ok(()) => {
                     let Payload { hash, root, .. } = payload;
-                    return Ok(Some(Made { hash, root, skipped, is_known: false }));
+                    return Ok(Some(BlockOutcome { hash, root, skipped, is_known: false }));
                 }
-                // A client that is away builds nothing either.
+                // An unreachable client cannot build the block either, so do not fall back.
                 Err(fault @ Fault::Call(CallError::NoAnswer { .. })) => return Err(fault.into()),
                 Err(fault) => fault.to_string(),
             },
@@ -110,17 +114,18 @@ impl Remote {
         Ok(None)
     }
 
-    /// For each transaction, why no client takes it, whatever the state is.
+    /// Returns one entry per transaction: the skip reason if it is malformed, otherwise `None`. The result
+    /// does not depend on the state.
     fn malformed(&self, txs: &[Tx]) -> Vec<Option<String>> {
         let judge = |tx: &Tx| match self.config.dialect {
-            // ev-reth has types of its own.
+            // ev-reth has custom transaction types, so only an empty transaction is certainly malformed.
             Dialect::Evolve => tx.0.is_empty().then(|| LEFT_OUT.to_owned()),
             Dialect::Testing => tx::decode(&tx.0).err().map(|refusal| refusal.to_string()),
         };
         txs.iter().map(judge).collect()
     }
 
-    /// For a client that leaves out what cannot run.
+    /// Builds a payload with a client that omits invalid transactions by itself (ev-reth).
     pub(super) async fn build_leniently(
         &self,
         wanted: &Wanted,
@@ -128,13 +133,14 @@ impl Remote {
         finalized: B256,
     ) -> Result<(Payload, Vec<Option<String>>), EngineError> {
         let all: Vec<Raw> = txs.iter().map(|tx| Raw(tx.0.clone())).collect();
-        let asked: Vec<Raw> = all.iter().filter(|tx| !tx.is_empty()).cloned().collect();
-        let payload = match self.driver.build(wanted, &asked, finalized).await {
+        let requested: Vec<Raw> = all.iter().filter(|tx| !tx.is_empty()).cloned().collect();
+        let payload = match self.driver.build(wanted, &requested, finalized).await {
             Ok(payload) => payload,
             Err(BuildError::Fault(fault)) => return Err(fault.into()),
             Err(error @ BuildError::Refused(_)) => return Err(unavailable(error)),
         };
-        // ev-reth answers with an earlier payload of the same second while that is under way.
+        // While ev-reth is still building an earlier payload with the same timestamp, it returns that
+        // payload.
         let Some(taken) = taken(&all, &payload.txs) else {
             return Err(unavailable("the engine returned the payload of another list of transactions"));
         };
@@ -142,7 +148,7 @@ impl Remote {
         Ok((payload, skipped))
     }
 
-    /// For a client that refuses the whole list for one that cannot run.
+    /// Builds a payload with a client that rejects the whole list if one transaction is invalid (geth).
     pub(super) async fn build_strictly(
         &self,
         parent: &Seen,
@@ -153,16 +159,16 @@ impl Remote {
             let list: Vec<Raw> = list.iter().map(|index| Raw(txs[*index].0.clone())).collect();
             match self.driver.build(wanted, &list, B256::ZERO).await {
                 Ok(payload) if payload.txs == list => Ok(Ok(payload)),
-                // reth leaves out more than what cannot run.
+                // reth can omit valid transactions too, so treat an incomplete payload as a rejection.
                 Ok(_) => Ok(Err(LEFT_OUT.to_owned())),
                 Err(BuildError::Refused(reason)) => Ok(Err(reason)),
-                Err(BuildError::Fault(fault)) => Err(Trouble(fault.into())),
+                Err(BuildError::Fault(fault)) => Err(SearchError(fault.into())),
             }
         };
         let mut skipped = self.malformed(txs);
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
-        // What the leader has filtered runs at the first attempt.
-        match build(&list).await.map_err(|trouble| trouble.0)? {
+        // A list that the leader has filtered normally succeeds at the first attempt.
+        match build(&list).await.map_err(|failure| failure.0)? {
             Ok(payload) => return Ok((payload, skipped)),
             Err(reason) => {
                 info!(number = wanted.number, %reason, "some transactions of the block cannot run: looking for them")
@@ -178,7 +184,7 @@ impl Remote {
             }
         }
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
-        let found = search(list, &doubtful, build).await.map_err(|trouble| trouble.0)?;
+        let found = search(list, &doubtful, build).await.map_err(|failure| failure.0)?;
         for (index, reason) in found.left_out {
             skipped[index] = Some(reason);
         }

@@ -1,4 +1,4 @@
-//! The gateway over HTTP and web sockets.
+//! Serves the JSON-RPC gateway over HTTP and WebSocket.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,18 +17,20 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
 use super::feed;
-use super::gateway::{Answer, Gateway, shown};
+use super::gateway::{Answer, Gateway, to_raw_json};
 use crate::rpc::error::RpcError;
 
-/// Notifications that a slow reader may be behind before the connection ends.
-const BEHIND: usize = 1_000;
+/// Maximum number of undelivered notifications per connection. A subscription ends if its notification does
+/// not fit.
+const MAX_NOTIFICATIONS: usize = 1_000;
 
-/// A field that is there, also when it is null.
+/// Deserialises any present field as `Some`, even if its value is `null`.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(deserializer).map(Some)
 }
 
-/// A request. The client gets a new one with this method: what it would read differently never reaches it.
+/// A user's request. The gateway sends the execution client a newly serialised request, so the client cannot
+/// parse a different method from the same bytes.
 #[derive(Deserialize)]
 struct Request {
     #[serde(default, deserialize_with = "present")]
@@ -39,7 +41,7 @@ struct Request {
     params: Option<Box<RawValue>>,
 }
 
-/// Subscriptions of one connection.
+/// The subscription tasks of one connection, by id.
 pub(super) type Subscriptions = HashMap<String, AbortHandle>;
 
 fn written(id: Option<&RawValue>, answer: &Answer) -> Vec<u8> {
@@ -63,14 +65,14 @@ fn unreadable(error: &serde_json::Error) -> Vec<u8> {
 }
 
 impl Gateway {
-    /// The server's routes.
+    /// Returns the server's router.
     pub fn router(self) -> Router {
         let limit = self.limits.request_bytes;
         let route = get(upgrade).post(post).options(preflight);
         Router::new().route("/", route).layer(DefaultBodyLimit::max(limit)).with_state(self)
     }
 
-    /// Whether pages of an origin may send requests, and what their browser reads about it.
+    /// Returns the `Access-Control-Allow-Origin` value if the request has an allowed origin.
     fn allowed(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let origin = headers.get(header::ORIGIN)?;
         if self.limits.origins.iter().any(|allowed| allowed == "*") {
@@ -80,7 +82,7 @@ impl Gateway {
         is_named.then(|| origin.clone())
     }
 
-    /// The answer to a request or a batch; `None` when there is none.
+    /// Handles a request or batch. Returns `None` if no response is expected.
     async fn respond(&self, body: &[u8]) -> Option<Vec<u8>> {
         if body.iter().find(|byte| !byte.is_ascii_whitespace()) != Some(&b'[') {
             return match serde_json::from_slice::<Request>(body) {
@@ -123,7 +125,7 @@ impl Gateway {
         request.id.as_deref().map(|id| written(Some(id), &answer))
     }
 
-    fn answered(&self, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
+    fn with_cors(&self, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
         let mut response = answer.into_response();
         if let Some(origin) = self.allowed(headers) {
             response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -134,7 +136,7 @@ impl Gateway {
 }
 
 async fn preflight(State(gateway): State<Gateway>, headers: HeaderMap) -> Response {
-    let mut response = gateway.answered(&headers, StatusCode::NO_CONTENT);
+    let mut response = gateway.with_cors(&headers, StatusCode::NO_CONTENT);
     if response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN) {
         let headers = response.headers_mut();
         headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
@@ -145,17 +147,17 @@ async fn preflight(State(gateway): State<Gateway>, headers: HeaderMap) -> Respon
 }
 
 async fn post(State(gateway): State<Gateway>, headers: HeaderMap, body: Bytes) -> Response {
-    // A page of another origin cannot send this type without asking first.
+    // Requiring JSON forces browsers to send a CORS preflight before a cross-origin request.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
         kind.to_str().is_ok_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json"))
     });
     if !is_json {
         let reason = "invalid content type, only application/json is supported";
-        return gateway.answered(&headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
+        return gateway.with_cors(&headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
     }
     let json = [(header::CONTENT_TYPE, "application/json")];
     let answer = gateway.respond(&body).await;
-    gateway.answered(&headers, (json, answer.unwrap_or_default()))
+    gateway.with_cors(&headers, (json, answer.unwrap_or_default()))
 }
 
 async fn upgrade(
@@ -165,28 +167,28 @@ async fn upgrade(
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     match socket {
-        // Browsers send the origin and leave it to the server to refuse.
+        // Browsers do not apply CORS to WebSocket connections, so the server must check the origin.
         Ok(_) if headers.contains_key(header::ORIGIN) && gateway.allowed(&headers).is_none() => {
             (StatusCode::FORBIDDEN, "origin not allowed").into_response()
         }
         Ok(socket) => {
-            let Ok(place) = Arc::clone(&gateway.sockets).try_acquire_owned() else {
+            let Ok(permit) = Arc::clone(&gateway.sockets).try_acquire_owned() else {
                 return (StatusCode::SERVICE_UNAVAILABLE, "too many web sockets").into_response();
             };
             let limit = gateway.limits.request_bytes;
             socket.max_message_size(limit).on_upgrade(move |socket| async move {
-                let _place = place;
+                let _permit = permit;
                 serve(gateway, socket).await;
             })
         }
         Err(_) if method == Method::HEAD => StatusCode::OK.into_response(),
-        Err(_) => gateway.answered(&headers, "Ethereum JSON-RPC: POST requests here, or open a web socket\n"),
+        Err(_) => gateway.with_cors(&headers, "Ethereum JSON-RPC: POST requests here, or open a web socket\n"),
     }
 }
 
-/// One connection: requests are answered in order, notifications come between.
+/// Serves one WebSocket connection. Requests are handled in order, with notifications sent between them.
 async fn serve(gateway: Gateway, mut socket: WebSocket) {
-    let (notify, mut notifications) = mpsc::channel::<Vec<u8>>(BEHIND);
+    let (notify, mut notifications) = mpsc::channel::<Vec<u8>>(MAX_NOTIFICATIONS);
     let mut subscriptions = Subscriptions::new();
     loop {
         let answer = tokio::select! {
@@ -225,7 +227,7 @@ async fn answer(
             match id.and_then(|[id]| subscriptions.remove(&id)) {
                 Some(task) => {
                     task.abort();
-                    shown(&true)
+                    to_raw_json(&true)
                 }
                 None => Err(RpcError::server("subscription not found")),
             }

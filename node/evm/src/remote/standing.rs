@@ -1,4 +1,4 @@
-//! Finding out where the client is on the recorded chain, and taking it back.
+//! Locates the execution client's head relative to the recorded chain, and rolls the client back.
 
 use alloy_primitives::{B256, keccak256};
 use baton_messages::engine::EngineError;
@@ -8,29 +8,29 @@ use tracing::{info, warn};
 use super::Dialect;
 use super::driver::Fault;
 use super::execution::{Remote, failed, unavailable};
-use super::making::{LEFT_OUT, Made};
+use super::making::{LEFT_OUT, BlockOutcome};
 use super::payload::{Seen, Wanted, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
 
-/// Where the client is on the recorded chain.
-pub(super) struct Standing {
+/// The client's position relative to the recorded chain.
+pub(super) struct ClientPosition {
     /// The last recorded block that the client has.
     pub(super) at: Seen,
-    /// Its record; `None` for block 0.
+    /// The record of `at`, or `None` for block 0.
     pub(super) record: Option<Record>,
     /// The client's head.
     pub(super) latest: Seen,
 }
 
-impl Standing {
+impl ClientPosition {
     pub(super) const fn number(&self) -> u64 {
         self.at.header.number
     }
 }
 
 impl Remote {
-    /// The client's hash of a recorded block.
+    /// Returns the client's hash of a recorded block.
     pub(super) fn hash_of(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match number {
             0 => Ok(head.genesis),
@@ -41,7 +41,8 @@ impl Remote {
         }
     }
 
-    /// What the client is to keep for ever, with `number` as its head. Zero: nothing new.
+    /// Returns the finalized block hash for a fork choice update whose head is block `number`. Zero leaves
+    /// the client's finalized block unchanged.
     pub(super) fn finalized(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match head.finalized.min(number) {
             0 => Ok(B256::ZERO),
@@ -49,14 +50,14 @@ impl Remote {
         }
     }
 
-    /// Finds the last recorded block that the client has on the chain of its head.
-    pub(super) async fn locate(&self, head: &Head) -> Result<Standing, EngineError> {
+    /// Finds the last recorded block on the client's canonical chain.
+    pub(super) async fn locate(&self, head: &Head) -> Result<ClientPosition, EngineError> {
         let latest = self.driver.latest().await?;
         let top = head.number.min(latest.header.number);
         if let Some((at, record)) = self.common(head, top, &latest).await? {
-            return Ok(Standing { at, record, latest });
+            return Ok(ClientPosition { at, record, latest });
         }
-        // Blocks have one parent each: below a common block all are common.
+        // Binary search for the fork point. All ancestors of a common block are common too.
         let (mut common, mut other) = (0, top);
         while other - common > 1 {
             let middle = u64::midpoint(common, other);
@@ -76,10 +77,10 @@ impl Remote {
             latest = latest.header.number,
             "the engine has other blocks than it executed for this node"
         );
-        Ok(Standing { at, record, latest })
+        Ok(ClientPosition { at, record, latest })
     }
 
-    /// The client's block with this number, when it is the recorded one.
+    /// Returns the client's block at `number` and its record, if their hashes match.
     pub(super) async fn common(
         &self,
         head: &Head,
@@ -99,29 +100,33 @@ impl Remote {
         Ok(seen.filter(|seen| seen.hash == ours).map(|seen| (seen, record)))
     }
 
-    /// The client's own block after `standing`, when it was made of the same transactions in the same way.
+    /// Returns the client's existing block after `position`, if it was built from the same attributes and
+    /// transactions.
     pub(super) async fn known(
         &self,
-        standing: &Standing,
+        position: &ClientPosition,
         wanted: &Wanted,
         txs: &[Tx],
-    ) -> Result<Option<Made>, EngineError> {
-        if standing.latest.header.number < wanted.number {
+    ) -> Result<Option<BlockOutcome>, EngineError> {
+        if position.latest.header.number < wanted.number {
             return Ok(None);
         }
         let Some(seen) = self.driver.block(wanted.number).await?.filter(|seen| wanted.is(seen)) else {
             return Ok(None);
         };
-        let asked: Vec<B256> = txs.iter().map(|tx| keccak256(&tx.0)).collect();
-        let Some(taken) = taken(&asked, &seen.transactions) else { return Ok(None) };
-        if taken.contains(&false) && !self.is_plausible(&standing.at, txs, &taken).await {
+        let tx_hashes: Vec<B256> = txs.iter().map(|tx| keccak256(&tx.0)).collect();
+        let Some(taken) = taken(&tx_hashes, &seen.transactions) else { return Ok(None) };
+        if taken.contains(&false) && !self.is_plausible(&position.at, txs, &taken).await {
             return Ok(None);
         }
         let skipped = taken.into_iter().map(|taken| (!taken).then(|| LEFT_OUT.to_owned())).collect();
-        Ok(Some(Made { hash: seen.hash, root: seen.header.state_root, skipped, is_known: true }))
+        Ok(Some(BlockOutcome { hash: seen.hash, root: seen.header.state_root, skipped, is_known: true }))
     }
 
-    /// Whether a block of the client may be what these transactions give. The root in the next header decides.
+    /// Returns whether executing `txs` could have omitted exactly the transactions that the client's block
+    /// omits.
+    ///
+    /// This is a heuristic. The state root in the next Baton header is the definitive check.
     pub(super) async fn is_plausible(&self, parent: &Seen, txs: &[Tx], taken: &[bool]) -> bool {
         if self.config.dialect == Dialect::Evolve {
             return true;
@@ -139,8 +144,8 @@ impl Remote {
         }
     }
 
-    /// Makes an earlier block the head.
-    pub(super) async fn go_back(&self, number: u64, hash: B256, finalized: B256) -> Result<Seen, Fault> {
+    /// Rolls the client back to an earlier block, by fork choice update or else by `debug_setHead`.
+    pub(super) async fn roll_back_client(&self, number: u64, hash: B256, finalized: B256) -> Result<Seen, Fault> {
         let fault = match self.driver.set_head(hash, finalized).await {
             Ok(seen) => return Ok(seen),
             Err(fault) => fault,

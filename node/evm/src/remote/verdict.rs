@@ -1,5 +1,7 @@
-//! Which transactions of a block can run, from the state before it: for clients that refuse a whole block for one that
-//! cannot. Only what follows from this block's own effects stays open.
+//! Predicts from the parent state which transactions of a block are valid.
+//!
+//! This is needed for execution clients that reject a whole block if one transaction is invalid. A
+//! transaction stays undecided only if its validity depends on earlier transactions in the same block.
 
 use std::collections::HashMap;
 
@@ -12,23 +14,22 @@ use crate::chain::Chain;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Sent};
 
-/// Doubtful transactions that are tried in one block.
+/// Maximum number of doubtful transactions per block. Further ones are skipped.
 pub const MOST_DOUBTFUL: usize = 8;
 
-/// What is known of a transaction.
+/// The predicted validity of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Runs,
-    /// It depends on what transactions before it do.
+    /// Validity depends on the effects of earlier transactions in the block.
     Doubtful,
-    /// It cannot run.
+    /// The transaction is invalid.
     Fails(Refusal),
 }
 
 /// The state before a block.
 #[derive(Debug)]
 pub struct Before<'a> {
-    /// The rules.
     pub chain: &'a Chain,
     /// The parent's header.
     pub head: &'a Header,
@@ -37,19 +38,19 @@ pub struct Before<'a> {
     pub senders: &'a HashMap<Address, Sender>,
 }
 
-/// What is left of a sender's account while its transactions are judged.
-struct Left {
+/// A sender's projected nonce and balance after its earlier transactions in the block.
+struct Projected {
     nonce: u64,
     balance: U256,
-    /// Its state follows from other transactions of the block.
-    is_open: bool,
+    /// Whether other transactions in the block can make the projection wrong.
+    is_uncertain: bool,
 }
 
 impl Before<'_> {
-    /// A verdict for each transaction, in their order.
+    /// Returns a verdict for each transaction, in order.
     #[must_use]
     pub fn judge(&self, txs: &[Result<Sent, Refusal>]) -> Vec<Verdict> {
-        let mut accounts: HashMap<Address, Left> = HashMap::new();
+        let mut accounts: HashMap<Address, Projected> = HashMap::new();
         let (mut gas, mut authorizes, mut doubtful) = (self.head.gas_limit, false, 0);
         let judge = |tx: &Result<Sent, Refusal>| {
             let tx = match tx {
@@ -58,12 +59,12 @@ impl Before<'_> {
             };
             let unknown = Sender { account: Account::EMPTY, is_delegated: false };
             let sender = self.senders.get(&tx.signer()).unwrap_or(&unknown);
-            let left = accounts.entry(tx.signer()).or_insert(Left {
+            let projected = accounts.entry(tx.signer()).or_insert(Projected {
                 nonce: sender.account.nonce,
                 balance: sender.account.balance,
-                is_open: sender.is_delegated,
+                is_uncertain: sender.is_delegated,
             });
-            let verdict = self.judge_one(tx, sender, left, gas, authorizes);
+            let verdict = self.judge_one(tx, sender, projected, gas, authorizes);
             if matches!(verdict, Verdict::Fails(_)) {
                 return verdict;
             }
@@ -73,11 +74,11 @@ impl Before<'_> {
                     let reason = "too many transactions of this block depend on earlier ones in it";
                     return Verdict::Fails(Refusal::Other(reason.to_owned()));
                 }
-                // Whatever follows depends on it.
-                left.is_open = true;
+                // The sender's later transactions depend on this one, so they are doubtful too.
+                projected.is_uncertain = true;
             }
-            left.nonce = tx.nonce().saturating_add(1);
-            left.balance = left.balance.saturating_sub(tx::cost(tx).unwrap_or(U256::MAX));
+            projected.nonce = tx.nonce().saturating_add(1);
+            projected.balance = projected.balance.saturating_sub(tx::cost(tx).unwrap_or(U256::MAX));
             gas = gas.saturating_sub(tx.gas_limit());
             authorizes |= tx.is_eip7702();
             verdict
@@ -85,7 +86,7 @@ impl Before<'_> {
         txs.iter().map(judge).collect()
     }
 
-    fn judge_one(&self, tx: &Sent, sender: &Sender, left: &Left, gas: u64, authorizes: bool) -> Verdict {
+    fn judge_one(&self, tx: &Sent, sender: &Sender, projected: &Projected, gas: u64, authorizes: bool) -> Verdict {
         if let Err(refusal) = tx::check(self.chain, self.head, tx) {
             return Verdict::Fails(refusal);
         }
@@ -98,17 +99,19 @@ impl Before<'_> {
             return Verdict::Fails(Refusal::FeeTooLow { sender: tx.signer(), fee, base: self.base_fee });
         }
         let nonce = tx.nonce();
-        if nonce != left.nonce {
-            // An authorisation uses a nonce of the account that signs it, and so may a doubtful transaction.
-            return match (authorizes || left.is_open, nonce < left.nonce) {
+        if nonce != projected.nonce {
+            // The nonce may still be right. An EIP-7702 authorisation increments its signer's nonce, and a
+            // doubtful transaction may not execute.
+            return match (authorizes || projected.is_uncertain, nonce < projected.nonce) {
                 (true, _) => Verdict::Doubtful,
-                (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: left.nonce, nonce }),
-                (false, false) => Verdict::Fails(Refusal::NonceGap { next: left.nonce, nonce }),
+                (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: projected.nonce, nonce }),
+                (false, false) => Verdict::Fails(Refusal::NonceGap { next: projected.nonce, nonce }),
             };
         }
-        // The sender may receive money in this block, and transactions before this one may use less gas than they have.
-        let pays = tx::cost(tx).is_some_and(|cost| cost <= left.balance);
-        if left.is_open || !pays || tx.gas_limit() > gas {
+        // A lack of funds or gas is not conclusive. The sender may receive funds in this block, and earlier
+        // transactions may use less than their gas limit.
+        let pays = tx::cost(tx).is_some_and(|cost| cost <= projected.balance);
+        if projected.is_uncertain || !pays || tx.gas_limit() > gas {
             return Verdict::Doubtful;
         }
         Verdict::Runs

@@ -1,4 +1,4 @@
-//! Running transactions that are never sent: calls and access lists.
+//! `eth_call` and `eth_createAccessList`: executing transactions without persisting their effects.
 
 use std::collections::BTreeSet;
 
@@ -24,30 +24,30 @@ use super::request::check_blob_fee;
 use crate::database::{ReadError, StateAt};
 use crate::tables::BlockRecord;
 
-/// A state on which transactions are run and forgotten.
+/// A temporary in-memory overlay on the stored state.
 pub(super) type Scratch<'a> = CacheDB<StateAt<'a>>;
 
-/// Where a call runs.
-pub(super) struct Ground<'a> {
+/// The state, EVM environment and precompile overrides with which calls run.
+pub(super) struct Sandbox<'a> {
     pub(super) db: Scratch<'a>,
     pub(super) env: EvmEnv,
     replaced: Replaced,
 }
 
-impl<'a> Ground<'a> {
-    /// This state, and what the EVM knows there.
+impl<'a> Sandbox<'a> {
+    /// Creates a sandbox without precompile overrides.
     pub(super) fn new(db: Scratch<'a>, env: EvmEnv) -> Self {
         Self { db, env, replaced: Replaced::default() }
     }
 
-    /// Runs a transaction. Its changes are returned, and not kept.
+    /// Runs a transaction and returns its state changes without committing them.
     pub(super) fn run(&mut self, tx: &TxEnv) -> Result<ResultAndState, EVMError<ReadError>> {
         let mut evm = EthEvmFactory::default().create_evm(&mut self.db, self.env.clone());
         self.replaced.apply(evm.precompiles_mut());
         evm.transact(tx.clone())
     }
 
-    /// As `run`, observed by an inspector.
+    /// Like `run`, with an inspector attached.
     pub(super) fn inspect<'b, I>(&'b mut self, tx: &TxEnv, inspector: I) -> Result<ResultAndState, RpcError>
     where
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
@@ -60,15 +60,16 @@ impl<'a> Ground<'a> {
 }
 
 impl Api {
-    /// The state after a block, and what the EVM knew there, changed as a request asks.
-    pub(super) fn ground(
+    /// Creates a sandbox with the state after `block` and that block's environment, then applies the
+    /// request's overrides.
+    pub(super) fn sandbox(
         &self,
         block: &BlockRecord,
         state: Option<StateOverride>,
         overrides: Option<BlockOverrides>,
-    ) -> Result<Ground<'_>, RpcError> {
+    ) -> Result<Sandbox<'_>, RpcError> {
         let db = CacheDB::new(StateAt::after(self.backend.as_ref(), block.header.number));
-        let mut ground = Ground::new(db, self.shared.chain.env_of(&block.header));
+        let mut sandbox = Sandbox::new(db, self.shared.chain.env_of(&block.header));
         if let Some(overrides) = overrides {
             let unsupported = [
                 ("beaconRoot", overrides.beacon_root.is_some()),
@@ -78,17 +79,17 @@ impl Api {
                 let reason = format!("block override \"{field}\" is not supported for this RPC method");
                 return Err(RpcError::params(reason));
             }
-            apply_block_overrides(overrides, &mut ground.db, &mut ground.env.block_env);
+            apply_block_overrides(overrides, &mut sandbox.db, &mut sandbox.env.block_env);
         }
         if let Some(state) = state {
-            ground.replaced = Replaced::by(&state, ground.env.cfg_env.spec)?;
-            apply_state_overrides(state, &mut ground.db)
+            sandbox.replaced = Replaced::by(&state, sandbox.env.cfg_env.spec)?;
+            apply_state_overrides(state, &mut sandbox.db)
                 .map_err(|error| RpcError::params(error.to_string()))?;
         }
-        Ok(ground)
+        Ok(sandbox)
     }
 
-    /// What `eth_call` answers.
+    /// Handles `eth_call`.
     pub(super) fn call(
         &self,
         request: TransactionRequest,
@@ -97,16 +98,16 @@ impl Api {
         overrides: Option<BlockOverrides>,
     ) -> Result<Bytes, RpcError> {
         check_blob_fee(&request)?;
-        let mut ground = self.ground(&self.block_with_state(id)?, state, overrides)?;
-        let tx = self.callable(&mut ground.env, request)?;
-        let done = ground.run(&tx).map_err(|error| {
-            let error = refused(error, &tx, &ground.env);
+        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, overrides)?;
+        let tx = self.callable(&mut sandbox.env, request)?;
+        let done = sandbox.run(&tx).map_err(|error| {
+            let error = refused(error, &tx, &sandbox.env);
             RpcError { message: format!("err: {} (supplied gas {})", error.message, tx.gas_limit), ..error }
         })?;
         output(done.result)
     }
 
-    /// The accounts and slots that a transaction uses.
+    /// Handles `eth_createAccessList`: finds the accounts and slots that a transaction accesses.
     pub(super) fn access_list(
         &self,
         mut request: TransactionRequest,
@@ -114,15 +115,16 @@ impl Api {
         state: Option<StateOverride>,
     ) -> Result<AccessListResult, RpcError> {
         check_blob_fee(&request)?;
-        let mut ground = self.ground(&self.block_with_state(id)?, state, None)?;
+        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, None)?;
         let mut seen = BTreeSet::new();
         loop {
             let list = request.access_list.clone().unwrap_or_default();
             let mut inspector = AccessListInspector::new(list.clone());
-            let tx = self.callable(&mut ground.env, request.clone())?;
-            let done = ground.inspect(&tx, &mut inspector)?;
+            let tx = self.callable(&mut sandbox.env, request.clone())?;
+            let done = sandbox.inspect(&tx, &mut inspector)?;
             let found = inspector.into_access_list();
-            // A list changes what gas is left, and with it perhaps what is used.
+            // An access list changes the remaining gas, which can change the execution path. Repeat until the
+            // list is stable, a list recurs, or the iteration limit is reached.
             if found == list || !seen.insert(format!("{found:?}")) || seen.len() > 16 {
                 let gas_used = U256::from(done.result.tx_gas_used());
                 let error = match done.result {
@@ -135,7 +137,7 @@ impl Api {
         }
     }
 
-    /// What a unit of gas costs in the next block.
+    /// Returns the base fee of the block after `head`.
     pub(super) fn base_fee(head: &Header) -> u64 {
         crate::Chain::next_base_fee(head)
     }

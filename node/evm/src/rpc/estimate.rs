@@ -1,4 +1,4 @@
-//! `eth_estimateGas`: the least gas with which a transaction succeeds, or a little more.
+//! `eth_estimateGas`: binary search for the lowest gas limit at which a transaction succeeds.
 
 use alloy_eips::BlockId;
 use alloy_evm::call::{CallError, caller_gas_allowance};
@@ -10,22 +10,22 @@ use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction};
 
 use super::Api;
-use super::calls::Ground;
+use super::calls::Sandbox;
 use super::error::RpcError;
 use super::reasons::{output, refused};
 use super::request::check_blob_fee;
 
-/// The least gas of any transaction.
-const LEAST_GAS: u64 = 21_000;
+/// Minimum gas of any transaction.
+const MIN_GAS: u64 = 21_000;
 
-/// What a call with value leaves to the one that is called.
+/// Gas stipend that the callee receives in a call with value.
 const STIPEND: u64 = 2_300;
 
-/// An estimate may be above the least gas by this part of it.
+/// Maximum relative amount by which an estimate may exceed the true minimum.
 const ESTIMATE_ERROR: f64 = 0.015;
 
 impl Api {
-    /// What `eth_estimateGas` answers.
+    /// Handles `eth_estimateGas`.
     pub(super) fn estimate_gas(
         &self,
         request: TransactionRequest,
@@ -34,25 +34,26 @@ impl Api {
         overrides: Option<BlockOverrides>,
     ) -> Result<u64, RpcError> {
         check_blob_fee(&request)?;
-        let mut ground = self.ground(&self.block_with_state(id)?, state, overrides)?;
-        let asked = request.gas.filter(|gas| *gas >= LEAST_GAS);
-        let cap = ground.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX);
-        let most = asked.unwrap_or(ground.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
-        let tx = self.callable(&mut ground.env, request)?;
-        estimate(&mut ground, &tx, most)
+        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, overrides)?;
+        let requested = request.gas.filter(|gas| *gas >= MIN_GAS);
+        let cap = sandbox.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX);
+        let most = requested.unwrap_or(sandbox.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
+        let tx = self.callable(&mut sandbox.env, request)?;
+        estimate(&mut sandbox, &tx, most)
     }
 }
 
-/// Runs a transaction with so much gas; `None`: it is too little to begin with.
-fn attempt(ground: &mut Ground<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
-    match ground.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
+/// Runs a transaction with the given gas limit. Returns `None` if the limit is below the intrinsic or floor
+/// gas.
+fn attempt(sandbox: &mut Sandbox<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
+    match sandbox.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
         Ok(done) => Ok(Some(done.result)),
         Err(EVMError::Transaction(
             InvalidTransaction::CallGasCostMoreThanGasLimit { .. }
             | InvalidTransaction::GasFloorMoreThanGasLimit { .. },
         )) => Ok(None),
         Err(error) => {
-            let error = refused(error, tx, &ground.env);
+            let error = refused(error, tx, &sandbox.env);
             Err(RpcError { message: format!("failed with {gas} gas: {}", error.message), ..error })
         }
     }
@@ -62,30 +63,30 @@ fn succeeds(result: Option<&ExecutionResult>) -> bool {
     result.is_some_and(ExecutionResult::is_success)
 }
 
-/// Whether a transaction moves money and runs no code.
-fn is_transfer(ground: &Ground<'_>, tx: &TxEnv) -> Result<bool, RpcError> {
+/// Returns whether a transaction is a plain transfer that runs no code.
+fn is_transfer(sandbox: &Sandbox<'_>, tx: &TxEnv) -> Result<bool, RpcError> {
     let TxKind::Call(to) = tx.kind else { return Ok(false) };
-    let account = ground.db.basic_ref(to)?;
+    let account = sandbox.db.basic_ref(to)?;
     Ok(tx.data.is_empty() && account.is_none_or(|account| account.is_empty_code_hash()))
 }
 
-fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcError> {
+fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcError> {
     let mut high = most;
     if tx.gas_price > 0 {
-        let allowance = caller_gas_allowance(&mut ground.db, tx).map_err(|error| match error {
+        let allowance = caller_gas_allowance(&mut sandbox.db, tx).map_err(|error| match error {
             CallError::InsufficientFunds(_) => RpcError::server("insufficient funds for transfer"),
             CallError::Database(error) => error.into(),
         })?;
         high = high.min(allowance);
     }
-    // Its gas is known after one run. Why it fails is found out below.
-    if is_transfer(ground, tx)?
-        && let Ok(Some(result)) = attempt(ground, tx, LEAST_GAS)
+    // A plain transfer needs only one run. If that run fails, the general path below reports the reason.
+    if is_transfer(sandbox, tx)?
+        && let Ok(Some(result)) = attempt(sandbox, tx, MIN_GAS)
         && result.is_success()
     {
         return Ok(result.tx_gas_used());
     }
-    let first = match attempt(ground, tx, high)? {
+    let first = match attempt(sandbox, tx, high)? {
         Some(result) if result.is_success() => result,
         Some(ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. }) | None => {
             return Err(RpcError::server(format!("gas required exceeds allowance ({high})")));
@@ -95,15 +96,15 @@ fn estimate(ground: &mut Ground<'_>, tx: &TxEnv, most: u64) -> Result<u64, RpcEr
     let mut low = first.tx_gas_used().saturating_sub(1);
     let likely = (first.gas().total_gas_spent() + STIPEND) * 64 / 63;
     if likely < high {
-        match succeeds(attempt(ground, tx, likely)?.as_ref()) {
+        match succeeds(attempt(sandbox, tx, likely)?.as_ref()) {
             true => high = likely,
             false => low = likely,
         }
     }
     while low + 1 < high && (high - low) as f64 / high as f64 >= ESTIMATE_ERROR {
-        // Most transactions need little more than they use.
+        // Bias the search towards `low`, because most transactions need little more gas than they use.
         let middle = (low + (high - low) / 2).min(low.saturating_mul(2));
-        match succeeds(attempt(ground, tx, middle)?.as_ref()) {
+        match succeeds(attempt(sandbox, tx, middle)?.as_ref()) {
             true => high = middle,
             false => low = middle,
         }

@@ -1,4 +1,4 @@
-//! `eth_fillTransaction`: the fields that a transaction still needs before it is signed.
+//! `eth_fillTransaction`: completes a transaction so that it can be signed.
 
 use alloy_primitives::U256;
 use alloy_rpc_types_eth::TransactionRequest;
@@ -6,13 +6,14 @@ use serde_json::{Value, json};
 
 use super::error::RpcError;
 use super::unsigned::{unsigned, without_signature};
-use super::{Api, fees, shown};
+use super::{Api, fees, to_json};
 use crate::state;
 use crate::tables::Account;
 use crate::tx::Refusal;
 
 impl Api {
-    /// A transaction with fees, nonce, gas and chain id, and its bytes for a signer.
+    /// Fills in missing fees, nonce, gas and chain id, and returns the transaction with its unsigned
+    /// encoding.
     pub(super) fn fill(&self, mut request: TransactionRequest) -> Result<Value, RpcError> {
         let refuse = |reason: &str| Err(RpcError::server(reason));
         if request.blob_versioned_hashes.is_some() || request.sidecar.is_some() {
@@ -51,7 +52,7 @@ impl Api {
             return refuse(&format!("chainId does not match node's (have={have}, want={want})"));
         }
         let filled = unsigned(request, want);
-        let mut tx = shown(&filled.tx)?;
+        let mut tx = to_json(&filled.tx)?;
         without_signature(&mut tx);
         for price in ["gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"] {
             if let Some(fields) = tx.as_object_mut() {
@@ -61,7 +62,10 @@ impl Api {
         Ok(json!({ "raw": filled.raw, "tx": tx }))
     }
 
-    /// What a unit of gas may cost: twice the last base fee, so that the transaction stays valid while that rises.
+    /// Validates the fee fields and fills in missing ones.
+    ///
+    /// The default maximum fee is the priority fee plus twice the latest base fee, so the transaction stays
+    /// valid if the base fee rises.
     fn fill_fees(&self, request: &mut TransactionRequest) -> Result<(), RpcError> {
         let refuse = |reason: &str| Err(RpcError::server(reason));
         let (most, tip) = (request.max_fee_per_gas, request.max_priority_fee_per_gas);

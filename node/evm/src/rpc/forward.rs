@@ -1,4 +1,4 @@
-//! Forwarding to members, from a node that follows the chain and has no queue for transactions.
+//! Forwards requests to cluster members from a full node, which has no transaction queue.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -9,40 +9,41 @@ use tokio::sync::Semaphore;
 
 use super::error::RpcError;
 
-/// Most requests under way to members at a time.
-const UNDER_WAY: usize = 256;
+/// Maximum number of forwarded requests in flight.
+const MAX_IN_FLIGHT: usize = 256;
 
-/// Why a request to a member has no answer.
+/// Reason why a request to a member got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoAnswer {
     /// The request did not reach the member.
     #[error("not reached: {0}")]
     NotSent(String),
-    /// The request was sent: the member may have carried it out.
+    /// The request was sent, so the member may have processed it.
     #[error("no answer: {0}")]
     Lost(String),
 }
 
-/// The body of an answer, once it is there.
+/// A future that resolves to the response body.
 pub type Posted<'a> = Pin<Box<dyn Future<Output = Result<Vec<u8>, NoAnswer>> + Send + 'a>>;
 
-/// The JSON-RPC of one member.
+/// A client for one member's JSON-RPC endpoint.
 pub trait Member: Send + Sync {
-    /// Its address for log lines, without credentials.
+    /// Returns the member's address for logging, without credentials.
     fn name(&self) -> &str;
 
-    /// Sends a request and returns the body of the answer.
+    /// Sends a request and returns the response body.
     fn post(&self, request: Vec<u8>) -> Posted<'_>;
 }
 
-/// The members that requests are forwarded to.
+/// Forwards requests to a list of members, with failover.
 pub struct Forward {
     members: Vec<Box<dyn Member>>,
-    /// The member that answered last is tried first: one that is away costs a time-out once, not at each request.
+    /// Index of the member that responded last. It is tried first, so an unreachable member causes only one
+    /// timeout.
     preferred: AtomicUsize,
-    /// No member answers, and the log has a line about it.
-    away: AtomicBool,
-    places: Semaphore,
+    /// Whether no member is responding and the warning has been logged.
+    all_down: AtomicBool,
+    permits: Semaphore,
 }
 
 impl std::fmt::Debug for Forward {
@@ -52,11 +53,12 @@ impl std::fmt::Debug for Forward {
     }
 }
 
-/// What a member answered.
+/// A member's response.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) result: Result<Value, RpcError>,
-    /// Another member may have carried out the same request before.
+    /// Whether an earlier attempt lost its response, so another member may already have processed the
+    /// request.
     pub(super) repeated: bool,
 }
 
@@ -68,12 +70,12 @@ struct Reply {
     error: Option<RpcError>,
 }
 
-/// A result may be null; without one the field is absent.
+/// Distinguishes a `null` result from a missing `result` field.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
 
-/// A result or an error; anything else is no JSON-RPC.
+/// Parses a response body. A body with neither a result nor an error counts as a lost response.
 fn read(body: &[u8]) -> Result<Result<Value, RpcError>, NoAnswer> {
     match serde_json::from_slice(body) {
         Ok(Reply { error: Some(error), .. }) => Ok(Err(error)),
@@ -85,33 +87,35 @@ fn read(body: &[u8]) -> Result<Result<Value, RpcError>, NoAnswer> {
 }
 
 impl Forward {
-    /// Forwards to these members. Without any, every request is refused.
+    /// Creates a forwarder. With no members, it rejects every request.
     #[must_use]
     pub fn new(members: Vec<Box<dyn Member>>) -> Self {
-        let (preferred, away) = (AtomicUsize::new(0), AtomicBool::new(false));
-        Self { members, preferred, away, places: Semaphore::new(UNDER_WAY) }
+        let (preferred, all_down) = (AtomicUsize::new(0), AtomicBool::new(false));
+        Self { members, preferred, all_down, permits: Semaphore::new(MAX_IN_FLIGHT) }
     }
 
-    /// Whether no member is configured.
+    /// Returns whether no member is configured.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    /// Sends a request to one member after the other until one answers. A member that takes no requests at the moment is
-    /// passed over; its other errors are the answer.
+    /// Sends a request to each member in turn until one responds.
+    ///
+    /// A member that reports itself unavailable is skipped. Any other JSON-RPC error counts as its response.
     ///
     /// # Errors
     ///
-    /// No member is configured, none answers, or too many requests are under way.
-    pub(super) async fn ask(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
+    /// Returns an error if no member is configured, no member is available, or too many requests are in
+    /// flight.
+    pub(super) async fn send_request(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
         if self.is_empty() {
             return Err(RpcError::server(
                 "this node follows the chain and has no queue for transactions: eth.forward must name members, or \
                  send it to a member",
             ));
         }
-        let Ok(_place) = self.places.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             return Err(RpcError::limit("too many requests are being forwarded to members, try again"));
         };
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
@@ -123,7 +127,7 @@ impl Forward {
             match member.post(request.clone()).await.and_then(|body| read(&body)) {
                 Ok(Err(error)) if error.code == RpcError::UNAVAILABLE => refused = Some(error),
                 Ok(result) => {
-                    self.answered(index);
+                    self.mark_reachable(index);
                     return Ok(Answer { result, repeated });
                 }
                 Err(error) => {
@@ -132,16 +136,16 @@ impl Forward {
                 }
             }
         }
-        if !self.away.swap(true, Ordering::Relaxed) {
+        if !self.all_down.swap(true, Ordering::Relaxed) {
             tracing::warn!(members = ?self, "no reply from any member in eth.forward: refusing transactions");
         }
         Err(refused
             .unwrap_or_else(|| RpcError::unavailable("no reply from any member of the cluster, try again")))
     }
 
-    fn answered(&self, index: usize) {
+    fn mark_reachable(&self, index: usize) {
         let (before, name) = (self.preferred.swap(index, Ordering::Relaxed), self.members[index].name());
-        if self.away.swap(false, Ordering::Relaxed) || before != index {
+        if self.all_down.swap(false, Ordering::Relaxed) || before != index {
             tracing::info!(member = name, "forwarding transactions to this member");
         }
     }
@@ -153,7 +157,7 @@ mod tests {
 
     use super::*;
 
-    /// A member that answers what it is given, and counts requests.
+    /// A member that returns a scripted response and counts requests.
     struct Fake(Arc<Mutex<Script>>);
 
     struct Script {
@@ -199,12 +203,12 @@ mod tests {
     async fn members_are_tried_in_turn_and_the_last_that_answered_first() {
         let (forward, scripts) = forward(vec![not_sent(), Ok(json!({ "result": "0x1" }))]);
         let answer = || Answer { result: Ok(json!("0x1")), repeated: false };
-        assert_eq!(forward.ask("m", json!([7])).await, Ok(answer()));
-        assert_eq!(forward.ask("m", json!([7])).await, Ok(answer()));
+        assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
+        assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(requests(&scripts), [1, 2]);
         scripts[1].lock().unwrap().answer = not_sent();
         scripts[0].lock().unwrap().answer = Ok(json!({ "result": "0x1" }));
-        assert_eq!(forward.ask("m", json!([7])).await, Ok(answer()));
+        assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(requests(&scripts), [2, 3]);
     }
 
@@ -213,37 +217,37 @@ mod tests {
         let error = json!({ "error": { "code": 3, "message": "execution reverted", "data": "0x08" } });
         let busy = RpcError::unavailable("this node is 9 blocks behind its cluster");
         let (forward, scripts) = forward(vec![Ok(json!({ "error": busy })), Ok(error)]);
-        let answer = forward.ask("m", json!([7])).await.unwrap();
+        let answer = forward.send_request("m", json!([7])).await.unwrap();
         assert_eq!(
             answer.result,
             Err(RpcError { data: Some("0x08".into()), ..RpcError::new(3, "execution reverted") })
         );
         scripts[1].lock().unwrap().answer = not_sent();
-        assert_eq!(forward.ask("m", json!([7])).await, Err(busy));
+        assert_eq!(forward.send_request("m", json!([7])).await, Err(busy));
     }
 
     #[tokio::test]
     async fn an_answer_after_a_lost_one_is_marked_as_repeated() {
         let known = json!({ "error": RpcError::server("already known") });
         let (forward, scripts) = forward(vec![lost(), Ok(known)]);
-        let answer = forward.ask("m", json!([7])).await.unwrap();
+        let answer = forward.send_request("m", json!([7])).await.unwrap();
         assert_eq!(answer, Answer { result: Err(RpcError::server("already known")), repeated: true });
         scripts[1].lock().unwrap().answer = Ok(json!("no JSON-RPC"));
-        assert_eq!(forward.ask("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
+        assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
     }
 
     #[tokio::test]
     async fn without_members_the_refusal_names_the_setting() {
-        let refused = Forward::new(vec![]).ask("m", json!([])).await.unwrap_err();
+        let refused = Forward::new(vec![]).send_request("m", json!([])).await.unwrap_err();
         assert!(refused.message.contains("eth.forward"), "{refused}");
     }
 
     #[tokio::test]
     async fn requests_beyond_the_bound_are_refused() {
         let (forward, _) = forward(vec![Ok(json!({ "result": 1 }))]);
-        let all = forward.places.try_acquire_many(u32::try_from(UNDER_WAY).unwrap()).unwrap();
-        assert_eq!(forward.ask("m", json!([7])).await.unwrap_err().code, -32005);
+        let all = forward.permits.try_acquire_many(u32::try_from(MAX_IN_FLIGHT).unwrap()).unwrap();
+        assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, -32005);
         drop(all);
-        forward.ask("m", json!([7])).await.unwrap();
+        forward.send_request("m", json!([7])).await.unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! JSON-RPC over HTTP and web sockets: routes, origins, host names and the limits of connections.
+//! The HTTP and WebSocket server for JSON-RPC: routes, CORS, host checks and connection limits.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use axum::routing::get;
 use super::{Api, Submission, hosts, socket};
 use crate::rpc::forward::Forward;
 
-/// Marks requests that a node forwarded to a member.
+/// HTTP header that marks a request as forwarded by a full node.
 pub const FORWARDED: &str = "baton-forwarded";
 
 impl Api {
-    /// The server's routes.
+    /// Returns the server's router.
     pub fn router(self) -> Router {
         let limit = self.config.request_bytes;
         let names: Arc<[String]> = self.config.hosts.clone().into();
@@ -31,7 +31,7 @@ impl Api {
             .with_state(self)
     }
 
-    /// Whether pages of an origin may send requests, and what to tell their browser.
+    /// Returns the `Access-Control-Allow-Origin` value if the request has an allowed origin.
     fn allowed(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let origin = headers.get(header::ORIGIN)?;
         let allows = |allowed: &String| allowed == "*" || allowed.as_bytes() == origin.as_bytes();
@@ -43,7 +43,8 @@ impl Api {
         })
     }
 
-    /// Does not forward what was forwarded: two full nodes that name each other would never end.
+    /// Disables forwarding for a request that was already forwarded. Otherwise two full nodes that point at
+    /// each other would loop forever.
     fn for_request(self, headers: &HeaderMap) -> Self {
         match &*self.submission {
             Submission::Forward(_) if headers.contains_key(FORWARDED) => {
@@ -54,7 +55,7 @@ impl Api {
     }
 }
 
-fn answered(api: &Api, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
+fn with_cors(api: &Api, headers: &HeaderMap, answer: impl IntoResponse) -> Response {
     let mut response = answer.into_response();
     if let Some(origin) = api.allowed(headers) {
         response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -64,7 +65,7 @@ fn answered(api: &Api, headers: &HeaderMap, answer: impl IntoResponse) -> Respon
 }
 
 async fn preflight(State(api): State<Api>, headers: HeaderMap) -> Response {
-    let mut response = answered(&api, &headers, StatusCode::NO_CONTENT);
+    let mut response = with_cors(&api, &headers, StatusCode::NO_CONTENT);
     if response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN) {
         let headers = response.headers_mut();
         headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
@@ -75,18 +76,18 @@ async fn preflight(State(api): State<Api>, headers: HeaderMap) -> Response {
 }
 
 async fn post(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Response {
-    // A page of another origin cannot send this type without asking first.
+    // Requiring JSON forces browsers to send a CORS preflight before a cross-origin request.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
         kind.to_str().is_ok_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json"))
     });
     if !is_json {
         let reason = "invalid content type, only application/json is supported";
-        return answered(&api, &headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
+        return with_cors(&api, &headers, (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason));
     }
     let json = [(header::CONTENT_TYPE, "application/json")];
     let api = api.for_request(&headers);
     let answer = api.respond(&body, None).await;
-    answered(&api, &headers, (json, answer.unwrap_or_default()))
+    with_cors(&api, &headers, (json, answer.unwrap_or_default()))
 }
 
 async fn upgrade(
@@ -96,24 +97,24 @@ async fn upgrade(
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     match socket {
-        // Browsers send the origin and leave it to the server to refuse.
+        // Browsers do not apply CORS to WebSocket connections, so the server must check the origin.
         Ok(_) if headers.contains_key(header::ORIGIN) && api.allowed(&headers).is_none() => {
             (StatusCode::FORBIDDEN, "origin not allowed").into_response()
         }
         Ok(socket) => {
-            let Ok(place) = Arc::clone(&api.sockets).try_acquire_owned() else {
+            let Ok(permit) = Arc::clone(&api.sockets).try_acquire_owned() else {
                 return (StatusCode::SERVICE_UNAVAILABLE, "too many web sockets").into_response();
             };
             let limit = api.config.request_bytes;
             socket.max_message_size(limit).on_upgrade(move |socket| async move {
-                let _place = place;
+                let _permit = permit;
                 socket::serve(api, socket).await;
             })
         }
         Err(_) if method == Method::HEAD => StatusCode::OK.into_response(),
         Err(_) => {
             let text = "Ethereum JSON-RPC: POST requests here, or open a web socket\n";
-            answered(&api, &headers, text)
+            with_cors(&api, &headers, text)
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `eth_simulateV1`: blocks of calls on top of a block, none of them kept.
+//! `eth_simulateV1`: executes blocks of calls on top of an existing block, without persisting them.
 
 mod block;
 mod logs;
@@ -16,16 +16,16 @@ use serde_json::Value;
 use self::roots::Roots;
 use super::Api;
 use super::error::RpcError;
-use super::shown;
+use super::to_json;
 use super::unsigned::without_signature;
 use crate::Chain;
 use crate::database::StateAt;
 
-/// What is simulated. A block override that does not exist is refused, so that a misspelt one does not go unnoticed.
+/// A simulation request. Deserialisation rejects unknown block overrides, so that typos are reported.
 #[derive(Debug)]
 pub(super) struct Request(SimulatePayload);
 
-/// The names that block overrides have in geth and in other clients.
+/// Field names of block overrides, including the aliases used by geth and other clients.
 const OVERRIDES: [&str; 17] = [
     "baseFee",
     "baseFeePerGas",
@@ -60,23 +60,23 @@ impl<'de> Deserialize<'de> for Request {
     }
 }
 
-/// A simulation under way.
+/// State of a running simulation.
 struct Simulation<'a> {
     chain: &'a Chain,
     state: State<StateAt<'a>>,
     roots: Roots<'a>,
     parent: Header,
     parent_hash: B256,
-    /// Gas that is left for all calls together.
+    /// Remaining gas budget of the whole simulation.
     gas: u64,
-    /// Rules of signed transactions hold, but for the signature.
+    /// Whether calls are validated like real transactions, except for the signature.
     validates: bool,
     transfers: bool,
-    whole: bool,
+    full_txs: bool,
 }
 
 impl Api {
-    /// Runs the blocks of a request, one on top of the other.
+    /// Handles `eth_simulateV1`, running each block on top of the previous one.
     pub(super) fn simulate(&self, request: Request, id: Option<BlockId>) -> Result<Vec<Value>, RpcError> {
         let Request(request) = request;
         let (backend, base) = (self.backend.as_ref(), self.block_with_state(id)?);
@@ -91,14 +91,14 @@ impl Api {
             gas: self.config.call_gas,
             validates: request.validation,
             transfers: request.trace_transfers,
-            whole: request.return_full_transactions,
+            full_txs: request.return_full_transactions,
         };
         blocks.into_iter().map(|block| simulation.run(block).and_then(as_json)).collect()
     }
 }
 
 fn as_json(block: SimulatedBlock) -> Result<Value, RpcError> {
-    let mut block = shown(block)?;
+    let mut block = to_json(block)?;
     let transactions = block["transactions"].as_array_mut().into_iter().flatten();
     transactions.filter(|tx| tx.is_object()).for_each(without_signature);
     Ok(block)

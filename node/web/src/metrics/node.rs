@@ -1,4 +1,4 @@
-//! What the node knows at a scrape: the status board's answer as series.
+//! Exports the node's status as gauges at scrape time.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 
 use crate::rpc::{Report, is_eligible};
 
-/// The newest answer of the status board, if it gave one.
+/// The status board's reply for the latest scrape, or `None` if it did not reply.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot(Arc<Mutex<Option<Report>>>);
 
@@ -26,35 +26,38 @@ impl Snapshot {
     }
 }
 
-/// Writes gauges one after the other; a value that is not known is left out.
-struct Gauges<'a>(DescriptorEncoder<'a>);
+/// Encodes a sequence of gauges. A gauge whose value is unknown is skipped, unless there is a fallback.
+struct Gauges<'a> {
+    encoder: DescriptorEncoder<'a>,
+    fallback: Option<u64>,
+}
 
 impl Gauges<'_> {
     fn put(&mut self, name: &str, help: &str, value: Option<u64>) -> fmt::Result {
-        match value {
+        match value.or(self.fallback) {
             Some(value) => {
-                self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
+                self.encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
             }
             None => Ok(()),
         }
     }
 
-    /// Whether the node is ready, and why not.
+    /// Encodes the `ready` gauge and one `unready` series per reason.
     fn ready(&mut self, reasons: &[String]) -> fmt::Result {
         self.put("ready", "1 while /health/ready returns 200", Some(reasons.is_empty().into()))?;
-        let timeless: BTreeSet<String> = reasons.iter().map(|reason| timeless(reason)).collect();
-        let timeless: Vec<String> = timeless.into_iter().collect();
-        self.say(
+        let labels: BTreeSet<String> = reasons.iter().map(|reason| without_numbers(reason)).collect();
+        let labels: Vec<String> = labels.into_iter().collect();
+        self.put_labelled(
             "unready",
             "Reasons why this node is not ready, one series each, without numbers",
             "reason",
-            &timeless,
+            &labels,
         )
     }
 
-    /// One series that is 1 while there is something to say.
-    fn say(&mut self, name: &str, help: &str, label: &str, words: &[String]) -> fmt::Result {
-        let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    /// Encodes one series with the value 1 for each label value in `words`.
+    fn put_labelled(&mut self, name: &str, help: &str, label: &str, words: &[String]) -> fmt::Result {
+        let mut metric = self.encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for word in words {
             metric.encode_family(&[(label, super::escaped(word))])?.encode_gauge(&1_u64)?;
         }
@@ -62,8 +65,8 @@ impl Gauges<'_> {
     }
 }
 
-/// A reason without its numbers: each would be a series of its own.
-fn timeless(reason: &str) -> String {
+/// Replaces the numbers in a reason with an ellipsis. Otherwise every new number would create a new series.
+fn without_numbers(reason: &str) -> String {
     let word = |word: &str| {
         if word.starts_with(|first: char| first.is_ascii_digit()) { "…" } else { word }.to_owned()
     };
@@ -72,14 +75,31 @@ fn timeless(reason: &str) -> String {
     words.join(" ")
 }
 
-/// What the board said.
+/// A collector for the node's status.
 #[derive(Debug)]
-pub(super) struct Node(pub(super) Snapshot);
+pub(super) struct Node {
+    snapshot: Snapshot,
+    /// The value exported in place of an unknown one.
+    fallback: Option<u64>,
+}
+
+impl Node {
+    pub(super) fn new(snapshot: Snapshot) -> Self {
+        Self { snapshot, fallback: None }
+    }
+
+    /// Creates a collector that exports every gauge, for the metrics reference.
+    pub(super) fn placeholder() -> Self {
+        let snapshot = Snapshot::default();
+        snapshot.set(Some(Report::default()));
+        Self { snapshot, fallback: Some(0) }
+    }
+}
 
 impl Collector for Node {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
-        let mut gauges = Gauges(encoder);
-        let Some(Report { status, reasons }) = self.0.get() else {
+        let mut gauges = Gauges { encoder, fallback: self.fallback };
+        let Some(Report { status, reasons }) = self.snapshot.get() else {
             return gauges.ready(&Report::silent().reasons);
         };
         gauges.ready(&reasons)?;
@@ -156,10 +176,12 @@ impl Collector for Node {
             supervisor.map(|view| view.da_trouble.is_some().into()),
         )?;
 
-        if let Some(failover) = supervisor.and_then(|view| view.last_failover.as_ref()) {
+        let failover = supervisor.and_then(|view| view.last_failover.as_ref());
+        if let Some(took_ms) = failover.map(|failover| failover.took_ms).or(self.fallback) {
             let help = "Time without a leader at the last failover, up to the first block of the new one";
-            let metric = gauges.0.encode_descriptor("last_failover_seconds", help, None, MetricType::Gauge);
-            metric?.encode_gauge(&Duration::from_millis(failover.took_ms).as_secs_f64())?;
+            let metric =
+                gauges.encoder.encode_descriptor("last_failover_seconds", help, None, MetricType::Gauge);
+            metric?.encode_gauge(&Duration::from_millis(took_ms).as_secs_f64())?;
         }
 
         let queue = status.queue.as_ref();
@@ -209,7 +231,7 @@ mod tests {
     #[test]
     fn a_node_whose_actors_do_not_answer_is_not_ready() {
         let mut registry = Registry::default();
-        registry.register_collector(Box::new(Node(Snapshot::default())));
+        registry.register_collector(Box::new(Node::new(Snapshot::default())));
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
         assert!(text.contains("\nready 0\n"), "an alarm on a value needs one: {text}");

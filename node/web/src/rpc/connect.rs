@@ -1,7 +1,7 @@
-//! ev-node's services in Connect JSON, Connect proto, gRPC and gRPC-Web.
+//! Dispatches calls to ev-node's RPC services over Connect (JSON and protobuf), gRPC and gRPC-Web.
 //!
-//! The protocols, their framing and compression are the library's; the messages are those of
-//! the wire module. A call reads the store on a thread of its own, at most so many at once.
+//! `connectrpc` implements the protocols, framing and compression. The message types are in
+//! `baton_messages::wire::rpc`. Store reads run on blocking threads with limited concurrency.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use connectrpc::{
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 use prost::Message;
 use prost::bytes::Bytes;
 use serde::Serialize;
@@ -25,10 +24,11 @@ use tracing::{debug, error};
 
 use super::service::Service;
 
-/// Larger answers are not compressed: the library does that on a thread that has Raft's heartbeats to send.
+/// Maximum response size in bytes for compression. `connectrpc` compresses on the thread that also sends
+/// Raft's heartbeats.
 const COMPRESS_TO: usize = 256 << 10;
 
-/// The methods there are, by path.
+/// The supported RPC methods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Method {
     GetBlock,
@@ -60,10 +60,13 @@ fn named(path: &str) -> Option<(&'static str, Method)> {
     METHODS.into_iter().find(|(name, _)| *name == path)
 }
 
-/// What is counted about calls.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    calls: Family<Call, Counter>,
+baton_actors::metrics! {
+    /// Metrics of RPC calls.
+    pub struct Metrics {
+        prefix "" {
+            calls: Family<Call, Counter> => "calls", "Replies to calls, by method and Connect code";
+        }
+    }
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -73,18 +76,13 @@ struct Call {
 }
 
 impl Metrics {
-    /// Puts the handles into a registry.
-    pub fn register(&self, registry: &mut Registry) {
-        registry.register("calls", "Replies to calls, by method and Connect code", self.calls.clone());
-    }
-
     fn count(&self, method: &str, code: &str) {
         let call = Call { method: method.to_owned(), code: code.to_owned() };
         self.calls.get_or_create(&call).inc();
     }
 }
 
-/// Finds the method of a path and calls it.
+/// Routes each call to its method by path.
 #[derive(Clone)]
 pub(super) struct Services {
     service: Arc<Service>,
@@ -121,7 +119,8 @@ impl Services {
         }
     }
 
-    /// Answers from the store, on a thread where a slow disk holds up nobody else.
+    /// Runs a method that reads the store on a blocking thread, so that a slow disk does not delay other
+    /// requests.
     async fn read<Q, A>(
         &self,
         body: &[u8],
@@ -211,7 +210,7 @@ fn decode<Q: Message + Default + DeserializeOwned>(
     format: CodecFormat,
 ) -> Result<Q, ConnectError> {
     let decoded = match format {
-        // serde would take an array for a struct; protojson takes an object.
+        // serde also accepts a JSON array for a struct, but Go's protojson requires an object.
         CodecFormat::Json if !body.trim_ascii_start().starts_with(b"{") => {
             Err("not a JSON object".to_owned())
         }

@@ -1,4 +1,4 @@
-//! Running one simulated block.
+//! Executes one simulated block.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -38,13 +38,13 @@ use crate::rpc::reasons::{code, halted, refused};
 use crate::rpc::request::{BLOBS, is_free, runnable};
 use crate::rpc::unsigned::{Unsigned, unsigned};
 
-/// A call that ran.
-struct Done {
+/// An executed call and its result.
+struct ExecutedCall {
     tx: Unsigned,
     sender: Address,
     result: ExecutionResult,
     logs: Vec<Event>,
-    /// The request asked for more gas than was left for all calls.
+    /// Whether the call's gas limit was lowered to the simulation's remaining budget.
     capped: bool,
 }
 
@@ -104,7 +104,7 @@ impl Simulation<'_> {
                 let reason = refused(error, &tx, &env).message;
                 RpcError::new(code, format!("err: {reason} (supplied gas {})", tx.gas_limit))
             };
-            // The EVM looks at fees first, geth at the nonce.
+            // Check the nonce here, because geth checks it first and `revm` checks fees first.
             if self.validates && nonce != next {
                 let (tx, state) = (nonce, next);
                 return Err(refuse(EVMError::Transaction(match nonce < next {
@@ -121,7 +121,7 @@ impl Simulation<'_> {
                 tx_type: unsigned.tx.tx_type(),
             });
             let logs = executor.evm.inspector_mut().take();
-            done.push(Done { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
+            done.push(ExecutedCall { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
         }
         let (_, ended) = executor.finish().map_err(internal)?;
         self.state.merge_transitions(BundleRetention::PlainState);
@@ -131,10 +131,11 @@ impl Simulation<'_> {
         let (hash, number) = (header.hash_slow(), header.number);
         self.state.override_block_hashes(BTreeMap::from([(number, hash)]));
         (self.parent, self.parent_hash) = (header.clone(), hash);
-        Ok(shown(header, hash, withdrawals, done, self.whole))
+        Ok(rpc_block(header, hash, withdrawals, done, self.full_txs))
     }
 
-    /// What the EVM knows in a block. Without validation the base fee is zero, so that calls need not pay it.
+    /// Returns the EVM environment of a block. Without validation, the base fee defaults to zero so that
+    /// calls need not pay it.
     fn env(&self, planned: &Planned) -> EvmEnv {
         let (chain, parent, overrides) = (self.chain, &self.parent, &planned.overrides);
         let attributes = NextEvmEnvAttributes {
@@ -171,7 +172,7 @@ impl Simulation<'_> {
         beacon_root: B256,
         withdrawals: &Withdrawals,
         ended: &BlockExecutionResult<ReceiptEnvelope>,
-        done: &[Done],
+        done: &[ExecutedCall],
     ) -> Header {
         let block = &env.block_env;
         let mut logs_bloom = Bloom::ZERO;
@@ -205,7 +206,8 @@ impl Simulation<'_> {
     }
 }
 
-/// What the EVM runs for a call. Where rules do not hold, one that names no fee for its blobs pays what they cost.
+/// Converts a call into an EVM transaction. Without validation, a missing blob fee defaults to the block's
+/// blob gas price.
 fn transaction(
     call: TransactionRequest,
     chain_id: u64,
@@ -220,11 +222,11 @@ fn transaction(
     Ok(tx)
 }
 
-/// Bytes of a block as Ethereum encodes it.
-fn size(header: &Header, withdrawals: &Withdrawals, done: &[Done]) -> usize {
+/// Returns the RLP size of a block, in bytes.
+fn size(header: &Header, withdrawals: &Withdrawals, done: &[ExecutedCall]) -> usize {
     let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);
-    // Typed transactions are strings in a block.
-    let of_tx = |call: &Done| match call.tx.raw.first() {
+    // In a block body, a typed transaction is wrapped in an RLP string.
+    let of_tx = |call: &ExecutedCall| match call.tx.raw.first() {
         Some(first) if *first >= alloy_rlp::EMPTY_LIST_CODE => call.tx.raw.len(),
         _ => list(call.tx.raw.len()),
     };
@@ -232,20 +234,20 @@ fn size(header: &Header, withdrawals: &Withdrawals, done: &[Done]) -> usize {
     list(header.length() + list(done.iter().map(of_tx).sum()) + no_uncles + withdrawals.length())
 }
 
-fn shown(
+fn rpc_block(
     header: Header,
     hash: B256,
     withdrawals: Withdrawals,
-    done: Vec<Done>,
-    whole: bool,
+    done: Vec<ExecutedCall>,
+    full_txs: bool,
 ) -> SimulatedBlock {
     let size = size(&header, &withdrawals, &done);
     let mut header = alloy_rpc_types_eth::Header::new(header);
     (header.hash, header.size) = (hash, Some(alloy_primitives::U256::from(size)));
-    let transactions = match whole {
+    let transactions = match full_txs {
         false => BlockTransactions::Hashes(done.iter().map(|call| *call.tx.tx.tx_hash()).collect()),
         true => {
-            let shown = done.iter().enumerate().map(|(index, call)| Transaction {
+            let txs = done.iter().enumerate().map(|(index, call)| Transaction {
                 effective_gas_price: Some(call.tx.tx.effective_gas_price(header.base_fee_per_gas)),
                 inner: Recovered::new_unchecked(call.tx.tx.clone(), call.sender),
                 block_hash: Some(hash),
@@ -253,7 +255,7 @@ fn shown(
                 transaction_index: Some(index as u64),
                 block_timestamp: Some(header.timestamp),
             });
-            BlockTransactions::Full(shown.collect())
+            BlockTransactions::Full(txs.collect())
         }
     };
     let mut log_index = 0;

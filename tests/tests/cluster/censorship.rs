@@ -1,0 +1,160 @@
+//! Tests that full nodes detect a proposer that omits forced transactions.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+
+use baton_messages::command::FORCED_VERSION;
+use baton_messages::da::{Blob, Namespace};
+use baton_messages::epoch::Epoch;
+use baton_messages::types::{DaHeight, Height, Tx};
+use baton_storage::StoreError;
+use baton_storage::memory::{EffectOutcome, Keep};
+use bytes::Bytes;
+use sim::{Cut, FollowPlan, FollowingNode, Machine, Node, Plan, Power, check_follows, listed_seeds, sim_run};
+
+/// DA blocks per epoch.
+const EPOCH: u64 = 4;
+
+fn machine(seed: u64) -> Machine {
+    let mut machine = Machine::new(seed);
+    machine.genesis.da_epoch_forced_inclusion = EPOCH;
+    machine
+}
+
+/// Posts these forced transactions in one DA block.
+fn post(machine: &Machine, texts: &[&str]) {
+    let blob = |text: &&str| {
+        let data = Bytes::copy_from_slice(text.as_bytes());
+        machine.oracle.attempt(&Tx(data.clone()));
+        Blob { namespace: Namespace::of("forced"), data }
+    };
+    machine.ledger.append(texts.iter().map(blob).collect());
+}
+
+/// Produces a chain while users post forced transactions. The proposer includes them only if `honest` is set.
+fn produced(seed: u64, honest: bool) -> Machine {
+    let machine = machine(seed);
+    let made = machine.clone();
+    sim_run(seed, move || async move {
+        let node = Node::start(&Plan { forced: honest, ..Plan::on(made.clone(), Power::default()) });
+        node.until("entries that can say the position", |node| {
+            node.reader().command_version() >= FORCED_VERSION
+        })
+        .await;
+        for number in 0..8 {
+            // Empty and oversized transactions fit no block, so omitting them is not censorship.
+            post(&made, &[&format!("forced{number}=v"), "", &"x".repeat(6 << 20)]);
+            node.submit(&format!("k{number}=v")).await.expect("accepted");
+            tokio::time::sleep(Duration::from_millis(1_500)).await;
+        }
+        node.drain().await;
+    });
+    machine
+}
+
+fn included(machine: &Machine) -> Height {
+    machine.open().reader().da_progress().included
+}
+
+fn checking(machine: Machine, power: Power) -> FollowPlan {
+    FollowPlan { forced: true, ..FollowPlan::on(machine, power) }
+}
+
+#[test]
+fn a_full_node_follows_a_proposer_that_leaves_nothing_out() {
+    let machine = produced(71, true);
+    let goal = included(&machine);
+    let full = machine.another(1);
+    let held = full.clone();
+    sim_run(71, move || async move {
+        let node = FollowingNode::start(&checking(held, Power::default())).await.expect("on");
+        node.reach(goal).await;
+        assert_eq!((node.alarms(), node.observer().await.reasons), (vec![], vec![]));
+    });
+    check_follows(&full, &machine);
+}
+
+#[test]
+fn power_lost_at_any_effect_changes_no_judgement() {
+    let machine = produced(72, true);
+    let goal = included(&machine);
+    listed_seeds("power_lost_at_any_effect_changes_no_judgement", 20, |seed| {
+        let follower = machine.another(2);
+        let cut = Power::new(Cut::AtEffect(10 + seed * 9));
+        let plan = checking(follower.clone(), cut.clone());
+        sim_run(seed, move || async move {
+            if let Some(node) = FollowingNode::start(&plan).await {
+                node.reach(goal).await;
+            }
+        });
+        cut.cut();
+        follower.lose_power(if seed % 2 == 0 { Keep::None } else { Keep::All });
+        let plan = checking(follower.clone(), Power::default());
+        sim_run(seed, move || async move {
+            let node = FollowingNode::start(&plan).await.expect("on");
+            node.reach(goal).await;
+            assert_eq!(node.observer().await.left_out, None);
+        });
+        check_follows(&follower, &machine);
+    });
+}
+
+#[test]
+fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
+    let machine = produced(73, false);
+    let goal = included(&machine);
+    let full = machine.another(1);
+    let plan = checking(full.clone(), Power::default());
+    let (_, first) = machine.ledger.places_of(Namespace::of("forced"))[0];
+    let epoch = Epoch::of(first, DaHeight(1), EPOCH);
+    sim_run(73, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("on");
+        node.until("the alarm", |node| node.reader().left_out().is_some()).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let left_out = node.reader().left_out().expect("it stays");
+        assert_eq!((left_out.from, left_out.to, left_out.count), (epoch.start, epoch.end, 1));
+        assert_eq!(left_out.txs, [Tx(Bytes::from_static(b"forced0=v")).hash()]);
+        assert!(left_out.da_height.0 > epoch.end.0 + EPOCH, "beyond the grace");
+        let (stopped, view) = (node.tip(), node.observer().await);
+        assert!(stopped.height < goal && node.reader().da_progress().included < left_out.height);
+        let missing = left_out.txs[0].to_string();
+        assert!(view.reasons.iter().any(|reason| reason.contains(&missing)), "{view:?}");
+        assert_eq!(node.alarms(), [""; 0], "it goes on answering what it knows");
+        assert_eq!(node.metrics.follow.left_out.get(), 1);
+    });
+    let stopped = full.open().reader().tip();
+    let again = checking(full.clone(), Power::default());
+    sim_run(74, move || async move {
+        let node = FollowingNode::start(&again).await.expect("on");
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(node.tip(), stopped, "a restart forgives nothing");
+        assert!(node.observer().await.left_out.is_some());
+    });
+    let plan = FollowPlan::on(full.clone(), Power::default());
+    sim_run(75, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("on");
+        node.reach(goal).await;
+        assert_eq!(node.observer().await.reasons, [""; 0], "an operator may follow all the same");
+    });
+    check_follows(&full, &machine);
+}
+
+/// Regression test for seed 27128. The disk was full when the node found the evidence. The node stopped
+/// following, so no later write reopened its store, and the evidence was lost.
+#[test]
+fn e7_evidence_is_kept_when_the_disk_is_full_as_it_is_found() {
+    let machine = produced(76, false);
+    let plan = checking(machine.another(1), Power::default());
+    sim_run(76, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("on");
+        let (found, once) = (node.metrics.follow.left_out.clone(), AtomicBool::new(true));
+        plan.machine.disk.set_hook(Some(Arc::new(move |_| {
+            match found.get() > 0 && once.swap(false, SeqCst) {
+                true => EffectOutcome::Fail(StoreError::Full("no space".to_owned())),
+                false => EffectOutcome::Continue,
+            }
+        })));
+        node.until("the evidence", |node| node.reader().left_out().is_some()).await;
+    });
+}
