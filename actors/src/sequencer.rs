@@ -298,6 +298,14 @@ impl Sequencer {
         Ok(self.scanned < tip)
     }
 
+    /// Reloads the queue if the store was reopened. An append that failed may be on the disk, and must count towards the
+    /// queue's limits before another transaction is admitted (P9).
+    fn reload_if_reopened(&mut self, ctx: &mut Context<Self>) {
+        if self.trouble.is_none() && self.generation != Some(self.store.generation()) {
+            self.catch_up_or_report(ctx);
+        }
+    }
+
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
         match self.catch_up() {
             Ok(more) => {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use sim::history::{
-    Coverage, Deed, EventKind, Form, FullDeed, FullNode, History, Left, Lie, Outcome, Shape, Situation,
-    Sources, What,
+    Coverage, Deed, DiskFault, EventKind, Form, FullDeed, FullNode, History, Left, Lie, Limits, Outcome, Shape, Situation,
+    Sources, What, Who,
 };
 use sim::{listed, story};
 
@@ -126,6 +126,20 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
     let outcome = full_history(sources, 2, deeds);
     assert_eq!(outcome.broken, None);
     assert!(outcome.coverage.count(Situation::FullFromDa) >= 2, "{:?}", outcome.coverage);
+}
+
+/// Each failed append is on the disk. The member applies no block, which would make it reload its queue.
+#[test]
+fn failed_appends_count_towards_the_queue_limit() {
+    let (calm, node) = (History::calm(1), Who::Follower(0));
+    let mut deeds = vec![(1_000, What::Partition { away: vec![node], for_ms: 6_000 })];
+    for at_ms in [2_000, 3_000, 4_000] {
+        deeds.push((at_ms, What::Disk { node, fault: DiskFault::Synced, for_ms: 20 }));
+        deeds.push((at_ms, What::Burst { node, txs: 8, bytes: 0 }));
+    }
+    let deeds = deeds.into_iter().map(|(at_ms, what)| Deed { at_ms, what }).collect();
+    let shape = Shape { clients: 0, limits: Limits { queue_txs: 12, ..Limits::default() }, ..calm.shape.clone() };
+    assert_eq!(History { shape, deeds, ..calm }.run().broken, None);
 }
 
 #[test]

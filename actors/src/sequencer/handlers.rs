@@ -51,6 +51,7 @@ impl Handler<ForwardedTxs> for Sequencer {
     /// forwards them in turn.
     fn handle(&mut self, message: ForwardedTxs, ctx: &mut Context<Self>) -> Self::Result {
         let ForwardedTxs { from, txs, checked } = message;
+        self.reload_if_reopened(ctx);
         let window = self.window_begins();
         if checked < window.previous() {
             let error = ForwardError::TooOld { checked, window };

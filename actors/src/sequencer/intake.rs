@@ -67,6 +67,7 @@ impl Sequencer {
         posts: Vec<PostTxs>,
         ctx: &mut Context<Self>,
     ) -> impl Future<Output = Results> + use<> {
+        self.reload_if_reopened(ctx);
         let (count, ready) = (posts.len(), self.check_ready());
         let (mut txs, mut found) = (Vec::with_capacity(count), Found::new());
         let admit = |post| ready.clone().and_then(|()| self.admit(post, &mut txs, &mut found));

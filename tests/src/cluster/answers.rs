@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_messages::sequencer::{AwaitTx, Level, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
+use baton_messages::sequencer::{AwaitTx, GetQueueView, Level, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Height, Place, Tx};
 
 use super::observe::Executions;
@@ -25,6 +25,7 @@ struct Line {
     power: Power,
     /// The progress of the node's engine.
     engine: Executions,
+    is_sequencer_replaced: bool,
 }
 
 /// Time for which a client waits for an outcome. It is longer than a history, so that a missing reply is noticed.
@@ -49,6 +50,13 @@ impl Line {
             if let Some(sitting) = sitting {
                 oracle.sat(sitting, *index, tx);
             }
+        }
+        // The built-in sequencer's queue is checked after every step. Only a new client's post surely needs room.
+        if self.is_sequencer_replaced
+            && sitting.is_some()
+            && let Ok(view) = node.ports().sequencer.view.send(GetQueueView).await
+        {
+            assert!(view.txs <= view.max_txs, "P9: n{index} holds {} transactions in a queue of {}", view.txs, view.max_txs);
         }
         true
     }
@@ -81,6 +89,7 @@ impl Cluster {
             oracle: host.with_machine(|machine| machine.oracle.clone()),
             power: host.power(),
             engine: host.executions().clone(),
+            is_sequencer_replaced: !host.uses_stored_queue(),
         }
     }
 

@@ -76,6 +76,10 @@ pub(crate) struct Elected {
     pub(crate) tip: Height,
     /// The highest block that its engine had executed.
     pub(crate) executed: Height,
+    /// The highest block that its engine had executed in any boot.
+    pub(crate) ever_executed: Height,
+    /// The number of times that it had been started.
+    pub(crate) lives: u64,
 }
 
 #[derive(Debug, Default)]
@@ -283,7 +287,7 @@ impl Checks {
             self.notes.reached(Situation::LeaderBehind);
         }
         let tip = Height(tip);
-        self.elected.insert(term, Elected { node: index, tip, executed });
+        self.elected.insert(term, Elected { node: index, tip, executed, ever_executed: host.executions().highest(), lives: host.lives() });
         self.notes.note(Some(index), || EventKind::Leads { term });
     }
 
@@ -550,6 +554,11 @@ impl Checks {
         }
         let granted = (metrics.supervisor.producing.get() == 1).then(|| seen.leads.unwrap_or_default());
         if granted != seen.granted {
+            let elected = granted.and_then(|term| self.elected.get(&term));
+            if let Some(Elected { tip, .. }) = elected {
+                let executed = host.executions().reached();
+                assert!(executed >= *tip, "P6: n{index} got a grant, and has executed {executed} of {tip} blocks");
+            }
             let before = std::mem::replace(&mut seen.granted, granted);
             self.notes.note(Some(index), || match (granted, before) {
                 (Some(term), _) => EventKind::Granted { term },

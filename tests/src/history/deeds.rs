@@ -27,6 +27,8 @@ pub(super) struct HandingOff {
     to: usize,
     /// The term in which it was asked for.
     term: Term,
+    /// The number of times that the target had been started by then.
+    lives: u64,
     answer: HandOffAnswer,
 }
 
@@ -332,7 +334,7 @@ impl Drive {
                     node.ports().hand_off.send(asked).timeout(Duration::from_secs(10)).await
                 });
                 let term = Term(self.cluster.host(leader).vote().map_or(0, |vote| vote.leader_id.term));
-                self.handing_off.push(HandingOff { to, term, answer });
+                self.handing_off.push(HandingOff { to, term, lives: self.cluster.host(to).lives(), answer });
             }
             What::Pause { for_ms } => {
                 let leader = self.cluster.leader()?;
@@ -608,7 +610,7 @@ impl Drive {
     }
 
     /// F2: leadership is handed to a member whose engine has executed every block.
-    fn was_fit(&self, to: usize, asked_in: Term, handed: &HandedOff) {
+    fn was_fit(&self, to: usize, asked_in: Term, lives: u64, handed: &HandedOff) {
         // Otherwise it was elected, and nobody chose it.
         if handed.to != name(to) || handed.term != Term(asked_in.0 + 1) {
             return;
@@ -616,10 +618,11 @@ impl Drive {
         let Some(elected) = self.cluster.elected_in(handed.term).filter(|elected| elected.node == to) else {
             return;
         };
+        // A target that crashes after the leader's check may lose executions. P6 then delays its grant.
+        let executed = if elected.lives == lives { elected.executed } else { elected.ever_executed };
         assert!(
-            elected.executed >= elected.tip,
-            "F2: leadership was handed to n{to}, whose engine had executed {} of {} blocks",
-            elected.executed,
+            executed >= elected.tip,
+            "F2: leadership was handed to n{to}, whose engine had executed {executed} of {} blocks",
             elected.tip
         );
     }
@@ -629,15 +632,15 @@ impl Drive {
         let mut answered = vec![];
         self.handing_off.retain(|asked| match asked.answer.borrow_mut().take() {
             Some(answer) => {
-                answered.push((asked.to, asked.term, answer));
+                answered.push((asked.to, asked.term, asked.lives, answer));
                 false
             }
             None => true,
         });
-        for (to, term, answer) in answered {
+        for (to, term, lives, answer) in answered {
             let Ok(answer) = answer else { continue };
             if let Ok(handed) = &answer {
-                self.was_fit(to, term, handed);
+                self.was_fit(to, term, lives, handed);
             }
             match &answer {
                 Ok(_) => self.reached(Situation::HandedOff),

@@ -85,7 +85,7 @@ impl Drive {
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
         self.clients.silence(is_small);
         if is_small {
-            self.wait("L1: queues do not become empty", LEVEL_MS, |drive| drive.cluster.queued() == Some(0));
+            self.wait("L1: queues do not become empty", LEVEL_MS, |drive| drive.cluster.queued() == Some(0) && drive.all_outcomes_known());
         }
         self.everybody_serves();
         self.clients.silence(false);
@@ -105,9 +105,7 @@ impl Drive {
         self.full_comes_to_rest();
         self.note_refusals();
         self.clients.silence(true);
-        self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| {
-            drive.serving_members().into_iter().all(|index| drive.cluster.host(index).open_waits().get() == 0)
-        });
+        self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| drive.all_outcomes_known());
         let retired = self.operator.retired.clone();
         self.cluster.leave_out(retired);
         self.cluster.settle();
@@ -186,6 +184,11 @@ impl Drive {
     pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now_ms() + ms;
         self.wait("L1: time does not pass", ms + 1_000, |drive| drive.now_ms() >= until);
+    }
+
+    /// Returns whether no client waits for the outcome of a transaction.
+    fn all_outcomes_known(&self) -> bool {
+        self.serving_members().into_iter().all(|index| self.cluster.host(index).open_waits().get() == 0)
     }
 
     /// Returns the running members that have an engine.
