@@ -24,13 +24,13 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use self::pace::Pace;
+pub use crate::da_pace as pace;
+use crate::da_pace::Pace;
 
 pub mod accounts;
 pub mod celestia;
 pub mod credentials;
 pub mod json;
-pub mod pace;
 mod rpc;
 mod socket;
 

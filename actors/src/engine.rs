@@ -45,7 +45,6 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use exporting::SnapshotPlan;
 pub use health::HANGS;
 use health::Health;
 use hints::Hints;
@@ -55,6 +54,7 @@ pub use importing::{ImportProgress, ImportStep, Importer, import_records};
 pub use metrics::Metrics;
 use record::ResultCache;
 
+pub use crate::snapshot_plan::SnapshotPlan;
 use crate::timer::Timer;
 
 /// Adapter for one kind of engine.

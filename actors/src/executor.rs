@@ -41,7 +41,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{Instrument, Span, debug, info, info_span, trace, warn};
 
-use crate::da_submitter::batching::Pile;
+use crate::da_backlog::Pile;
 use crate::log_throttle::LogThrottle;
 use crate::timer::Timer;
 use crate::world::World;
@@ -63,7 +63,7 @@ pub struct Config {
     /// Number of blocks waiting for DA at which production pauses. Zero disables the limit.
     pub max_da_backlog: u64,
     /// Maximum transaction bytes waiting for DA before production pauses. Zero disables the limit. See
-    /// [`bytes_in_time`](crate::da_submitter::batching::bytes_in_time).
+    /// [`bytes_in_time`](crate::da_backlog::bytes_in_time).
     pub max_da_bytes: usize,
     /// Timeout for replies from other actors.
     pub reply_within: Duration,
@@ -491,7 +491,10 @@ impl Executor {
         }
         let done = self.reader.da_progress().data.max(self.reader.initial_height().previous());
         let (mut height, mut turn) = (self.pile.settle(done), (0, 0));
-        while height <= self.reader.tip().height && turn.0 < BACKLOG_SCAN_LIMIT.0 && turn.1 < BACKLOG_SCAN_LIMIT.1 {
+        while height <= self.reader.tip().height
+            && turn.0 < BACKLOG_SCAN_LIMIT.0
+            && turn.1 < BACKLOG_SCAN_LIMIT.1
+        {
             // An unreadable block is retried in the next round.
             let Ok(Some(block)) = self.reader.block(height) else { break };
             turn = (turn.0 + 1, turn.1 + block.tx_bytes());
@@ -515,7 +518,9 @@ impl Executor {
         match built {
             Ok(Some(proposal)) => {
                 self.pause(self.pause.clone(), true);
-                if self.round_began.saturating_duration_since(self.slot) > self.config.block_time + MAX_TIMER_SLIP {
+                if self.round_began.saturating_duration_since(self.slot)
+                    > self.config.block_time + MAX_TIMER_SLIP
+                {
                     // Skip the slots that were missed during a pause.
                     self.slot = self.round_began;
                 }

@@ -31,7 +31,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::da::pace::Pace;
+use crate::da_pace::Pace;
 use crate::timer::Timer;
 use crate::world::World;
 use stream::Stream;

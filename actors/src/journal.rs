@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
 use crate::record_file::{RecordFile, Rotation, numbered, tail};
-use crate::signer::audit::{hex_hash, rfc3339};
+use crate::serde_formats::{hex_hash, rfc3339};
 
 use self::recent::Recent;
 pub use self::recent::{GetRecent, Leadership, Lists, Posted, RecentView, Takeover};

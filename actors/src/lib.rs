@@ -1,18 +1,23 @@
 //! Baton's actors, and their adapters for the engine, the DA layer and the signing key.
 //!
 //! Each actor has its own module, and no actor imports another. Actors communicate only through the typed
-//! messages in `baton-messages`, using `actix::Recipient`s that the node's wiring provides.
+//! messages in `baton-messages`, using `actix::Recipient`s that the node's wiring provides. Code that
+//! several actors need is in a module without an actor, such as `rules`. A test in `layering.rs` checks this.
 
 mod blocking;
 pub mod checker;
 pub mod child;
 pub mod da;
+pub mod da_backlog;
+pub mod da_pace;
 pub mod da_retriever;
 pub mod da_submitter;
 pub mod engine;
 pub mod executor;
 pub mod inbox;
 pub mod journal;
+#[cfg(test)]
+mod layering;
 pub mod log_throttle;
 pub mod members;
 pub mod metrics;
@@ -23,8 +28,11 @@ pub mod peer_sync;
 pub mod raft;
 pub mod reaper;
 pub mod record_file;
+pub mod rules;
 pub mod sequencer;
+mod serde_formats;
 pub mod signer;
+pub mod snapshot_plan;
 pub mod supervisor;
 pub mod syncer;
 #[cfg(test)]

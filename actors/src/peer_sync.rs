@@ -24,7 +24,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tracing::{debug, info};
 
-use crate::syncer::candidates::is_empty;
+use crate::rules::is_empty;
 use crate::timer::Timer;
 
 /// Peer sync settings.

@@ -23,7 +23,6 @@ pub mod forced;
 mod gossip;
 pub mod inclusion;
 pub mod pruning;
-pub mod rules;
 pub mod signatures;
 pub mod snapshots;
 
@@ -50,6 +49,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, trace, warn};
 
 use crate::log_throttle::LogThrottle;
+pub use crate::rules;
 use crate::timer::Timer;
 
 /// Syncer settings.

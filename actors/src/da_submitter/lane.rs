@@ -9,9 +9,9 @@ use baton_storage::{Reader, Submitting};
 use tokio::time::Instant;
 
 use super::Config;
-use super::batching::Pile;
 use super::open::{Copies, Unconfirmed};
 use super::posting::What;
+use crate::da_backlog::Pile;
 
 /// The state of one lane.
 #[derive(Debug)]
@@ -172,8 +172,11 @@ impl LossMonitor {
         if self.below == Some(was) {
             return false;
         }
-        *self =
-            Self { check: Some(LossCheck { up_to, went_back: true }), next: Instant::now(), below: Some(was) };
+        *self = Self {
+            check: Some(LossCheck { up_to, went_back: true }),
+            next: Instant::now(),
+            below: Some(was),
+        };
         true
     }
 }

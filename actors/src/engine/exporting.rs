@@ -4,49 +4,20 @@
 //! until the block after it is final, and is then completed.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
-use baton_messages::chain::Signer;
 use baton_messages::engine::{EngineError, EnginePosition};
 use baton_messages::snapshot::{Manifest, TakeSnapshot};
 use baton_messages::types::Height;
+use baton_storage::StateExport;
 use baton_storage::snapshots::SnapshotError;
-use baton_storage::{Snapshots, Staging, StateExport, Store};
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
 use crate::blocking::blocking;
-use crate::p2p::snapshots::Shelf;
+use crate::snapshot_plan::SnapshotPlan;
 
 use super::{Engine, Execution, Finish, Job, Metrics, Reply, Step};
 
-/// The snapshot schedule, and the resources needed to export and import snapshots.
-#[derive(Clone, Debug)]
-pub struct SnapshotPlan {
-    /// Storage for the snapshots.
-    pub snapshots: Snapshots,
-    /// Staging area in which an imported snapshot is assembled.
-    pub staging: Staging,
-    /// The store that holds the engine's state.
-    pub store: Store,
-    /// The signer of the chain's headers.
-    pub signer: Signer,
-    /// Interval between snapshots, in blocks: one is taken at each multiple of this value. Zero means only on
-    /// request.
-    pub every: u64,
-}
-
 impl SnapshotPlan {
-    /// Creates a plan for the engine whose state is in `store`.
-    #[must_use]
-    pub fn new(snapshots: Snapshots, store: Store, signer: Signer, every: u64) -> Self {
-        Self { snapshots, staging: store.staging(), store, signer, every }
-    }
-
-    /// Returns the handle through which the p2p actor serves the snapshots.
-    #[must_use]
-    pub fn shelf(&self) -> Shelf {
-        Shelf { snapshots: self.snapshots.clone(), completion: self.store.completion() }
-    }
-
     fn is_due(&self, height: Height) -> bool {
         self.every > 0 && height.0.is_multiple_of(self.every)
     }

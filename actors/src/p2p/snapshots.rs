@@ -20,7 +20,7 @@ use baton_messages::snapshot::{
     SnapshotRequest,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
-use baton_storage::{Completion, Reader, Snapshots};
+use baton_storage::{Reader, Snapshots};
 use bytes::Bytes;
 use futures::future::join_all;
 use tokio::sync::oneshot;
@@ -29,9 +29,10 @@ use tracing::{debug, warn};
 
 use super::network::{AskFailure, AskId, Command, Token};
 use super::peers::Deed;
-use super::{RequestIds, P2p, metrics};
+use super::{P2p, RequestIds, metrics};
 use crate::blocking::blocking;
-use crate::syncer::rules;
+use crate::rules;
+pub use crate::snapshot_plan::Shelf;
 
 /// Settings for serving and requesting snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,15 +67,6 @@ impl Config {
     pub fn of_member() -> Self {
         Self { bytes_per_second: 16 << 20, reads: 2, reads_of_one: 1, ..Self::default() }
     }
-}
-
-/// The snapshots that a node serves.
-#[derive(Clone, Debug)]
-pub struct Shelf {
-    /// The snapshots on this node's disk.
-    pub snapshots: Snapshots,
-    /// Whether disk operations run on separate threads.
-    pub completion: Completion,
 }
 
 /// Maximum number of snapshots in one reply.
@@ -396,8 +388,8 @@ impl Handler<FindSnapshots> for P2p {
     type Result = ResponseFuture<Vec<Offer>>;
 
     fn handle(&mut self, message: FindSnapshots, ctx: &mut Context<Self>) -> Self::Result {
-        let until =
-            self.snapshots.began + if self.config.seeds.is_empty() { Duration::ZERO } else { FIRST_PEER_WAIT };
+        let until = self.snapshots.began
+            + if self.config.seeds.is_empty() { Duration::ZERO } else { FIRST_PEER_WAIT };
         Box::pin(find(ctx.address(), self.snapshots.reader.clone(), message.from, until))
     }
 }

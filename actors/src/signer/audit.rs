@@ -16,6 +16,7 @@ use baton_messages::types::{Hash, Height, Term, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::record_file::{RecordFile, Rotation};
+use crate::serde_formats::{hex_hash, rfc3339};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
@@ -89,37 +90,6 @@ pub enum Event {
         #[serde(with = "hex_hash")]
         address: Hash,
     },
-}
-
-pub(crate) mod hex_hash {
-    use baton_messages::types::Hash;
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    pub(crate) fn serialize<S: Serializer>(hash: &Hash, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(hash)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Hash, D::Error> {
-        let mut hash = [0; 32];
-        let text = String::deserialize(deserializer)?;
-        hex::decode_to_slice(text, &mut hash).map_err(D::Error::custom)?;
-        Ok(Hash(hash))
-    }
-}
-
-pub(crate) mod rfc3339 {
-    use baton_messages::types::Timestamp;
-    use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error, ser};
-
-    pub(crate) fn serialize<S: Serializer>(time: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
-        let time = jiff::Timestamp::from_nanosecond(time.0.into()).map_err(ser::Error::custom)?;
-        time.serialize(serializer)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Timestamp, D::Error> {
-        let time = jiff::Timestamp::deserialize(deserializer)?;
-        u64::try_from(time.as_nanosecond()).map(Timestamp).map_err(D::Error::custom)
-    }
 }
 
 /// Failure to read or write the audit log.

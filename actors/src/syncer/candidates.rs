@@ -18,6 +18,8 @@ use baton_messages::follow::Origin;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use bytes::Bytes;
 
+pub use crate::rules::is_empty;
+
 /// Limits of the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -554,12 +556,6 @@ fn belongs(header: &Header, data: &Data, commitment: Hash) -> bool {
 #[must_use]
 pub fn links(data: &Data, last_data_hash: &Bytes) -> bool {
     data.metadata.as_ref().is_some_and(|metadata| metadata.last_data_hash == *last_data_hash)
-}
-
-/// Returns whether a header's data hash denotes a block without transactions.
-#[must_use]
-pub fn is_empty(data_hash: &Bytes) -> bool {
-    data_hash.is_empty() || *data_hash == Data::default().commitment().0[..]
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ use tracing::{debug, info, warn};
 
 use super::Syncer;
 use crate::blocking::blocking;
-use crate::engine::SnapshotPlan;
+use crate::snapshot_plan::SnapshotPlan;
 
 /// Thresholds and timeouts for snapshot imports.
 #[derive(Clone, Copy, Debug)]
@@ -421,8 +421,10 @@ impl Syncer {
             return None;
         }
         let (download, refused) = (state.download.take(), state.refused.clone());
-        if let Some(follow) =
-            self.follow.as_mut().filter(|_| download.as_ref().is_some_and(|download| download.has_all_chunks()))
+        if let Some(follow) = self
+            .follow
+            .as_mut()
+            .filter(|_| download.as_ref().is_some_and(|download| download.has_all_chunks()))
         {
             follow.hold_cursor();
         }

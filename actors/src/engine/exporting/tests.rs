@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use actix::Actor;
+use baton_messages::chain::Signer;
 use baton_messages::command::{Command, HeaderSignature, Lane, Submitted};
 use baton_messages::engine::{EngineHealthChanged, ExecuteBlock, InitChain, SetFinal};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
-use baton_storage::Completion;
 use baton_storage::snapshots::{MemoryFiles, SnapshotFiles};
+use baton_storage::{Completion, Snapshots};
 use bytes::Bytes;
 use tokio::task::LocalSet;
 

@@ -5,6 +5,7 @@ use baton_messages::chain::{Data, Header, SignedHeader, State};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tip};
 use baton_messages::wire::validate::{Invalid, NotNext, Payload};
+use bytes::Bytes;
 
 /// The reason why a piece is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -122,11 +123,16 @@ pub fn next_header(genesis: &Genesis, tip: &Tip, header: &Header) -> Result<(), 
     next(genesis, tip, &StateRoot(header.app_hash.clone()), header)
 }
 
+/// Returns whether a header's data hash denotes a block without transactions.
+#[must_use]
+pub fn is_empty(data_hash: &Bytes) -> bool {
+    data_hash.is_empty() || *data_hash == Data::default().commitment().0[..]
+}
+
 #[cfg(test)]
 mod tests {
     use baton_messages::chain::Signer;
     use baton_messages::types::{DaHeight, Hash};
-    use bytes::Bytes;
 
     use super::*;
     use crate::signer::key::{FileKey, Key};
