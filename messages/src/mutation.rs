@@ -113,7 +113,7 @@ mutations! {
         "The position of forced inclusion is this node's own, and moves when transactions are shown.";
     UnsignedHeaders: "headers unchecked", "C18, P1", "actors/src/checker.rs",
         "A node that follows takes the headers that peers give for signed.";
-    CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/syncer/follow.rs",
+    CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/syncer/follow/cursor.rs",
         "A node that follows has read DA up to where it has read, also what it keeps in memory only.";
     LeadWithoutDa: "lead without DA", "S10, L3", "actors/src/supervisor/da.rs",
         "A leader that alone has lost DA never asks the others how far theirs is.";

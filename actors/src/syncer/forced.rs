@@ -21,7 +21,7 @@ use futures::StreamExt;
 use tracing::{debug, error, info, warn};
 
 use super::Syncer;
-use super::follow::persist_evidence;
+use super::follow::forks::persist_evidence;
 use super::inclusion::Inclusion;
 use crate::log_throttle::LogThrottle;
 
@@ -319,7 +319,12 @@ impl Syncer {
         ctx.spawn(judged.map(move |judged, this, ctx| this.end_judging(wanted, judged, ctx)));
     }
 
-    fn end_judging(&mut self, wanted: PendingCheck, judged: Result<Judgement, Error>, ctx: &mut Context<Self>) {
+    fn end_judging(
+        &mut self,
+        wanted: PendingCheck,
+        judged: Result<Judgement, Error>,
+        ctx: &mut Context<Self>,
+    ) {
         let Some(follow) = &mut self.follow else { return };
         let Some(check) = &mut follow.check else { return };
         check.busy = false;

@@ -3,15 +3,17 @@
 //! Both headers are stored as evidence. A full node continues with the first header but finalizes nothing
 //! from the fork on. A light node cannot verify either branch, so it accepts no further headers.
 
+use std::time::Duration;
+
 use actix::{AsyncContext, Context, WrapFuture};
 use baton_messages::chain::SignedHeader;
 use baton_messages::follow::{ForkFound, Origin};
 use baton_messages::types::Tip;
-use baton_storage::Evidence;
-use tracing::error;
+use baton_storage::{Evidence, StoreError};
+use tracing::{error, warn};
 
 use super::super::{Error, Syncer};
-use super::persist_evidence;
+use crate::log_throttle::LogThrottle;
 
 /// Returns the operator-facing description of a fork, including the recommended action.
 #[must_use]
@@ -31,6 +33,28 @@ pub fn said(evidence: &Evidence, headers_only: bool) -> String {
         evidence.first.header.height,
         evidence.second.header.height,
     )
+}
+
+/// Stores evidence against the proposer and sends the notification.
+///
+/// Retries until the evidence is durable, because this node may hold the only copy. The syncer reopens a
+/// failed store in the meantime.
+pub(in crate::syncer) async fn persist_evidence(
+    keep: impl AsyncFn() -> Result<(), StoreError>,
+    notify: impl FnOnce(),
+    pause: Duration,
+) {
+    let mut kept = keep().await;
+    // Notify even if the write failed, because the operator must still intervene.
+    notify();
+    let mut throttle = LogThrottle::default();
+    while let Err(error) = kept {
+        if throttle.says(&error.to_string()) {
+            warn!(%error, "failed to store the evidence of a fork: retrying");
+        }
+        tokio::time::sleep(pause).await;
+        kept = keep().await;
+    }
 }
 
 impl Syncer {

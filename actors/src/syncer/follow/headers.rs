@@ -12,8 +12,10 @@ use baton_messages::types::{Hash, Term, Tip};
 use baton_messages::wire::validate::NotNext;
 use tracing::{debug, warn};
 
-use super::super::{Syncer, rules};
-use super::{Following, Source, Stop};
+use super::super::Syncer;
+use super::storing::Stop;
+use super::{Following, Source};
+use crate::rules;
 
 /// Maximum number of headers per write.
 const HEADER_BATCH: usize = 256;

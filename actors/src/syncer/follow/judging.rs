@@ -11,9 +11,10 @@ use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_messages::wire::validate::Payload;
 use baton_storage::{Evidence, StoreError};
 
-use super::super::candidates::{Kept, is_empty, links};
-use super::super::{Error, Syncer, rules};
+use super::super::candidates::{Kept, links};
+use super::super::{Error, Syncer};
 use super::{Following, UNLINKED};
+use crate::rules::{self, is_empty};
 
 /// Rejection reason for data that does not match the header at its height.
 const FOREIGN: &str = "the header at its height commits to other data";

@@ -1,0 +1,128 @@
+//! Maintains the DA cursor, and stores it together with the DA inclusion progress.
+//!
+//! The cursor is the DA height at which a restarted node resumes reading. It never passes a piece that is held
+//! only in memory. If a dropped piece is needed later, the DA read is rewound to it.
+
+use actix::Context;
+use baton_messages::command::Command;
+use baton_messages::follow::DaRead;
+use baton_messages::mutation::{Mutation, planted};
+use baton_messages::types::{DaHeight, Height};
+use baton_messages::wire::validate::MAX_DRIFT;
+use baton_storage::{FollowRecord, StoreError};
+
+use super::super::{Error, Syncer};
+use super::Following;
+
+impl Following {
+    /// Returns the DA height at which reading resumes.
+    #[must_use]
+    pub const fn cursor(&self) -> DaHeight {
+        self.record.cursor
+    }
+
+    /// Returns the DA height at which the proposer began to sign header envelopes, if known.
+    #[must_use]
+    pub const fn strict_from(&self) -> Option<DaHeight> {
+        self.record.strict_from
+    }
+
+    /// Saves the DA cursor before a snapshot import completes, in case the snapshot is rejected.
+    pub(in crate::syncer) fn hold_cursor(&mut self) {
+        if self.held.is_none() {
+            self.held = Some(self.update_record().cursor);
+        }
+    }
+
+    /// Releases the saved DA cursor. If the snapshot was rejected, DA is read again from that height.
+    pub(in crate::syncer) fn release_cursor(&mut self, refused: bool) {
+        let held = self.held.take();
+        if refused {
+            self.restart = self.restart.into_iter().chain(held).min();
+        }
+    }
+
+    /// Returns the commands that record DA inclusion, up to the tip and below any fork.
+    pub(super) fn inclusions(&mut self, tip: Height) -> Vec<Command> {
+        let up_to = self.forked_at.map_or(tip, |fork| tip.min(fork.previous()));
+        let progress = self.store.reader().da_progress();
+        let up_to = match &mut self.check {
+            Some(check) => check.up_to(&self.inclusion, progress.included, up_to),
+            None => up_to,
+        };
+        self.inclusion.take(&progress, up_to)
+    }
+
+    /// Updates the DA cursor in the follow record and returns a copy of the record.
+    pub(super) fn update_record(&mut self) -> FollowRecord {
+        if let Some(read) = self.read {
+            let unrecorded = self.candidates.lowest_da().into_iter().chain(self.inclusion.lowest_da());
+            let unrecorded = unrecorded.chain(self.restart).chain(self.held).min();
+            let unrecorded = unrecorded.filter(|_| !planted(Mutation::CursorAhead));
+            self.record.cursor = unrecorded.map_or(read.next, |lowest| lowest.min(read.next));
+            self.record.strict_from = self.record.strict_from.into_iter().chain(read.strict_from).min();
+        }
+        self.metrics.cursor.set(i64::try_from(self.record.cursor.0).unwrap_or(i64::MAX));
+        self.record.clone()
+    }
+
+    /// Stores the DA inclusion progress and the DA cursor if either has changed.
+    fn record_progress(&mut self) -> Result<(), StoreError> {
+        let commands = self.inclusions(self.tip().height);
+        let before = self.record.clone();
+        let record = self.update_record();
+        if commands.is_empty() && record == before {
+            // Report a failure caused by another write too, so that the store is reopened.
+            return self.store.trouble().map_or(Ok(()), Err);
+        }
+        self.writer.follow(&commands, &record).map(|_| ())
+    }
+
+    /// Schedules a DA reread if a piece that was not kept is now needed. The reread also covers all later DA
+    /// heights.
+    ///
+    /// If the next block's timestamp is in the future, the DA read normally stays at that block until its
+    /// time arrives. The exception is when stored blocks still wait for pieces at later DA heights. Stopping
+    /// there would keep those blocks from becoming final (hazard H22).
+    pub(super) fn schedule_reread(&mut self) {
+        let (tip, now) = (self.floor(), self.world.wall());
+        let reader = self.store.reader();
+        let included = reader.da_progress().included.max(reader.initial_height().previous());
+        let nothing_above = self.is_headers_only() || included >= tip;
+        let early = self.candidates.reread_early(tip, nothing_above, now.plus(MAX_DRIFT));
+        let wanted = self.candidates.reread(tip).into_iter().chain(early).chain(self.inclusion.reread());
+        // Hints can deliver pieces from DA heights that the sequential read has not reached. Never jump
+        // forward to such a height, because that would skip the heights before it.
+        let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
+        self.restart = wanted.filter(behind).chain(self.restart).min();
+        // Rewind the read position now, so that a crash before the reread does not skip these heights.
+        if let (Some(read), Some(from)) = (&mut self.read, self.restart) {
+            read.next = read.next.min(from);
+        }
+    }
+
+    /// Records the progress of the DA read. A pending reread stays in effect until the reader has rewound.
+    pub(super) fn has_read(&mut self, read: DaRead) {
+        self.restart.take_if(|from| read.next.0 <= from.0.saturating_add(1));
+        if self.restart.is_none() {
+            self.read = Some(read);
+        }
+    }
+}
+
+impl Syncer {
+    pub(in crate::syncer) fn write_progress(&mut self, ctx: &mut Context<Self>) {
+        // Write nothing after shutdown, because the store may already belong to a cluster.
+        if self.closing.is_some() {
+            return;
+        }
+        let Some(follow) = &mut self.follow else { return };
+        if follow.reopening {
+            return;
+        }
+        if let Err(error) = follow.record_progress() {
+            self.end_in_trouble(&Error::Store(error));
+            self.begin_reopen(ctx);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Handles `Offer`, which delivers pieces from DA and from peers.
+//!
+//! The reply is delayed while the buffer is full, which applies backpressure to the sender. The reply to the
+//! sequential DA read may request a reread.
+
+use actix::{Context, Handler, ResponseFuture};
+use baton_messages::follow::{Offer, Taken};
+use baton_messages::types::{DaHeight, Height};
+use tokio::sync::oneshot;
+
+use super::super::Syncer;
+use super::super::catch_up::Glance;
+use super::Following;
+
+/// An offer whose reply is delayed until the buffer has room.
+pub(super) struct DelayedOffer {
+    /// Whether the offer comes from the sequential DA read. Only that read can be rewound.
+    reads: bool,
+    reply: oneshot::Sender<Option<DaHeight>>,
+}
+
+impl Following {
+    fn release(&mut self) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let (reading, others): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.waiting).into_iter().partition(|waiting| waiting.reads);
+        for waiting in others {
+            // The sender of the offer may have stopped waiting.
+            let _ = waiting.reply.send(None);
+        }
+        if !reading.is_empty() {
+            self.schedule_reread();
+        }
+        for waiting in reading {
+            // The receiver may be gone or may ignore the reply, so `restart` stays set.
+            let _ = waiting.reply.send(self.restart);
+        }
+    }
+}
+
+impl Syncer {
+    /// Replies to delayed offers if the buffer has room, or if no running step would free any.
+    pub(in crate::syncer) fn make_room(&mut self) {
+        let busy = self.busy && !self.in_trouble;
+        let Some(follow) = &mut self.follow else { return };
+        if !busy || !follow.candidates.is_full() {
+            follow.release();
+        }
+    }
+}
+
+impl Handler<Offer> for Syncer {
+    type Result = ResponseFuture<Taken>;
+
+    fn handle(&mut self, offer: Offer, ctx: &mut Context<Self>) -> Self::Result {
+        let Offer { candidates, read } = offer;
+        let judged = self.judge(candidates, ctx);
+        let reads = read.is_some();
+        if let (Some(follow), Some(read)) = (&mut self.follow, read) {
+            follow.has_read(read);
+        }
+        if let Some(follow) = &mut self.follow {
+            // Update the catch-up state before storing anything. The whole offer may be stored before the
+            // next periodic update.
+            follow.update_catch_up(Glance::Meanwhile);
+        }
+        self.write_progress(ctx);
+        let (reply, released) = oneshot::channel();
+        let highest = self.follow.as_ref().map_or(Height(0), |follow| follow.highest);
+        if let Some(follow) = &mut self.follow {
+            follow.waiting.push(DelayedOffer { reads, reply });
+        }
+        self.resume(ctx);
+        Box::pin(async move {
+            // If the syncer has stopped, do not request a reread.
+            let reread = released.await.unwrap_or_default();
+            Taken { judged, reread, highest }
+        })
+    }
+}
