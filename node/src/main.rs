@@ -4,6 +4,7 @@
 /// allocator.
 ///
 /// mimalloc also replaces `malloc`, so that RocksDB reuses buffers instead of mapping new memory for each.
+/// Disabling its purging gives no measurable gain.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

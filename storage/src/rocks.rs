@@ -164,6 +164,7 @@ fn open(path: &Path, options: &Options) -> Result<DB, StoreError> {
 }
 
 fn options() -> Options {
+    // Manual WAL flushes, insert hints and smaller write buffers give no measurable gain.
     let mut options = Options::default();
     options.create_missing_column_families(true);
     // P4 relies on this mode: the writes that survive a power loss are a prefix of all writes.

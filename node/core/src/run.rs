@@ -61,6 +61,9 @@ use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2
 /// early.
 pub fn run(start: Start) -> Result<(), ExitError> {
     fail_stop_on_panic();
+    // Raft and HTTP do not share the actors' thread. On two cores, a single thread gives up to a quarter more
+    // blocks and posts, but a slow write would then stop the heartbeats. A single thread for Raft, tokio's
+    // `event_interval` and `SCHED_BATCH` give no measurable gain.
     let runtime = || {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().build().expect("the operating system gives threads")

@@ -13,7 +13,8 @@ type Reply = Result<Result<Posted, SubmitError>, MailboxError>;
 
 /// Collects the posts that arrive during one pass of the runtime's scheduler.
 ///
-/// `Config::max_requests` bounds the size of a batch. No timer delays a post.
+/// `Config::max_requests` bounds the size of a batch. No timer delays a post. Several messages may be in
+/// flight, because a limit of one gives no measurable gain.
 #[derive(Debug)]
 pub struct Gather {
     sequencer: Recipient<PostEach>,
