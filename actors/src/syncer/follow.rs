@@ -7,8 +7,9 @@
 //! The inputs are `Offer` and `GetSyncView`. The outputs are `Applied`, `ForkFound` and `ReportPeer`.
 //!
 //! A piece passes through `offers` (receipt), `judging` (validation) and `storing`, or `headers` on a light
-//! node. The buffer is held in memory only, so `cursor` tracks the DA height from which a restarted node reads
-//! the buffered pieces again. `forks` handles conflicting headers, and `progress` reports the sync state.
+//! node. The buffer is held in memory only, so `cursor` tracks the DA height from which a restarted node
+//! reads the buffered pieces again. `forks` handles conflicting headers, and `progress` reports the sync
+//! state.
 
 mod cursor;
 pub mod forks;

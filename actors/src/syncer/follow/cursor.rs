@@ -1,7 +1,7 @@
 //! Maintains the DA cursor, and stores it together with the DA inclusion progress.
 //!
-//! The cursor is the DA height at which a restarted node resumes reading. It never passes a piece that is held
-//! only in memory. If a dropped piece is needed later, the DA read is rewound to it.
+//! The cursor is the DA height at which a restarted node resumes reading. It never passes a piece that is
+//! held only in memory. If a dropped piece is needed later, the DA read is rewound to it.
 
 use actix::Context;
 use baton_messages::command::Command;

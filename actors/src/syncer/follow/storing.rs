@@ -1,7 +1,8 @@
 //! Stores the next block once its header and its data are buffered.
 //!
-//! The block must extend the tip and carry the state root computed by this node's engine, so it is stored only
-//! after the engine has executed its parent. The checks that need no state root run while the engine is busy.
+//! The block must extend the tip and carry the state root computed by this node's engine, so it is stored
+//! only after the engine has executed its parent. The checks that need no state root run while the engine is
+//! busy.
 
 use std::sync::Arc;
 
