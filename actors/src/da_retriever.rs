@@ -526,7 +526,9 @@ impl Reading {
         let (links, config) = (self.links.clone(), self.config.clone());
         let fetch_blobs = move |height| {
             let (links, config) = (links.clone(), config.clone());
-            async move { fetch_blobs(&links, &config, DaHeight(height)).await.map(|blobs| (DaHeight(height), blobs)) }
+            async move {
+                fetch_blobs(&links, &config, DaHeight(height)).await.map(|blobs| (DaHeight(height), blobs))
+            }
         };
         let mut all = futures::stream::iter(from.0..=last).map(fetch_blobs).buffered(self.config.in_flight);
         let (mut next, mut large) = (from, false);

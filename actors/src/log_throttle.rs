@@ -17,10 +17,9 @@ impl LogThrottle {
     /// Returns whether to log this reason now, and records it if so.
     pub fn says(&mut self, reason: &str) -> bool {
         let now = Instant::now();
-        let due = self
-            .0
-            .as_ref()
-            .is_none_or(|(logged, at)| !is_same(logged, reason) || now.duration_since(*at) >= REPEAT_INTERVAL);
+        let due = self.0.as_ref().is_none_or(|(logged, at)| {
+            !is_same(logged, reason) || now.duration_since(*at) >= REPEAT_INTERVAL
+        });
         if due {
             self.0 = Some((reason.to_owned(), now));
         }

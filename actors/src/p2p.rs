@@ -50,7 +50,7 @@ use judge::{Judge, Judgement};
 use library::Library;
 pub use metrics::Metrics;
 use network::{AskId, Command, Event, Network, Token};
-use notify::{ENVELOPE, Announcer};
+use notify::{Announcer, ENVELOPE};
 use peers::{Consequence, Deed, Peers};
 
 /// Settings of the p2p actor.
@@ -387,7 +387,9 @@ impl P2p {
                 let from = Sender { forwarder: peer, publisher };
                 self.on_gossip(token, from, service, &data, ctx);
             }
-            Event::Asked { token, peer, service, request } => self.on_request(token, &peer, service, &request),
+            Event::Asked { token, peer, service, request } => {
+                self.on_request(token, &peer, service, &request)
+            }
             Event::Answered { id, outcome, took } => {
                 self.on_reply(id, outcome, took);
                 self.drive_fetches();
@@ -509,7 +511,8 @@ impl P2p {
         ctx: &mut Context<Self>,
     ) {
         let weight = item.weight();
-        if self.judging >= MAX_JUDGED || (self.judging > 0 && self.judging_bytes + weight > MAX_JUDGING_BYTES) {
+        if self.judging >= MAX_JUDGED || (self.judging > 0 && self.judging_bytes + weight > MAX_JUDGING_BYTES)
+        {
             self.intake.settled(key, Verdict::Ignore);
             return self.settle_blaming_publisher(token, &from, key.0, Verdict::Ignore);
         }

@@ -227,7 +227,12 @@ impl Sequencer {
         self.queue = queue;
         self.forwarder.start_over();
         self.generation = Some(generation);
-        info!(txs = self.queue.len(), checked = self.scanned_on_disk.0, from = self.scanned.next().0, "loaded the queue");
+        info!(
+            txs = self.queue.len(),
+            checked = self.scanned_on_disk.0,
+            from = self.scanned.next().0,
+            "loaded the queue"
+        );
         Ok(true)
     }
 
@@ -372,7 +377,8 @@ impl Sequencer {
             Next::Wait(at) => self.forward_at(at, ctx),
             Next::Send(batch) => {
                 debug!(txs = batch.txs.len(), again = batch.repeated, "forwarding");
-                let message = ForwardTxs { leader: batch.leader, txs: batch.txs.clone(), checked: self.scanned };
+                let message =
+                    ForwardTxs { leader: batch.leader, txs: batch.txs.clone(), checked: self.scanned };
                 let answer = forward.send(message).timeout(self.config.forward.reply_within);
                 let done = answer
                     .into_actor(self)

@@ -290,7 +290,9 @@ impl Signer {
         if header.data_hash != block.commitment().0.as_slice() {
             return Err(SignError::Invalid(format!("the data does not match header {}", block.hash())));
         }
-        let actual = data.metadata.as_ref().map(|metadata_fields| (metadata_fields.chain_id.as_str(), metadata_fields.height, metadata_fields.time));
+        let actual = data.metadata.as_ref().map(|metadata_fields| {
+            (metadata_fields.chain_id.as_str(), metadata_fields.height, metadata_fields.time)
+        });
         if actual != Some((header.chain_id.as_str(), header.height, header.time)) {
             return Err(SignError::Invalid(format!("the metadata does not match header {}", block.hash())));
         }

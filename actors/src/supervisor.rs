@@ -555,7 +555,8 @@ impl Supervisor {
         let mut reasons = self.plan.reasons();
         reasons.truncate(MAX_REASONS);
         for reason in &mut reasons {
-            let end = (0..=MAX_REASON_BYTES.min(reason.len())).rev().find(|end| reason.is_char_boundary(*end));
+            let end =
+                (0..=MAX_REASON_BYTES.min(reason.len())).rev().find(|end| reason.is_char_boundary(*end));
             reason.truncate(end.unwrap_or_default());
         }
         Condition {

@@ -248,7 +248,10 @@ fn an_engine_in_another_process_needs_its_address() {
     for options in ["", "127.0.0.1:1", "https://a:1"] {
         let (code, _, message) = Node::new().init(&[grpc, &["--engine.options", options]].concat());
         let rule = options.parse::<Address>().unwrap_err();
-        assert!(code == 78 && message.contains(rule) && message.contains("engine.options"), "{code} {message}");
+        assert!(
+            code == 78 && message.contains(rule) && message.contains("engine.options"),
+            "{code} {message}"
+        );
     }
     let node = Node::new();
     let (code, _, message) = node.init(&[grpc, &["--engine.options", "http://127.0.0.1:1"]].concat());
@@ -364,7 +367,10 @@ fn config_check_finds_what_a_start_would_refuse() {
     let settings = fs::read(home.config()).unwrap();
     fs::write(home.config(), "").unwrap();
     let (code, _, message) = node.run(&["config", "check", DA, "--da.namespace", "n"]);
-    assert!(code == 78 && message.contains("evnode.yaml") && message.contains("node.aggregator"), "{message}");
+    assert!(
+        code == 78 && message.contains("evnode.yaml") && message.contains("node.aggregator"),
+        "{message}"
+    );
     fs::write(home.config(), settings).unwrap();
     assert_eq!(node.run(&["config", "check", DA]).0, 0);
     fs::remove_file(home.signer()).unwrap();

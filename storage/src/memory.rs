@@ -188,8 +188,7 @@ impl Disk {
         let mut state = self.lock();
         let count: usize = state.durable.values().map(BTreeMap::len).sum();
         let at = usize::try_from(pick % (count.max(1) as u64)).unwrap_or_default();
-        let mut all =
-            state.durable.iter().flat_map(|(family, table)| table.keys().map(|key| (*family, key)));
+        let mut all = state.durable.iter().flat_map(|(family, table)| table.keys().map(|key| (*family, key)));
         let found = all.nth(at).map(|(family, key)| (family, key.clone()))?;
         state.damaged.insert(found.clone());
         Some(found)
@@ -225,11 +224,11 @@ impl Disk {
     /// Returns the disk that a crash at this moment would leave. This disk is not changed.
     #[must_use]
     pub fn after_crash(&self, keep: Keep) -> Self {
-        let platter = self.lock();
-        let (durable, unsynced) = (platter.durable.clone(), platter.unsynced.clone());
-        let mut copy = Platter { durable, unsynced, damaged: platter.damaged.clone(), ..Platter::default() };
+        let state = self.lock();
+        let (durable, unsynced) = (state.durable.clone(), state.unsynced.clone());
+        let mut copy = DiskState { durable, unsynced, damaged: state.damaged.clone(), ..DiskState::default() };
         copy.lose(keep);
-        Self { platter: Arc::new(Mutex::new(copy)) }
+        Self { state: Arc::new(Mutex::new(copy)) }
     }
 
     /// Returns the vote that survives a power loss.
@@ -272,8 +271,7 @@ impl Disk {
         }
         let applied = {
             let state = self.lock();
-            let bytes =
-                state.durable.get(&Family::Meta).and_then(|table| table.get(meta::APPLIED).cloned());
+            let bytes = state.durable.get(&Family::Meta).and_then(|table| table.get(meta::APPLIED).cloned());
             bytes.and_then(|bytes| decode::<Applied>("applied state", &bytes).ok())
         };
         applied.and_then(|applied| applied.log).is_some_and(|log| log.index >= index)

@@ -169,7 +169,8 @@ impl QueueStore {
     /// Returns an error if the device fails or the data is corrupt.
     pub fn needed(&self) -> Result<Option<Height>, StoreError> {
         let all = (Bound::Unbounded, Bound::Unbounded);
-        let queued = self.inner.report_err(self.inner.backend.scan(Family::Queue, all, Direction::Forward, 1))?;
+        let queued =
+            self.inner.report_err(self.inner.backend.scan(Family::Queue, all, Direction::Forward, 1))?;
         match queued.is_empty() {
             true => Ok(None),
             false => Ok(Some(self.checked()?.unwrap_or_default())),

@@ -247,7 +247,9 @@ impl Reader {
     /// Returns an error if the device fails or the data is corrupt.
     pub fn missing(&self) -> Result<Option<(Height, Hash)>, StoreError> {
         let Some((_, height)) = self.chain().missing.last().copied() else { return Ok(None) };
-        self.inner.report_err(chain::wanted_hash(&*self.inner.backend, height)).map(|hash| Some((height, hash)))
+        self.inner
+            .report_err(chain::wanted_hash(&*self.inner.backend, height))
+            .map(|hash| Some((height, hash)))
     }
 
     /// Returns the inclusive ranges of committed heights whose bodies are missing, in ascending order.
@@ -325,7 +327,8 @@ impl Reader {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn signature(&self, height: Height) -> Result<Option<Bytes>, StoreError> {
-        let found = self.inner.report_err(self.inner.backend.get(Family::Signatures, &number_key(height.0)))?;
+        let found =
+            self.inner.report_err(self.inner.backend.get(Family::Signatures, &number_key(height.0)))?;
         let Some(bytes) = found else { return Ok(None) };
         let record: SignatureRecord = self.inner.report_err(decode("signature", &bytes))?;
         // A signature that was stored before its header may belong to a different header.

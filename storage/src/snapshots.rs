@@ -223,7 +223,8 @@ impl Snapshots {
         let snapshots = self.clone();
         let write = move |view_ready: &mut dyn FnMut()| {
             let made = snapshots.write(store.as_ref(), &export, &at, view_ready);
-            *snapshots.creation() = if made.is_ok() { CreationState::Written(height) } else { CreationState::Idle };
+            *snapshots.creation() =
+                if made.is_ok() { CreationState::Written(height) } else { CreationState::Idle };
             written(made);
         };
         match completion {

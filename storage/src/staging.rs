@@ -229,7 +229,8 @@ impl Backend for Staged {
             to => to,
         };
         let range = (from.as_ref().map(|key: &Bytes| &key[..]), to.as_ref().map(|key: &Bytes| &key[..]));
-        let found = self.inner.report_err(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
+        let found =
+            self.inner.report_err(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
         Ok(found.into_iter().map(|(key, value)| (key.slice(PREFIX.len() + 1..), value)).collect())
     }
 
@@ -351,7 +352,8 @@ mod tests {
             let store = Store::in_memory(&disk, options("staged")).expect("it opens again");
             let found = all(&*store.backend());
             let which = [&old, &none, &new].iter().position(|state| **state == found);
-            outcomes.insert(which.unwrap_or_else(|| panic!("{kept} batches kept leave half a state: {found:?}")));
+            outcomes
+                .insert(which.unwrap_or_else(|| panic!("{kept} batches kept leave half a state: {found:?}")));
         }
         assert_eq!(outcomes.len(), 3, "each of them was seen");
     }

@@ -27,7 +27,9 @@ use crate::migrate::{self, FORMAT, STEPS, Step};
 use crate::queue::{QueueStore, Sequence};
 use crate::raft_types::{LogId, StoredMembership};
 use crate::reader::Reader;
-use crate::records::{IdentityRecord, RangeRecord, VoteRecord, decode, key_number, meta, number_key, range_key};
+use crate::records::{
+    IdentityRecord, RangeRecord, VoteRecord, decode, key_number, meta, number_key, range_key,
+};
 use crate::rocks::{Rocks, is_lock_error};
 use crate::staging::{self, Staging};
 use crate::state_machine::StateMachine;
@@ -634,7 +636,8 @@ impl Backend for ReportingBackend {
 
     /// Also changes when a snapshot replaces the engine's state.
     fn generation(&self) -> u64 {
-        self.0.engine_generation.load(Ordering::Relaxed) << REOPEN_MASK.count_ones() | self.0.backend.generation() & REOPEN_MASK
+        self.0.engine_generation.load(Ordering::Relaxed) << REOPEN_MASK.count_ones()
+            | self.0.backend.generation() & REOPEN_MASK
     }
 }
 
@@ -660,7 +663,11 @@ fn write_identity(backend: &dyn Backend, options: &OpenOptions, storage: Uuid) -
 }
 
 /// Migrates the store to the current format and checks that it belongs to the configured chain.
-fn migrate_and_verify(backend: &dyn Backend, options: &OpenOptions, steps: &[Step]) -> Result<IdentityRecord, OpenError> {
+fn migrate_and_verify(
+    backend: &dyn Backend,
+    options: &OpenOptions,
+    steps: &[Step],
+) -> Result<IdentityRecord, OpenError> {
     let format = migrate::format(backend)?.ok_or_else(|| OpenError::NotInitialised(options.path.clone()))?;
     if format > FORMAT {
         return Err(OpenError::NewerFormat { found: format, known: FORMAT });

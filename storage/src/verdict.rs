@@ -134,7 +134,8 @@ fn refusal_of_header(genesis: &Genesis, tip: &Tip, header: &Header, rule: TimeRu
     // Block producers also refuse equal timestamps (hazard E8).
     let allow_equal_time = rule == TimeRule::NonDecreasing || planted(Mutation::EqualTime);
     let is_allowed_equal = allow_equal_time && header.time == tip.time;
-    let time_is_valid = if first { header.time == genesis.start_time } else { is_allowed_equal || header.time > tip.time };
+    let time_is_valid =
+        if first { header.time == genesis.start_time } else { is_allowed_equal || header.time > tip.time };
     if header.chain_id != genesis.chain_id {
         Some(Refusal::Chain)
     } else if header.height != next {

@@ -785,7 +785,9 @@ impl Draft<'_> {
         let existing = self.existing(signature.hash)?;
         let verdict = verdict::signature(&self.applied.tip, existing, signature);
         let height = signature.height;
-        if verdict == Verdict::Recorded && (existing.is_some() || self.may_match_header(height, signature.hash)?) {
+        if verdict == Verdict::Recorded
+            && (existing.is_some() || self.may_match_header(height, signature.hash)?)
+        {
             put_signature(&mut self.batch, height, signature.hash, signature.signature.clone());
         }
         Ok(verdict)

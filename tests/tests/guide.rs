@@ -19,7 +19,10 @@ fn the_guides_commands_create_a_cluster_that_survives_failover() {
     let stderr_text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr_text}");
     let shown = String::from_utf8_lossy(&output.stdout);
-    assert!(HEADINGS.iter().all(|heading| shown.contains(heading)), "nobody looked at the cluster: {stderr_text}");
+    assert!(
+        HEADINGS.iter().all(|heading| shown.contains(heading)),
+        "nobody looked at the cluster: {stderr_text}"
+    );
 }
 
 #[test]

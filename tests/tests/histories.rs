@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use sim::history::{
-    Coverage, Deed, DiskFault, EventKind, Form, FullDeed, FullNode, History, Left, Lie, Limits, Outcome, Shape, Situation,
-    Sources, What, Who,
+    Coverage, Deed, DiskFault, EventKind, Form, FullDeed, FullNode, History, Left, Lie, Limits, Outcome,
+    Shape, Situation, Sources, What, Who,
 };
 use sim::{listed, story};
 
@@ -138,7 +138,8 @@ fn failed_appends_count_towards_the_queue_limit() {
         deeds.push((at_ms, What::Burst { node, txs: 8, bytes: 0 }));
     }
     let deeds = deeds.into_iter().map(|(at_ms, what)| Deed { at_ms, what }).collect();
-    let shape = Shape { clients: 0, limits: Limits { queue_txs: 12, ..Limits::default() }, ..calm.shape.clone() };
+    let shape =
+        Shape { clients: 0, limits: Limits { queue_txs: 12, ..Limits::default() }, ..calm.shape.clone() };
     assert_eq!(History { shape, deeds, ..calm }.run().broken, None);
 }
 

@@ -519,7 +519,11 @@ async fn the_leaders_reaper_feeds_an_engine_pool_into_the_chain() {
     assert_eq!(code, 200, "{printed}");
     let (code, printed) = post(&leader, "a=1", "?wait=committed&timeout=5s").await;
     let again: Value = serde_json::from_str(&printed).expect("JSON");
-    assert_eq!((code, &again["height"], &again["index"]), (200, &first["height"], &first["index"]), "{printed}");
+    assert_eq!(
+        (code, &again["height"], &again["index"]),
+        (200, &first["height"], &first["index"]),
+        "{printed}"
+    );
     let (code, printed) = post(&leader, "c=1", "?wait=accepted").await;
     assert!(code == 400 && printed.contains("engine.kv_pool"), "{printed}");
     let follower = site.nodes.keys().find(|name| **name != leader).expect("another");

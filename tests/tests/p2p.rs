@@ -295,7 +295,8 @@ fn members_gossip_among_themselves_only_for_others() {
         net.connect("member", "follower");
         pass(100).await;
         assert!(publish(4).await > 0);
-        let received = |received: &[Gossiped]| received.iter().any(|received| received.item.height() == Height(4));
+        let received =
+            |received: &[Gossiped]| received.iter().any(|received| received.item.height() == Height(4));
         assert!(received(&follower.gossiped.take()), "over the member that does not lead");
 
         net.leave("follower");

@@ -200,7 +200,11 @@ impl Socket {
     }
 }
 
-async fn round_trip(outbox: &mpsc::Sender<Outgoing>, id: u64, text: Utf8Bytes) -> Result<Utf8Bytes, NoAnswer> {
+async fn round_trip(
+    outbox: &mpsc::Sender<Outgoing>,
+    id: u64,
+    text: Utf8Bytes,
+) -> Result<Utf8Bytes, NoAnswer> {
     let (waiter, answer) = oneshot::channel();
     send(outbox, Outgoing::Request { id, text, waiter: Waiter::Call(waiter) }).await?;
     let mut cancel_on_drop = CancelOnDrop { id, outbox, waits: true };

@@ -305,8 +305,9 @@ async fn after_a_shutdown_nothing_is_called_or_reported() {
     local(async {
         let fixture = Fixture::new();
         fixture.script.0.failures.borrow_mut().push_back(EngineError::Unavailable("closed".into()));
-        let (running, waiting, stopped) =
-            tokio::join!(fixture.position(), fixture.position(), async { fixture.engine.send(Shutdown).await });
+        let (running, waiting, stopped) = tokio::join!(fixture.position(), fixture.position(), async {
+            fixture.engine.send(Shutdown).await
+        });
         assert!(unavailable(&running) && unavailable(&waiting) && stopped.is_ok());
         assert_eq!(fixture.position().await, Err(EngineError::Unavailable("this node is stopping".into())));
         assert_eq!((fixture.calls(), fixture.health()), (vec!["position"], vec![]));

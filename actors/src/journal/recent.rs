@@ -11,7 +11,7 @@ use baton_messages::report::{DaReport, Outcome, Submission};
 use baton_messages::types::{Height, Term, Timestamp};
 use baton_storage::Reader;
 
-use super::{Event, TAIL_BYTES, Line};
+use super::{Event, Line, TAIL_BYTES};
 use crate::record_file::{numbered, tail};
 
 /// Maximum number of events kept.

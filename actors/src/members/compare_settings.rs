@@ -35,7 +35,10 @@ async fn settings(shared: &Shared) -> BTreeMap<String, MemberSettings> {
     let members: Vec<Member> = members.map(|(_, member)| member.clone()).collect();
     let pending = members.into_iter().map(|member| async move {
         let name = member.name.clone();
-        match shared.send_request(member, Class::Bulk, &Request::Settings, REQUEST_TIMEOUT.min(shared.times.question)).await {
+        match shared
+            .send_request(member, Class::Bulk, &Request::Settings, REQUEST_TIMEOUT.min(shared.times.question))
+            .await
+        {
             Ok(Answer::Settings(settings)) => Some((name, settings)),
             Ok(_) | Err(_) => None,
         }

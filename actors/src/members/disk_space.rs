@@ -29,7 +29,8 @@ pub(crate) fn without(
     own: MemberId,
 ) -> Option<String> {
     let voters: Vec<_> = membership.voter_ids().collect();
-    let report = |id: &MemberId| conditions.get(id).filter(|(_, age)| *age < DOWN_AFTER).map(|(report, _)| report);
+    let report =
+        |id: &MemberId| conditions.get(id).filter(|(_, age)| *age < DOWN_AFTER).map(|(report, _)| report);
     let live: Vec<_> = voters.iter().filter(|id| report(id).is_some() || reachable.contains(id)).collect();
     let full: Vec<_> = live.iter().copied().filter(|id| report(id).is_some_and(is_full)).copied().collect();
     let quorum = voters.len() / 2 + 1;
@@ -56,7 +57,8 @@ mod tests {
             let reasons = if reason.is_empty() { vec![] } else { vec![reason.to_owned()] };
             Condition { reasons, ..Condition::default() }
         };
-        let report = report.iter().map(|(id, reason, age)| (*id, condition(reason), Duration::from_secs(*age)));
+        let report =
+            report.iter().map(|(id, reason, age)| (*id, condition(reason), Duration::from_secs(*age)));
         let conditions = report.map(|(id, condition, age)| (MemberId(id), (condition, age))).collect();
         super::without(&membership.expect("coherent"), &conditions, &[MemberId(1)].into(), MemberId(1))
     }

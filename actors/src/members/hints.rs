@@ -61,7 +61,8 @@ impl Handler<ShareHint> for Raft {
                 continue;
             }
             let (shared, id, member, request) = (self.shared.clone(), *id, member.clone(), request.clone());
-            let sent = async move { shared.send_request(member, Class::Urgent, &request, HINT_TIMEOUT).await };
+            let sent =
+                async move { shared.send_request(member, Class::Urgent, &request, HINT_TIMEOUT).await };
             ctx.spawn(sent.into_actor(self).map(move |answer, this, _| {
                 let refused = matches!(answer, Err(CallError::Denied(_)));
                 if refused {

@@ -148,8 +148,9 @@ async fn request_join(shared: &Shared, addresses: Vec<String>) -> Result<(), Str
         if tried.contains(&address) || address == shared.own.address {
             continue;
         }
-        let answer =
-            shared.send_request(shared::unidentified(&address), Class::Bulk, &request, shared.times.question).await;
+        let answer = shared
+            .send_request(shared::unidentified(&address), Class::Bulk, &request, shared.times.question)
+            .await;
         match answer {
             Ok(Answer::Join(Ok(()))) => return Ok(()),
             Ok(Answer::Join(Err(JoinRefusal::NotLeader(hint)))) => {

@@ -46,7 +46,8 @@ impl Removal {
         let is_credible = |(member, (_, received_at)): &(&MemberId, &(String, Instant))| match led_by {
             None => true,
             Some((leader, last_contact)) => {
-                *received_at > last_contact && (**member == leader || now.saturating_duration_since(last_contact) >= longest)
+                *received_at > last_contact
+                    && (**member == leader || now.saturating_duration_since(last_contact) >= longest)
             }
         };
         self.denied.iter().find(is_credible).map(|(_, (name, _))| name.as_str())
@@ -71,7 +72,11 @@ mod tests {
         let last_contact = Some((LEADER, start));
         let mut removal = Removal::default();
         removal.answered(OTHER, "other", true, at(start, 10));
-        assert_eq!(removal.by(last_contact, at(start, 249), LONGEST), None, "it may lag what added this node");
+        assert_eq!(
+            removal.by(last_contact, at(start, 249), LONGEST),
+            None,
+            "it may lag what added this node"
+        );
         assert_eq!(removal.by(last_contact, at(start, 250), LONGEST), Some("other"));
         assert_eq!(removal.by(None, at(start, 10), LONGEST), Some("other"), "no leader since the start");
         removal.answered(LEADER, "leader", true, at(start, 20));
@@ -86,7 +91,11 @@ mod tests {
         removal.answered(OTHER, "other", true, start);
         let last_contact = Some((LEADER, at(start, 5)));
         assert_eq!(removal.by(last_contact, at(start, 5), LONGEST), None);
-        assert_eq!(removal.by(last_contact, at(start, 900), LONGEST), None, "what was said before it spoke is old");
+        assert_eq!(
+            removal.by(last_contact, at(start, 900), LONGEST),
+            None,
+            "what was said before it spoke is old"
+        );
         assert_eq!(removal.by(Some((OTHER, at(start, 5))), at(start, 6), LONGEST), None, "another leader");
     }
 

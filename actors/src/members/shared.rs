@@ -129,7 +129,8 @@ impl Moved {
         if known.address == now {
             self.places().remove(&id);
         } else {
-            let place = MovedTo { before: known.address.clone(), now: now.to_owned(), announced_at: Instant::now() };
+            let place =
+                MovedTo { before: known.address.clone(), now: now.to_owned(), announced_at: Instant::now() };
             self.places().insert(id, place);
         }
     }

@@ -48,7 +48,8 @@ impl Handler<FindSnapshots> for Raft {
 async fn find(shared: &Arc<Shared>, from: Height) -> Vec<Offer> {
     let pending = others(shared, 0).into_iter().map(|member| async move {
         let name = member.name.clone();
-        match shared.send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.question).await {
+        match shared.send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.question).await
+        {
             Ok(Answer::Offers(offers)) => offers,
             Ok(_) => vec![],
             Err(error) => {

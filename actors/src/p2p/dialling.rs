@@ -123,7 +123,9 @@ impl Dialling {
     /// peer too.
     pub fn is_worth_reporting(&mut self, peer: &PeerId, now: Instant) -> bool {
         let seed = self.seeds.get_mut(peer);
-        seed.is_some_and(|seed| seed.unreachable_since.take_if(|since| *since + REPORTED_AFTER <= now).is_some())
+        seed.is_some_and(|seed| {
+            seed.unreachable_since.take_if(|since| *since + REPORTED_AFTER <= now).is_some()
+        })
     }
 
     /// Returns whether the peer is a configured peer or a cluster member.

@@ -21,7 +21,7 @@ use super::answers::{Carried, Expected, Wrong};
 use super::network::{AskFailure, AskId, Command};
 use super::peers::Deed;
 use super::range::{self, Range};
-use super::{RequestIds, P2p, gauge, metrics};
+use super::{P2p, RequestIds, gauge, metrics};
 
 /// Timeout for a head request. Slower peers are omitted from the result.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);

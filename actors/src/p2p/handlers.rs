@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
 use super::network::Command;
-use super::notify::{Messages, Announcer};
+use super::notify::{Announcer, Messages};
 use super::peers::Deed;
 use super::{P2p, gauge};
 

@@ -121,7 +121,12 @@ pub(crate) fn leading(shared: &Shared) -> Result<(Openraft, View), ChangeError> 
 }
 
 async fn identify(shared: &Shared, address: &str) -> Result<Identity, ChangeError> {
-    let reply = shared.send_request(shared::unidentified(address), Class::Bulk, &Request::Identify, shared.times.question);
+    let reply = shared.send_request(
+        shared::unidentified(address),
+        Class::Bulk,
+        &Request::Identify,
+        shared.times.question,
+    );
     match reply.await {
         Ok(Answer::Identity(identity)) => Ok(identity),
         Ok(other) => Err(ChangeError::Refused(format!("unexpected reply from {address}: {other:?}"))),
@@ -194,10 +199,7 @@ const DEPOSED: &str = "this node just lost leadership and no new leader is known
                        nothing twice";
 
 /// Converts an openraft error. The match has no wildcard, so every variant is handled explicitly.
-fn change_error(
-    shared: &Shared,
-    error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
-) -> ChangeError {
+fn change_error(shared: &Shared, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => match shared.hint() {
             Some(hint) if hint.id == shared.id() => ChangeError::Unconfirmed(DEPOSED.to_owned()),

@@ -59,7 +59,9 @@ impl ElectionBackoff {
                 Some((known, since)) if known == leader => (known, since),
                 Some(_) | None => (leader, now),
             });
-            let is_stable = self.factor > 1 && role != Role::Leader && now - since >= STABLE_PERIOD + STABLE_PERIOD / 4 * rank;
+            let is_stable = self.factor > 1
+                && role != Role::Leader
+                && now - since >= STABLE_PERIOD + STABLE_PERIOD / 4 * rank;
             return is_stable.then(|| self.change(term, 1));
         }
         self.led = None;

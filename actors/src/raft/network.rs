@@ -107,11 +107,21 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Line;
 
     async fn new_client(&mut self, _: MemberId, member: &Member) -> Line {
-        Line { network: Arc::new(self.clone()), member: member.clone(), append: Class::Append, batch_limit: MAX_BATCH }
+        Line {
+            network: Arc::new(self.clone()),
+            member: member.clone(),
+            append: Class::Append,
+            batch_limit: MAX_BATCH,
+        }
     }
 
     async fn new_heartbeat_client(&mut self, _: MemberId, member: &Member) -> Line {
-        Line { network: Arc::new(self.clone()), member: member.clone(), append: Class::Urgent, batch_limit: MAX_BATCH }
+        Line {
+            network: Arc::new(self.clone()),
+            member: member.clone(),
+            append: Class::Urgent,
+            batch_limit: MAX_BATCH,
+        }
     }
 }
 
@@ -440,7 +450,10 @@ mod tests {
         assert_eq!(next_batch_limit(10, 10, &away), 10, "that says nothing about the line");
         assert_eq!(next_batch_limit(10, 10, &done), 20);
         assert_eq!(next_batch_limit(10, 3, &done), 10, "nor does what is small");
-        assert_eq!((next_batch_limit(1, 1, &late), next_batch_limit(MAX_BATCH, MAX_BATCH, &done)), (1, MAX_BATCH));
+        assert_eq!(
+            (next_batch_limit(1, 1, &late), next_batch_limit(MAX_BATCH, MAX_BATCH, &done)),
+            (1, MAX_BATCH)
+        );
     }
 
     #[test]

@@ -70,8 +70,9 @@ mod tests {
     #[test]
     fn each_change_is_logged_once() {
         let mut log = QuorumLog::default();
-        let mut event =
-            |last_ack: Option<u64>| log.event(last_ack.map(Duration::from_millis), Duration::from_millis(250));
+        let mut event = |last_ack: Option<u64>| {
+            log.event(last_ack.map(Duration::from_millis), Duration::from_millis(250))
+        };
         assert_eq!(event(Some(10)), None);
         assert_eq!(event(Some(260)), Some(QuorumEvent::Lost));
         assert_eq!(event(Some(900)), None);

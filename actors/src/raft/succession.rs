@@ -165,7 +165,12 @@ impl Succession {
     }
 
     /// Requests a pre-vote, and returns the voter's id, its term and whether it granted the pre-vote.
-    async fn send_request(&self, id: MemberId, member: Member, request: &Request) -> Option<(MemberId, u64, bool)> {
+    async fn send_request(
+        &self,
+        id: MemberId,
+        member: Member,
+        request: &Request,
+    ) -> Option<(MemberId, u64, bool)> {
         let within = self.until.saturating_duration_since(Instant::now());
         match self.shared.send_request(member, Class::Urgent, request, within).await {
             Ok(Answer::Vote { vote, granted, .. }) => Some((id, vote.term, granted)),

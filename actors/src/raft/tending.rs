@@ -166,7 +166,10 @@ impl Raft {
     /// On the leader, activates a newer log entry version once every voter can apply it (A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
         let term = Term(view.current_term);
-        if view.state != ServerState::Leader || self.notified_term != Some(term) || self.maintenance.activating {
+        if view.state != ServerState::Leader
+            || self.notified_term != Some(term)
+            || self.maintenance.activating
+        {
             return;
         }
         let conditions = self.shared.conditions();
@@ -251,8 +254,9 @@ impl Raft {
             let sent = async move {
                 let name = member.name.clone();
                 // No retry is needed, because the next report supersedes this one.
-                let answer =
-                    shared.send_request(member, crate::members::transport::Class::Urgent, &request, within).await;
+                let answer = shared
+                    .send_request(member, crate::members::transport::Class::Urgent, &request, within)
+                    .await;
                 (name, answer)
             };
             ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {

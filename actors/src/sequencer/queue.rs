@@ -176,7 +176,8 @@ impl Queue {
             || self.by_order.from(0).map(|(order, _)| order).filter(|order| !self.held.contains(order));
         let mut shown = fit(&mut fresh(), &mut room, MAX_TXS - MAX_TXS / 4);
         room += kept;
-        let mut in_turn = self.held.range(self.held_cursor..).chain(self.held.range(..self.held_cursor)).copied();
+        let mut in_turn =
+            self.held.range(self.held_cursor..).chain(self.held.range(..self.held_cursor)).copied();
         let held = fit(&mut in_turn, &mut room, MAX_TXS - shown.len());
         self.held_cursor = held.last().map_or(0, |last| last + 1);
         shown.extend(held);

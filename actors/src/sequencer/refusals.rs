@@ -30,7 +30,8 @@ impl Refusals {
     /// that cycle, the member would never drop the transaction.
     #[must_use]
     pub fn new(queue: usize) -> Self {
-        let capacity = NonZeroUsize::new(queue.saturating_mul(2)).map_or(MIN_CAPACITY, |capacity| capacity.clamp(MIN_CAPACITY, MAX_CAPACITY));
+        let capacity = NonZeroUsize::new(queue.saturating_mul(2))
+            .map_or(MIN_CAPACITY, |capacity| capacity.clamp(MIN_CAPACITY, MAX_CAPACITY));
         Self { by_hash: lru::LruCache::new(capacity) }
     }
 

@@ -14,19 +14,13 @@ use super::access::{self, Facts, Process, Verdict};
 pub enum FileError {
     /// The file does not exist.
     #[error("{} does not exist", path.display())]
-    Missing {
-        path: PathBuf,
-    },
+    Missing { path: PathBuf },
     /// The file already exists and must not be replaced.
     #[error("{} already exists; to overwrite it, use --force", path.display())]
-    Exists {
-        path: PathBuf,
-    },
+    Exists { path: PathBuf },
     /// The path is not a regular file.
     #[error("{} is not a file", path.display())]
-    NotAFile {
-        path: PathBuf,
-    },
+    NotAFile { path: PathBuf },
     /// Other users can read or write the file.
     #[error("{} contains a secret, and other users can access it (mode {mode:04o}); {remedy}", path.display())]
     Permissions {

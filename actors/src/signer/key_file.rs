@@ -41,24 +41,17 @@ pub enum KeyFileError {
     LongPassphrase,
     /// The file is not a valid key file.
     #[error("{} is damaged: {reason}; restore it from a backup", path.display())]
-    Damaged {
-        path: PathBuf,
-        reason: String,
-    },
+    Damaged { path: PathBuf, reason: String },
     /// The file has ev-node's early format without a salt.
     #[error(
         "{} has no salt: an early version of ev-node wrote it, with weak encryption; \
          to convert it, export the key with ev-node (`keys export`), then run `baton keys import --force`",
         path.display()
     )]
-    NoSalt {
-        path: PathBuf,
-    },
+    NoSalt { path: PathBuf },
     /// Decryption with this passphrase failed.
     #[error("wrong passphrase for {}, or the file is damaged", path.display())]
-    WrongPassphrase {
-        path: PathBuf,
-    },
+    WrongPassphrase { path: PathBuf },
     /// The key derivation parameters are invalid or exceed the limits.
     #[error("the parameters of the key derivation exceed the limits: {0}")]
     Kdf(Kdf),

@@ -107,9 +107,7 @@ impl Supervisor {
         }
         self.metrics.da_questions.inc();
         let poll = self.links.cluster.ask_da.send(AskDa).timeout(self.config.reply_within * 2);
-        ctx.spawn(
-            poll.into_actor(self).map(move |heads, this, ctx| this.end_da_poll(grant, heads, ctx)),
-        );
+        ctx.spawn(poll.into_actor(self).map(move |heads, this, ctx| this.end_da_poll(grant, heads, ctx)));
     }
 
     fn end_da_poll(
@@ -205,7 +203,10 @@ mod tests {
     fn a_da_layer_is_better_that_answers_or_is_well_ahead() {
         let height = |height| Some(DaHeight(height));
         assert!(check_better_da(None, height(1)).is_ok());
-        assert!(check_better_da(height(100), height(111)).is_ok(), "this node's DA node has lost the network");
+        assert!(
+            check_better_da(height(100), height(111)).is_ok(),
+            "this node's DA node has lost the network"
+        );
         for (own, other) in
             [(None, None), (height(1), None), (height(100), height(110)), (height(9), height(1))]
         {

@@ -58,7 +58,14 @@ impl Gate {
     /// Creates a gate whose clock starts at zero.
     #[must_use]
     pub const fn new(times: Times) -> Self {
-        Self { times, campaign_allowed: None, leader: None, led_at: Duration::ZERO, last_forced_at: None, forced_elections: 0 }
+        Self {
+            times,
+            campaign_allowed: None,
+            leader: None,
+            led_at: Duration::ZERO,
+            last_forced_at: None,
+            forced_elections: 0,
+        }
     }
 
     /// Records a leader change. The election of a new leader counts as leader activity.
@@ -136,7 +143,8 @@ impl Gate {
     fn must_force_election(&self, view: &View<'_>) -> bool {
         let free = view.peers.is_voter() && !view.closing && !view.eligible && view.role == Role::Follower;
         let since = self.last_forced_at.map_or(Duration::ZERO, |at| view.now.saturating_sub(at));
-        let pause = self.leaderless_timeout(view) * 2u32.pow(self.forced_elections.saturating_sub(1).min(MAX_BACKOFF_DOUBLINGS));
+        let pause = self.leaderless_timeout(view)
+            * 2u32.pow(self.forced_elections.saturating_sub(1).min(MAX_BACKOFF_DOUBLINGS));
         free && self.is_overdue(view) && (self.last_forced_at.is_none() || since >= pause)
     }
 

@@ -46,7 +46,8 @@ impl Outlook {
         for part in parts {
             self.since.entry(part).or_insert(now);
         }
-        let lasting = self.since.iter().filter(|(_, since)| now.saturating_sub(**since) >= MIN_LOGGED_DURATION);
+        let lasting =
+            self.since.iter().filter(|(_, since)| now.saturating_sub(**since) >= MIN_LOGGED_DURATION);
         let lasting: BTreeSet<Part> = lasting.map(|(part, _)| *part).collect();
         if lasting.is_subset(&self.logged) {
             return None;

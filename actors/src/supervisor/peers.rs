@@ -222,7 +222,8 @@ impl Peers {
     pub fn misses_somebody(&self, now: Moment, within: Duration) -> bool {
         let is_reachable = |id: &MemberId| self.recent(*id, now, within).is_some();
         let others = || self.voters.iter().filter(|(id, _)| **id != self.own);
-        others().any(|(id, _)| is_reachable(id)) && others().any(|(id, member)| !member.witness && !is_reachable(id))
+        others().any(|(id, _)| is_reachable(id))
+            && others().any(|(id, member)| !member.witness && !is_reachable(id))
     }
 
     /// Looks up a voter by name.
@@ -308,7 +309,10 @@ impl Peers {
         let (voters, quorum) = (self.voters.len(), self.quorum());
         let is_available = |report: &&Condition| {
             let (_, last) = position.last_log;
-            !report.closing && !report.silent && !hangs(report) && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
+            !report.closing
+                && !report.silent
+                && !hangs(report)
+                && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
         };
         let left = self.recent_voters(now, within).filter(is_available).count();
         if left < quorum {

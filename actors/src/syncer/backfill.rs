@@ -231,7 +231,9 @@ impl Syncer {
                 let pause = config.first_pause * 2u32.pow(self.fill.failures.min(16) - 1);
                 let pause = pause.min(config.longest_pause);
                 // Do not warn about the first failures, because the member may just have been shutting down.
-                match self.fill.failures < FAILURES_UNTIL_WARNING || !self.fill.throttle.says(&error.to_string()) {
+                match self.fill.failures < FAILURES_UNTIL_WARNING
+                    || !self.fill.throttle.says(&error.to_string())
+                {
                     true => {
                         debug!(%error, failures = self.fill.failures, ?pause, "failed to fetch old blocks: retrying")
                     }

@@ -116,7 +116,11 @@ mod tests {
         assert_eq!(to(200, NOW), Some(800));
         assert_eq!(to(2_000, NOW), None, "the chain is shorter than that");
         assert_eq!(to(200, Watermarks { included: Height(700), ..NOW }), Some(699), "DA may need them again");
-        assert_eq!(to(200, Watermarks { executed: Height(600), ..NOW }), Some(599), "the engine replays them");
+        assert_eq!(
+            to(200, Watermarks { executed: Height(600), ..NOW }),
+            Some(599),
+            "the engine replays them"
+        );
         assert_eq!(
             to(200, Watermarks { snapshot: Height(500), ..NOW }),
             Some(499),

@@ -42,7 +42,10 @@ impl Following {
         let ((first, began), (last, ended)) = (self.0.front()?, self.0.back()?);
         let arrival_span = *ended - *began;
         let timestamp_span = Duration::from_nanos(last.0 - first.0);
-        if self.0.len() < 3 || arrival_span < MIN_SAMPLE_SPAN || timestamp_span > arrival_span * MAX_LIVE_RATIO {
+        if self.0.len() < 3
+            || arrival_span < MIN_SAMPLE_SPAN
+            || timestamp_span > arrival_span * MAX_LIVE_RATIO
+        {
             return None;
         }
         self.0.iter().map(|(time, at)| time.plus(elapsed.saturating_sub(*at))).max()

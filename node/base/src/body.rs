@@ -271,7 +271,8 @@ mod tests {
     fn unread_replies_of_one_client_do_not_starve_other_clients() {
         let budget = Budget::new(10 * FREE_ALLOWANCE);
         let strangers: Vec<_> = (0..5).map(|_| Unsent::new(budget.clone())).collect();
-        let unread: Vec<_> = strangers.iter().map(|stranger| stranger.hold(answer(2 * FREE_ALLOWANCE))).collect();
+        let unread: Vec<_> =
+            strangers.iter().map(|stranger| stranger.hold(answer(2 * FREE_ALLOWANCE))).collect();
         assert!(unread.iter().all(Option::is_some) && budget.take(1).is_none(), "the budget is used up");
         let client = Unsent::new(budget.clone());
         assert!(client.hold(answer(2 * FREE_ALLOWANCE)).is_none(), "large answers have to wait");

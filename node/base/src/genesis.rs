@@ -20,17 +20,13 @@ pub enum Error {
         "{} does not exist: copy the chain's genesis there, or start a new chain with `baton init`",
         path.display()
     )]
-    Missing {
-        path: PathBuf,
-    },
+    Missing { path: PathBuf },
     /// Reading or writing the file failed.
     #[error(transparent)]
     File(FileError),
     /// The file is not valid UTF-8.
     #[error("{} is not UTF-8 text", path.display())]
-    NotText {
-        path: PathBuf,
-    },
+    NotText { path: PathBuf },
     /// A field has an invalid value.
     #[error("{}: {source}", path.display())]
     Invalid {

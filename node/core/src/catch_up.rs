@@ -82,7 +82,10 @@ impl<G: GuardStore> CatchUp<G> {
                 );
                 last_logged = Some((Instant::now(), waits.clone()));
             }
-            if last_logged.as_ref().is_none_or(|(at, before)| *before != waits && at.elapsed() >= LOG_INTERVAL) {
+            if last_logged
+                .as_ref()
+                .is_none_or(|(at, before)| *before != waits && at.elapsed() >= LOG_INTERVAL)
+            {
                 warn!(tip = seen.tip.height.0, ?waits, "catching up: no production yet");
                 last_logged = Some((Instant::now(), waits.clone()));
             }

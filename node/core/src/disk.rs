@@ -237,7 +237,8 @@ impl DiskWatch {
         metrics: Metrics,
     ) -> Addr<Self> {
         let prober_config = config.clone();
-        let prober = Prober::start_in_arbiter(&Arbiter::new().handle(), move |_| Prober::new(prober_config, metrics));
+        let prober =
+            Prober::start_in_arbiter(&Arbiter::new().handle(), move |_| Prober::new(prober_config, metrics));
         Self::over(config, prober.recipient(), listeners).start()
     }
 

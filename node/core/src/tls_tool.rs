@@ -68,10 +68,7 @@ pub enum TlsToolError {
     Name(String),
     /// The directory contains no usable CA.
     #[error("{} has no certificate authority: {reason}; create one with `baton tls ca --out DIR`", path.display())]
-    Authority {
-        path: PathBuf,
-        reason: String,
-    },
+    Authority { path: PathBuf, reason: String },
     /// The CA has expired.
     #[error("the certificate authority in {} has expired: create another one, and certificates for all nodes", .0.display())]
     RunOut(PathBuf),
@@ -282,7 +279,8 @@ mod tests {
             assert_eq!(mode(&path), expected, "{}", path.display());
         }
         let pem = std::fs::read(out.join("node.pem")).unwrap();
-        let certificate = read_certificate(&x509_parser::pem::parse_x509_pem(&pem).unwrap().1.contents).unwrap();
+        let certificate =
+            read_certificate(&x509_parser::pem::parse_x509_pem(&pem).unwrap().1.contents).unwrap();
         assert_eq!(certificate.names, ["n1", "host.example"]);
         let days = (certificate.ends - jiff::Timestamp::now().as_second()) / 86_400;
         assert!((363..=365).contains(&days), "{days}");

@@ -121,14 +121,10 @@ pub enum DevDaError {
     },
     /// The file does not start with the magic number of a block file.
     #[error("{path} is not a block file of the dev DA layer; choose another home directory")]
-    NotOurs {
-        path: PathBuf,
-    },
+    NotOurs { path: PathBuf },
     /// Another process has locked the block file.
     #[error("{path} is in use by another process; stop that process or choose another home directory")]
-    InUse {
-        path: PathBuf,
-    },
+    InUse { path: PathBuf },
     /// A block other than the last one is corrupt.
     #[error(
         "{path} is damaged at byte {offset}, and more blocks follow; restore the file from a copy, or move it away \

@@ -100,9 +100,9 @@ pub fn run(
     for tx in txs {
         skipped.push(match tx {
             Err(refusal) => Some(refusal.clone()),
-            Ok(tx) => match executor
-                .execute_transaction_with_commit_condition(tx, |ran| commit_decision(ran.result.result.logs()))
-            {
+            Ok(tx) => match executor.execute_transaction_with_commit_condition(tx, |ran| {
+                commit_decision(ran.result.result.logs())
+            }) {
                 Ok(Some(_)) => None,
                 Ok(None) => Some(Refusal::Deposit),
                 Err(error) => match failure.take() {

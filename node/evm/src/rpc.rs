@@ -154,7 +154,8 @@ impl Api {
         &self,
         work: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        let permit = Arc::clone(&self.blocking_permits).acquire_owned().await.expect("the semaphore is never closed");
+        let permit =
+            Arc::clone(&self.blocking_permits).acquire_owned().await.expect("the semaphore is never closed");
         #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
         let done = tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -213,7 +214,8 @@ impl Api {
                 let mut request: serde_json::Map<String, Value> = params.next()?;
                 if request.get("nonce").is_none_or(Value::is_null) {
                     let from = request.get("from").cloned().unwrap_or_else(|| json!(Address::ZERO));
-                    let next = members.send_request("eth_getTransactionCount", json!([from, "pending"])).await?;
+                    let next =
+                        members.send_request("eth_getTransactionCount", json!([from, "pending"])).await?;
                     request.insert("nonce".to_owned(), next.result?);
                 }
                 let (this, params) = (self.clone(), Params::new(json!([request]))?);

@@ -51,10 +51,7 @@ pub enum Refusal {
     BlockGas,
     /// The gas limit exceeds the cap per transaction.
     #[error("transaction gas limit too high (cap: {cap}, tx: {gas})")]
-    GasCap {
-        cap: u64,
-        gas: u64,
-    },
+    GasCap { cap: u64, gas: u64 },
     /// The gas limit is below the intrinsic gas.
     #[error("intrinsic gas too low: have {have}, want {want}")]
     IntrinsicGas {
@@ -132,10 +129,7 @@ pub enum Refusal {
     },
     /// The sender is a contract.
     #[error("sender not an eoa: address {sender}, codehash: {code}")]
-    Contract {
-        sender: Address,
-        code: B256,
-    },
+    Contract { sender: Address, code: B256 },
     /// The transaction is already in the pool.
     #[error("already known")]
     Known,

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::show;
 use crate::admin::status::differences;
-use crate::cli::running::{Running, ask, unexpected_reply, reply};
+use crate::cli::running::{Running, ask, reply, unexpected_reply};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
@@ -303,8 +303,7 @@ async fn not_a_member_message(node: &Running, name: &str) -> Option<String> {
     let Ok(Answer::Status(status)) = ask(node, Command::Status).await else { return None };
     let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
     let is_unknown = !members.is_empty() && !members.contains(&name);
-    is_unknown
-        .then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
+    is_unknown.then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
 }
 
 async fn status(node: &Running, json: bool) -> Result<(), ExitError> {

@@ -74,7 +74,8 @@ pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
 
 async fn call<A: DeserializeOwned>(base: &str, method: &str) -> Result<A, ExitError> {
     let failed = |reason: String| ExitError::retry_later(format!("{base}: {reason}"));
-    let client = reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
+    let client =
+        reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
     let url = format!("{base}/evnode.v1.P2PService/{method}");
     let sent = client.post(url).json(&serde_json::json!({})).send().await;
     let answer = sent.map_err(|error| failed(format!("{error}; is the node running?")))?;

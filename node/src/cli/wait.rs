@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::admin::status::behind;
-use crate::cli::running::{Running, unexpected_reply, reply};
+use crate::cli::running::{Running, reply, unexpected_reply};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::print;
 

@@ -276,7 +276,8 @@ impl KvHttp {
                 return Err(self.respond_with_leader(answer, StatusCode::GATEWAY_TIMEOUT).await);
             }
             Err(MailboxError::Closed) => {
-                let answer = Answer::without_hash("not_ready").with_reason("this node is stopping".to_owned());
+                let answer =
+                    Answer::without_hash("not_ready").with_reason("this node is stopping".to_owned());
                 self.respond_with_leader(answer, StatusCode::SERVICE_UNAVAILABLE).await
             }
         };

@@ -233,8 +233,11 @@ fn services(
         .with_limits(bounds)
         .with_deadline_policy(deadline)
         .with_compression_policy(CompressionPolicy::default().with_min_size(COMPRESS_FROM));
-    let limiter =
-        CallLimiter { bodies: Budget::new(limits.bodies), permits: Arc::new(Semaphore::new(limits.calls)), limits };
+    let limiter = CallLimiter {
+        bodies: Budget::new(limits.bodies),
+        permits: Arc::new(Semaphore::new(limits.calls)),
+        limits,
+    };
     let mut routes = Router::new();
     for name in ["StoreService", "P2PService", "ConfigService", "HealthService"] {
         routes = routes.route_service(&format!("/evnode.v1.{name}/{{method}}"), service.clone());
@@ -258,7 +261,9 @@ async fn bounded(State(limiter): State<CallLimiter>, request: Request, next: Nex
     let (head, body) = request.into_parts();
     let refused = match limiter.bodies.read(body, limit, within).await {
         Ok((body, _held)) => match limiter.permits.try_acquire() {
-            Ok(_place) => return with_known_size(next.run(Request::from_parts(head, Body::from(body))).await).await,
+            Ok(_place) => {
+                return with_known_size(next.run(Request::from_parts(head, Body::from(body))).await).await;
+            }
             Err(_) => ConnectError::unavailable("too many calls at once"),
         },
         Err(error @ Unread::Broken) => ConnectError::invalid_argument(error.to_string()),
@@ -347,7 +352,10 @@ struct StatusQuery {
 
 /// Handles `/status`. Events and DA submissions are omitted if `?recent=` shows that the client already has
 /// their current version.
-async fn status(State(plain): State<StatusState>, seen: Result<Query<StatusQuery>, QueryRejection>) -> Response {
+async fn status(
+    State(plain): State<StatusState>,
+    seen: Result<Query<StatusQuery>, QueryRejection>,
+) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
     let (Report { status, reasons }, recent) = futures::join!(plain.report(), plain.about.recent(seen));
     let mut body = health::status(&plain.chain_id, &plain.node, &status, &reasons);

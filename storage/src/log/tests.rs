@@ -101,7 +101,8 @@ fn a_body_that_is_gone_without_a_truncation_is_damage() {
     let device = written(3);
     let log = Log::load(&*device).expect("it loads");
     let disk = device.clone();
-    let backend_with_hook = InterceptingBackend { device, act: Mutex::new(Some(Box::new(move || lose(&disk, 2, false)))) };
+    let backend_with_hook =
+        InterceptingBackend { device, act: Mutex::new(Some(Box::new(move || lose(&disk, 2, false)))) };
     let read = log.read(&backend_with_hook, 0, 4, usize::MAX);
     assert!(matches!(read, Err(StoreError::Corrupt(_))), "{read:?}");
 }

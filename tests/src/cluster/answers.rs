@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use baton_messages::sequencer::{AwaitTx, GetQueueView, Level, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
+use baton_messages::sequencer::{
+    AwaitTx, GetQueueView, Level, PostTxs, Posted, Receipt, SubmitError, SubmitTxs,
+};
 use baton_messages::types::{Height, Place, Tx};
 
 use super::observe::Executions;
@@ -56,7 +58,12 @@ impl Line {
             && sitting.is_some()
             && let Ok(view) = node.ports().sequencer.view.send(GetQueueView).await
         {
-            assert!(view.txs <= view.max_txs, "P9: n{index} holds {} transactions in a queue of {}", view.txs, view.max_txs);
+            assert!(
+                view.txs <= view.max_txs,
+                "P9: n{index} holds {} transactions in a queue of {}",
+                view.txs,
+                view.max_txs
+            );
         }
         true
     }

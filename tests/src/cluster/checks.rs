@@ -287,7 +287,16 @@ impl Checks {
             self.notes.reached(Situation::LeaderBehind);
         }
         let tip = Height(tip);
-        self.elected.insert(term, Elected { node: index, tip, executed, ever_executed: host.executions().highest(), lives: host.lives() });
+        self.elected.insert(
+            term,
+            Elected {
+                node: index,
+                tip,
+                executed,
+                ever_executed: host.executions().highest(),
+                lives: host.lives(),
+            },
+        );
         self.notes.note(Some(index), || EventKind::Leads { term });
     }
 
@@ -557,7 +566,10 @@ impl Checks {
             let elected = granted.and_then(|term| self.elected.get(&term));
             if let Some(Elected { tip, .. }) = elected {
                 let executed = host.executions().reached();
-                assert!(executed >= *tip, "P6: n{index} got a grant, and has executed {executed} of {tip} blocks");
+                assert!(
+                    executed >= *tip,
+                    "P6: n{index} got a grant, and has executed {executed} of {tip} blocks"
+                );
             }
             let before = std::mem::replace(&mut seen.granted, granted);
             self.notes.note(Some(index), || match (granted, before) {

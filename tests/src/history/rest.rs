@@ -85,7 +85,9 @@ impl Drive {
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
         self.clients.silence(is_small);
         if is_small {
-            self.wait("L1: queues do not become empty", LEVEL_MS, |drive| drive.cluster.queued() == Some(0) && drive.all_outcomes_known());
+            self.wait("L1: queues do not become empty", LEVEL_MS, |drive| {
+                drive.cluster.queued() == Some(0) && drive.all_outcomes_known()
+            });
         }
         self.everybody_serves();
         self.clients.silence(false);
@@ -105,7 +107,9 @@ impl Drive {
         self.full_comes_to_rest();
         self.note_refusals();
         self.clients.silence(true);
-        self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| drive.all_outcomes_known());
+        self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| {
+            drive.all_outcomes_known()
+        });
         let retired = self.operator.retired.clone();
         self.cluster.leave_out(retired);
         self.cluster.settle();

@@ -538,7 +538,11 @@ fn a_new_leader_waits_for_a_submission_still_in_the_da_pool() {
         rig.pool_blocks = 36;
         let submitter = rig.start();
         pass(5_000).await;
-        assert_eq!(header_notes(&rig).submitting, Submitting::Unknown, "the first ones are waited for in any case");
+        assert_eq!(
+            header_notes(&rig).submitting,
+            Submitting::Unknown,
+            "the first ones are waited for in any case"
+        );
         rig.grow(1);
         pass(1_000).await;
         submitter.stop().await;

@@ -260,7 +260,10 @@ fn wrong_blocks_from_a_member_are_refused_and_fetched_elsewhere() {
         assert_eq!(asked, expected, "the good part is taken, for the rest somebody else is asked");
         assert_eq!(rig.heights(), (1..=10).collect::<Vec<_>>());
         assert_eq!(rig.stage.tip(), whole.tip());
-        assert!(rig.trouble.take().iter().all(|reported| !reported.integrity), "it is not this node that is damaged");
+        assert!(
+            rig.trouble.take().iter().all(|reported| !reported.integrity),
+            "it is not this node that is damaged"
+        );
         drop(syncer);
     });
 }

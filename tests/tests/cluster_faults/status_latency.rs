@@ -67,7 +67,10 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             let (code, output) = members.command(leader, &["handoff"]).await;
             assert_eq!(code, Some(0), "{output}");
         }
-        let (one, other) = tokio::join!(reported_leader(&members, others[0], term), reported_leader(&members, others[1], term));
+        let (one, other) = tokio::join!(
+            reported_leader(&members, others[0], term),
+            reported_leader(&members, others[1], term)
+        );
         for (number, (name, term, at)) in others.into_iter().zip([one, other]) {
             let known = recorded(&members, number, term).await;
             assert!(!name.is_empty());
@@ -92,7 +95,8 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
     // A busy machine delays some samples. A status that is refreshed only periodically would delay most of
     // them.
     for late in late {
-        let slow = late.iter().filter(|(late, stalled)| *late > MAX_DELAY + POLL_INTERVAL + *stalled * 4).count();
+        let slow =
+            late.iter().filter(|(late, stalled)| *late > MAX_DELAY + POLL_INTERVAL + *stalled * 4).count();
         assert!(slow * 2 < late.len(), "{slow} of {late:?}");
     }
 }

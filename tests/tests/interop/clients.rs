@@ -121,7 +121,8 @@ async fn ev_nodes_stress_client_is_served_without_a_failure() {
     // The output ends with a table of rows such as `| Failed | 1,234 |`.
     let number = |name: &str| -> u64 {
         let mut rows = printed.lines().map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
-        let row = rows.find(|cells| cells.get(1) == Some(&name)).unwrap_or_else(|| panic!("{name}: {printed}"));
+        let row =
+            rows.find(|cells| cells.get(1) == Some(&name)).unwrap_or_else(|| panic!("{name}: {printed}"));
         row[2].replace(',', "").parse().unwrap_or_else(|_| panic!("{row:?}"))
     };
     let (succeeded, failed) = (number("Successful (202)"), number("Failed"));

@@ -131,7 +131,8 @@ async fn cancelling_a_call_sends_a_cancellation_for_that_call_only() {
     let patient = tokio::spawn(async move { round_trip(&outbox, 1, "patient".into()).await });
     assert_eq!(connected.receive_text().await, "patient");
     let outbox = connected.outbox.clone();
-    let hasty = tokio::spawn(async move { timeout(PING_INTERVAL, round_trip(&outbox, 2, "hasty".into())).await });
+    let hasty =
+        tokio::spawn(async move { timeout(PING_INTERVAL, round_trip(&outbox, 2, "hasty".into())).await });
     assert_eq!(connected.receive_text().await, "hasty");
     assert!(hasty.await.unwrap().is_err());
     assert_eq!(connected.receive_text().await, cancellation(2));

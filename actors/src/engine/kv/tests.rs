@@ -285,7 +285,10 @@ fn a_block_over_the_undo_limit_executes_but_cannot_roll_back() {
     rig.bytes.store(0, Ordering::Relaxed);
     run(&mut kv, &texts(9, &texts_of_all.iter().map(String::as_str).collect::<Vec<_>>()));
     let read = rig.bytes.load(Ordering::Relaxed);
-    assert!(read < MAX_UNDO_BYTES + large.len() + 100_000, "{read} bytes were read: every member waits for that");
+    assert!(
+        read < MAX_UNDO_BYTES + large.len() + 100_000,
+        "{read} bytes were read: every member waits for that"
+    );
     let mut state: BTreeMap<_, _> = keys.map(|key| (Bytes::from(key), Bytes::new())).into();
     state.insert(Bytes::from("h"), Bytes::from(large));
     assert!(state.iter().all(|(key, value)| kv.view().get(key).unwrap().as_ref() == Some(value)));

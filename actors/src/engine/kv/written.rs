@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn values_of_another_state_are_never_used() {
-        let ([one, two, three], mut written) = ([1, 2, 3].map(|byte| Hash([byte; 32])), WriteCache::default());
+        let ([one, two, three], mut written) =
+            ([1, 2, 3].map(|byte| Hash([byte; 32])), WriteCache::default());
         written.executed(None, one, vec![("a".into(), "1".into())]);
         written.executed(Some(one), two, vec![("b".into(), "2".into())]);
         assert_eq!(written.get(Some(two), b"a"), Some(&"1".into()));

@@ -378,7 +378,8 @@ mod tests {
 
     #[test]
     fn silence_of_a_source_is_no_word_that_there_is_nothing() {
-        let silent = Seen { da: Err("away".to_owned()), peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
+        let silent =
+            Seen { da: Err("away".to_owned()), peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
         let reasons = [Wait::NoDa("away".to_owned()), Wait::NoPeers("no peer to ask".to_owned())];
         assert_eq!(waits(&silent), reasons);
         let no_peers = Seen { peers: Ok(Heads::default()), ..caught_up(7) };

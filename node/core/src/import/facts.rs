@@ -78,7 +78,11 @@ pub enum Old {
 pub async fn old_sequencer(address: &str) -> Old {
     // Separate timeouts distinguish an unreachable server from one that accepts a connection but never
     // replies.
-    let client = reqwest::Client::builder().no_proxy().connect_timeout(REQUEST_WITHIN).timeout(REQUEST_WITHIN * 2).build();
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .connect_timeout(REQUEST_WITHIN)
+        .timeout(REQUEST_WITHIN * 2)
+        .build();
     let client = match client {
         Ok(client) => client,
         Err(error) => return Old::Unknown(error.to_string()),

@@ -149,7 +149,10 @@ fn a_missing_guard_is_set_to_the_last_signature_if_confirmed() {
     let fixture = Fixture::new();
     assert_eq!(show_guard(&fixture.home).unwrap().state, "missing");
     let unconfirmed = guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), false).unwrap_err();
-    assert!(matches!(unconfirmed, KeysError::Confirm(_)) && unconfirmed.to_string().contains("--yes"), "{unconfirmed}");
+    assert!(
+        matches!(unconfirmed, KeysError::Confirm(_)) && unconfirmed.to_string().contains("--yes"),
+        "{unconfirmed}"
+    );
     assert_eq!((show_guard(&fixture.home).unwrap().state, fixture.events()), ("missing", vec![]));
 
     let plan = guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), true).unwrap();

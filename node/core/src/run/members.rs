@@ -98,7 +98,12 @@ pub(super) async fn listen(
     if settings.dial.is_empty() && peers.is_empty() {
         return Ok(transport);
     }
-    Ok(Arc::new(Redialled { transport, dial: settings.dial.clone(), peers, preferences: AddressPreferences::default() }))
+    Ok(Arc::new(Redialled {
+        transport,
+        dial: settings.dial.clone(),
+        peers,
+        preferences: AddressPreferences::default(),
+    }))
 }
 
 /// The choice of which of a member's two addresses to try first.
@@ -132,7 +137,9 @@ impl AddressPreferences {
     }
 
     fn answered(&self, name: &str, by_settings: bool) {
-        self.with(name, |preference| *preference = AddressPreference { by_settings, timeouts: 0, answered: true });
+        self.with(name, |preference| {
+            *preference = AddressPreference { by_settings, timeouts: 0, answered: true }
+        });
     }
 
     fn timed_out(&self, name: &str, by_settings: bool) {
@@ -141,8 +148,15 @@ impl AddressPreferences {
             // back and forth.
             if preference.by_settings == by_settings {
                 preference.timeouts += 1;
-                if preference.timeouts >= if preference.answered { TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED } else { TIMEOUTS_BEFORE_SWITCH } {
-                    *preference = AddressPreference { by_settings: !by_settings, ..AddressPreference::default() };
+                if preference.timeouts
+                    >= if preference.answered {
+                        TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED
+                    } else {
+                        TIMEOUTS_BEFORE_SWITCH
+                    }
+                {
+                    *preference =
+                        AddressPreference { by_settings: !by_settings, ..AddressPreference::default() };
                 }
             }
         });
@@ -180,7 +194,8 @@ impl Transport for Redialled {
         }
         let elsewhere = self.peers.get(&to.name).filter(|address| **address != to.address).cloned();
         let Some(address) = elsewhere else { return self.transport.call(to, class, request, within) };
-        let (transport, preferences, name) = (self.transport.clone(), self.preferences.clone(), to.name.clone());
+        let (transport, preferences, name) =
+            (self.transport.clone(), self.preferences.clone(), to.name.clone());
         let by_settings = preferences.with(&name, |preference| preference.by_settings);
         let there = Member { address, ..to.clone() };
         let (first, second) = if by_settings { (there, to) } else { (to, there) };
@@ -343,6 +358,9 @@ mod tests {
         (1..TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED).for_each(|_| preferences.timed_out("n2", false));
         assert!(!preferences.with("n2", |preference| preference.by_settings));
         preferences.timed_out("n2", false);
-        assert!(preferences.with("n2", |preference| preference.by_settings), "it may have moved all the same");
+        assert!(
+            preferences.with("n2", |preference| preference.by_settings),
+            "it may have moved all the same"
+        );
     }
 }

@@ -64,7 +64,8 @@ impl Ports {
         let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections()).await.map_err(later)?;
         let metrics = match &config.metrics {
             Some(endpoint) => {
-                let limits = Limits { connections: endpoint.max_connections.min(limits.connections), ..limits };
+                let limits =
+                    Limits { connections: endpoint.max_connections.min(limits.connections), ..limits };
                 let bound = rpc::Server::listen_for_metrics(&endpoint.address, limits, metrics).await;
                 Some((bound.map_err(later)?, limits))
             }

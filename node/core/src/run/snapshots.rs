@@ -35,7 +35,8 @@ pub(super) fn plan(
 
 /// Returns a callback that removes snapshots, oldest first, when disk space is low.
 pub(super) fn relief(snapshot_files: Snapshots) -> Relief {
-    let removed = move || Ok(snapshot_files.make_room()?.map(|height| format!("the snapshot of height {height}")));
+    let removed =
+        move || Ok(snapshot_files.make_room()?.map(|height| format!("the snapshot of height {height}")));
     Relief(Arc::new(removed))
 }
 

@@ -192,7 +192,12 @@ fn read_places(file: &File, path: &Path) -> Result<(Vec<FramePosition>, u64), De
 }
 
 /// Returns the position of the frame at `offset`, or `None` if the frame is incomplete or corrupt.
-fn next_place(reader: &mut impl Read, offset: u64, height: u64, end: u64) -> io::Result<Option<FramePosition>> {
+fn next_place(
+    reader: &mut impl Read,
+    offset: u64,
+    height: u64,
+    end: u64,
+) -> io::Result<Option<FramePosition>> {
     let Some(bytes) = read_frame(reader, end - offset)? else { return Ok(None) };
     let Some(empty) = frame::check(&bytes, Some(height)) else { return Ok(None) };
     let length = u32::try_from(bytes.len()).expect("the codec bounds frames far below 4 GiB");

@@ -44,10 +44,7 @@ pub enum Change {
         again: bool,
     },
     /// The process exited before it started listening.
-    NeverListened {
-        pid: u32,
-        ending: Ending,
-    },
+    NeverListened { pid: u32, ending: Ending },
     /// The process exited after it had started listening.
     Ended {
         pid: u32,

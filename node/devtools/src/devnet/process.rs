@@ -49,7 +49,8 @@ pub fn start(executable: &Path, member: &Member) -> io::Result<Child> {
 /// this at the start of `main`, before any other thread exists. If the kernel rejects the request, the
 /// process continues; see `docs/devnet.md` for the remedy.
 pub fn die_with_parent() {
-    let Some(parent) = std::env::var(PARENT_PID_VAR).ok().and_then(|parent| parent.parse::<i32>().ok()) else {
+    let Some(parent) = std::env::var(PARENT_PID_VAR).ok().and_then(|parent| parent.parse::<i32>().ok())
+    else {
         return;
     };
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::TERM)) {

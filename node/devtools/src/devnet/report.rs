@@ -71,9 +71,7 @@ pub struct Event {
 #[serde(untagged)]
 pub enum Detail {
     /// A node's home directory was created.
-    Initialised {
-        home: String,
-    },
+    Initialised { home: String },
     /// A process was started or restarted.
     Process {
         pid: u32,

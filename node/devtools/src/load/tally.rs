@@ -46,8 +46,8 @@ pub struct Tally {
 
 impl Default for Tally {
     fn default() -> Self {
-        let latency =
-            Histogram::new_with_max(MAX_LATENCY_MICROS, 3).expect("three digits up to two minutes is a histogram");
+        let latency = Histogram::new_with_max(MAX_LATENCY_MICROS, 3)
+            .expect("three digits up to two minutes is a histogram");
         Self {
             accepted: 0,
             committed: 0,
@@ -70,7 +70,8 @@ impl Tally {
                 self.accepted += 1;
                 self.committed += u64::from(matches!(outcome, Outcome::Committed | Outcome::Executed));
                 self.executed += u64::from(outcome == Outcome::Executed);
-                self.latency.saturating_record(u64::try_from(latency.as_micros()).unwrap_or(MAX_LATENCY_MICROS));
+                self.latency
+                    .saturating_record(u64::try_from(latency.as_micros()).unwrap_or(MAX_LATENCY_MICROS));
             }
         }
     }

@@ -121,7 +121,8 @@ impl Target {
     /// Switches to the next node, unless another task has already switched away from `node_index`.
     pub fn turn_from(&self, node_index: usize) {
         let next = (node_index + 1) % self.nodes.len();
-        let _turned = self.current_node.compare_exchange(node_index, next, Ordering::Relaxed, Ordering::Relaxed);
+        let _turned =
+            self.current_node.compare_exchange(node_index, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     /// Posts one transaction to the current node, and returns the outcome and the node's index.

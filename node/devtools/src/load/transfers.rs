@@ -157,7 +157,8 @@ impl Chain {
     /// Polls for new blocks and records the latency of each pending transfer that they contain.
     async fn watch(self: Arc<Self>, mut seen: u64) {
         loop {
-            let block = self.call(0, "eth_getBlockByNumber", json!([format!("{:#x}", seen + 1), false])).await;
+            let block =
+                self.call(0, "eth_getBlockByNumber", json!([format!("{:#x}", seen + 1), false])).await;
             let Ok(Value::Object(block)) = block else {
                 sleep(POLL_INTERVAL).await;
                 continue;
@@ -232,7 +233,8 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
     let seed = args.seed.unwrap_or_else(rand::random);
     let keys: Vec<Key> =
         (0..u64::from(args.connections)).map(|index| Key::of(seed ^ (index << 32))).collect();
-    let (first, ether) = (chain.nonce(funder.address(), "pending").await?, U256::from(10).pow(U256::from(18)));
+    let (first, ether) =
+        (chain.nonce(funder.address(), "pending").await?, U256::from(10).pow(U256::from(18)));
     for (nonce, key) in (first..).zip(&keys) {
         chain.send(0, vec![funder.transfer(chain.id, nonce, key.address(), ether, MAX_FEE)]).await;
     }

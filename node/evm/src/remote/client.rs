@@ -41,11 +41,7 @@ pub mod code {
 pub enum CallError {
     /// The connection failed or the request timed out.
     #[error("no reply from {url} to {method}: {reason}")]
-    NoAnswer {
-        url: String,
-        method: String,
-        reason: String,
-    },
+    NoAnswer { url: String, method: String, reason: String },
     /// The server returned an HTTP error status.
     #[error("{url} refuses {method} with HTTP status {status}: {text}{}", advice(.status, .text))]
     Http {
@@ -67,11 +63,7 @@ pub enum CallError {
     },
     /// The response is too large or cannot be parsed.
     #[error("cannot read the reply of {url} to {method}: {reason}")]
-    Unreadable {
-        url: String,
-        method: String,
-        reason: String,
-    },
+    Unreadable { url: String, method: String, reason: String },
 }
 
 /// Returns advice for the operator on fixing an HTTP error.
@@ -284,9 +276,10 @@ impl Client {
         let mut answer = Vec::new();
         while let Some(more) = response.chunk().await.map_err(lost)? {
             if answer.len() + more.len() > self.max_response_bytes {
-                return Err(
-                    self.unreadable(method, &format!("the reply is longer than {} bytes", self.max_response_bytes))
-                );
+                return Err(self.unreadable(
+                    method,
+                    &format!("the reply is longer than {} bytes", self.max_response_bytes),
+                ));
             }
             answer.extend_from_slice(&more);
         }

@@ -116,7 +116,11 @@ impl Feed {
                 Err(RecvError::Closed) => return,
             };
             let result = match full {
-                true => self.gateway.call_client("eth_getTransactionByHash", [hash]).await.and_then(|tx| read(&tx)),
+                true => self
+                    .gateway
+                    .call_client("eth_getTransactionByHash", [hash])
+                    .await
+                    .and_then(|tx| read(&tx)),
                 false => Ok(json!(hash)),
             };
             if !result.is_ok_and(|result| self.send(&result)) {

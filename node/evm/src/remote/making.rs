@@ -81,7 +81,12 @@ impl Remote {
             }
             match self.driver.accept(&payload).await {
                 Ok(()) => {
-                    return Ok(BlockOutcome { hash: payload.hash, root: payload.root, skipped, is_known: false });
+                    return Ok(BlockOutcome {
+                        hash: payload.hash,
+                        root: payload.root,
+                        skipped,
+                        is_known: false,
+                    });
                 }
                 // The client rejected its own payload. A second build may succeed.
                 Err(fault @ Fault::Invalid { .. }) => invalid = Some(fault),
@@ -94,7 +99,12 @@ impl Remote {
 
     /// Makes the client execute the leader's payload. Returns `None` if the payload is invalid or belongs to
     /// a different block.
-    async fn verify(&self, hint: &[u8], wanted: &Wanted, txs: &[Tx]) -> Result<Option<BlockOutcome>, EngineError> {
+    async fn verify(
+        &self,
+        hint: &[u8],
+        wanted: &Wanted,
+        txs: &[Tx],
+    ) -> Result<Option<BlockOutcome>, EngineError> {
         let skipped = self.malformed(txs);
         let runs = txs.iter().zip(&skipped).filter(|(_, skipped)| skipped.is_none());
         let runs: Vec<Raw> = runs.map(|(tx, _)| Raw(tx.0.clone())).collect();

@@ -182,7 +182,9 @@ async fn upgrade(
             })
         }
         Err(_) if method == Method::HEAD => StatusCode::OK.into_response(),
-        Err(_) => gateway.with_cors(&headers, "Ethereum JSON-RPC: POST requests here, or open a web socket\n"),
+        Err(_) => {
+            gateway.with_cors(&headers, "Ethereum JSON-RPC: POST requests here, or open a web socket\n")
+        }
     }
 }
 

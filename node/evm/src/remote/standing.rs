@@ -8,7 +8,7 @@ use tracing::{info, warn};
 use super::Dialect;
 use super::driver::Fault;
 use super::execution::{Remote, failed, unavailable};
-use super::making::{LEFT_OUT, BlockOutcome};
+use super::making::{BlockOutcome, LEFT_OUT};
 use super::payload::{Seen, Wanted, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
@@ -145,7 +145,12 @@ impl Remote {
     }
 
     /// Rolls the client back to an earlier block, by fork choice update or else by `debug_setHead`.
-    pub(super) async fn roll_back_client(&self, number: u64, hash: B256, finalized: B256) -> Result<Seen, Fault> {
+    pub(super) async fn roll_back_client(
+        &self,
+        number: u64,
+        hash: B256,
+        finalized: B256,
+    ) -> Result<Seen, Fault> {
         let fault = match self.driver.set_head(hash, finalized).await {
             Ok(seen) => return Ok(seen),
             Err(fault) => fault,

@@ -46,8 +46,8 @@ impl Secret {
     #[must_use]
     pub fn token(&self, now: u64) -> String {
         let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256","typ":"JWT"}"#);
-        let claims =
-            URL_SAFE_NO_PAD.encode(format!(r#"{{"iat":{now},"exp":{}}}"#, now.saturating_add(TOKEN_LIFETIME_SECS)));
+        let claims = URL_SAFE_NO_PAD
+            .encode(format!(r#"{{"iat":{now},"exp":{}}}"#, now.saturating_add(TOKEN_LIFETIME_SECS)));
         let signed = format!("{header}.{claims}");
         let signature = URL_SAFE_NO_PAD.encode(self.mac(signed.as_bytes()).0);
         format!("{signed}.{signature}")

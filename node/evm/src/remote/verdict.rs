@@ -86,7 +86,14 @@ impl Before<'_> {
         txs.iter().map(judge).collect()
     }
 
-    fn judge_one(&self, tx: &Sent, sender: &Sender, projected: &Projected, gas: u64, authorizes: bool) -> Verdict {
+    fn judge_one(
+        &self,
+        tx: &Sent,
+        sender: &Sender,
+        projected: &Projected,
+        gas: u64,
+        authorizes: bool,
+    ) -> Verdict {
         if let Err(refusal) = tx::check(self.chain, self.head, tx) {
             return Verdict::Fails(refusal);
         }

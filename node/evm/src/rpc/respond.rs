@@ -105,7 +105,8 @@ impl Api {
         let mut answers = Answers { bytes: vec![b'['], most: self.config.answer_bytes };
         while let Some(element) = left.pop_front() {
             if sends(&element) && !answers.is_full() {
-                let more = left.iter().take(MAX_TXS_PER_POST - 1).take_while(|element| sends(element)).count();
+                let more =
+                    left.iter().take(MAX_TXS_PER_POST - 1).take_while(|element| sends(element)).count();
                 let requests = std::iter::once(element).chain(left.drain(..more)).flatten().collect();
                 self.send_batch(requests, &mut answers).await;
                 continue;
@@ -116,7 +117,8 @@ impl Api {
                 continue;
             }
             let reads = left.iter().take_while(|element| self.only_reads(element)).count();
-            let mut pending_reads: VecDeque<Element> = std::iter::once(element).chain(left.drain(..reads)).collect();
+            let mut pending_reads: VecDeque<Element> =
+                std::iter::once(element).chain(left.drain(..reads)).collect();
             while !pending_reads.is_empty() {
                 let this = self.clone();
                 let done = self.blocking(move || {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::Api;
 use super::error::RpcError;
 use super::traces::run_again;
-use crate::proof::{Trees, set_slot, retry_read, slot_key};
+use crate::proof::{Trees, retry_read, set_slot, slot_key};
 use crate::state::StoredNodes;
 use crate::tables::{Key, damaged};
 
@@ -55,7 +55,8 @@ impl Api {
             .collect();
         let parent = self.block(BlockId::from(block.header.number - 1))?;
         let parent = parent.ok_or_else(|| RpcError::server("header not found"))?.header;
-        let (backend, most) = (self.backend.as_ref(), usize::try_from(most.min(MAX_SLOTS)).unwrap_or_default());
+        let (backend, most) =
+            (self.backend.as_ref(), usize::try_from(most.min(MAX_SLOTS)).unwrap_or_default());
         if !crate::proof::has_trees(backend, &parent)? {
             return Err(RpcError::server("the storage of this block is not available any more"));
         }

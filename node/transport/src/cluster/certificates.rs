@@ -152,7 +152,11 @@ pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, T
         reason,
     })?;
     if !certificate_info.names.iter().any(|name| name.eq_ignore_ascii_case(node)) {
-        let names = if certificate_info.names.is_empty() { "no DNS name".to_owned() } else { certificate_info.names.join(", ") };
+        let names = if certificate_info.names.is_empty() {
+            "no DNS name".to_owned()
+        } else {
+            certificate_info.names.join(", ")
+        };
         return Err(TlsError::Name { cert: files.cert.clone(), names, node: node.to_owned() });
     }
     let untrusted =

@@ -123,7 +123,11 @@ struct Activity {
 
 impl Liveness {
     pub(super) fn new() -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Activity { last_received: Instant::now(), awaiting_since: None, large: false })))
+        Arc::new(Self(Mutex::new(Activity {
+            last_received: Instant::now(),
+            awaiting_since: None,
+            large: false,
+        })))
     }
 
     fn activity(&self) -> MutexGuard<'_, Activity> {

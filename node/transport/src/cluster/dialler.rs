@@ -17,7 +17,7 @@ use tracing::debug;
 use crate::cluster::TransportState;
 use crate::cluster::backoff::Backoff;
 use crate::cluster::contacts::CLOSED;
-use crate::cluster::conversation::{Connection, Item, AbortOnDrop, write_all};
+use crate::cluster::conversation::{AbortOnDrop, Connection, Item, write_all};
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
@@ -167,7 +167,8 @@ impl<N: Net> Dialler<N> {
         if gate.tls.is_none() && !net.is_private(address) {
             return Err(refused(By::Us, plaintext_refusal(address), peer_info));
         }
-        let handshake = Handshake { gate, limits, peer_info: &mut peer_info }.dial(stream, member, self.class);
+        let handshake =
+            Handshake { gate, limits, peer_info: &mut peer_info }.dial(stream, member, self.class);
         match timeout(limits.handshake, handshake).await {
             Ok(Ok(conversation)) => Ok(conversation),
             Ok(Err(Failure::Refused(by, refusal, graceful_close))) => {
@@ -194,7 +195,9 @@ impl<N: Net> Dialler<N> {
         first: Request,
         requests: &mut mpsc::Receiver<Request>,
     ) -> Ended {
-        let Connection { mut reader, writer, mut peer, class, admission, liveness, announced_cluster, .. } = connection;
+        let Connection {
+            mut reader, writer, mut peer, class, admission, liveness, announced_cluster, ..
+        } = connection;
         let gate = &self.shared.gate;
         let _open = Metrics::gauge(&gate.metrics.connections, class, "out");
         // The queue holds all in-flight calls plus some control frames.

@@ -99,7 +99,8 @@ impl Frame {
     #[must_use]
     pub fn decode(mut bytes: Bytes) -> Option<Self> {
         let kind = bytes.try_get_u8().ok()?;
-        let text = |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REASON_BYTES)]).into_owned();
+        let text =
+            |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REASON_BYTES)]).into_owned();
         Some(match kind {
             Self::HELLO => Self::Hello { version: bytes.try_get_u16_le().ok()?, body: bytes },
             Self::REFUSED => Self::Refused(text(&bytes)),

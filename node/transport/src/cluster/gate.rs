@@ -268,7 +268,10 @@ impl Gate {
         }
         open.push(Open { number, run: peer.run, liveness, ended: ended.clone() });
         let gate = Arc::clone(self);
-        Ok((Admission { gate, storage: peer.storage, number, ended, closed_by_peer: Cell::new(false) }, is_new))
+        Ok((
+            Admission { gate, storage: peer.storage, number, ended, closed_by_peer: Cell::new(false) },
+            is_new,
+        ))
     }
 
     /// Saves the boot records. If saving fails, they remain in memory until the process exits.

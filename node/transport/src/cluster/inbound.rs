@@ -14,7 +14,7 @@ use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tracing::{debug, warn};
 
 use crate::cluster::TransportState;
-use crate::cluster::conversation::{Connection, Item, AbortOnDrop, write_all};
+use crate::cluster::conversation::{AbortOnDrop, Connection, Item, write_all};
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
@@ -123,7 +123,8 @@ struct Served {
 
 /// Serves calls until the connection ends.
 async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connection) {
-    let Connection { mut reader, writer, mut peer, class, admission, liveness, address, announced_cluster } = connection;
+    let Connection { mut reader, writer, mut peer, class, admission, liveness, address, announced_cluster } =
+        connection;
     let TransportState { gate, limits, .. } = &*shared;
     let in_flight = limits.of(class).in_flight.max(1);
     let _open = Metrics::gauge(&gate.metrics.connections, class, "in");

@@ -59,8 +59,9 @@ pub fn judge(seen: &Seen, peer: &Hello) -> Result<bool, Refusal> {
         if seen.len() < MAX_STORAGES {
             return Ok(true);
         }
-        let reason =
-            format!("the refusing node knows {MAX_STORAGES} storages, the maximum: remove its config/lives.json");
+        let reason = format!(
+            "the refusing node knows {MAX_STORAGES} storages, the maximum: remove its config/lives.json"
+        );
         return Err(Refusal::new(Cause::TooMany, reason));
     };
     if *boot < life.boot {

@@ -129,7 +129,9 @@ impl Net for Tcp {
             let connecting = TcpStream::connect(candidate);
             let connected = match number + 1 == candidates.len() {
                 true => connecting.await,
-                false => tokio::time::timeout(PER_ADDRESS_TIMEOUT, connecting).await.unwrap_or_else(|late| Err(late.into())),
+                false => tokio::time::timeout(PER_ADDRESS_TIMEOUT, connecting)
+                    .await
+                    .unwrap_or_else(|late| Err(late.into())),
             };
             match connected {
                 Ok(stream) => {

@@ -60,7 +60,12 @@ impl Spec {
             security: Security::InsecureLoopback,
             limits: Limits::default(),
         };
-        Self { config, seed: number.into(), clock: ManualClock::default(), lives: Arc::new(MemoryLives::default()) }
+        Self {
+            config,
+            seed: number.into(),
+            clock: ManualClock::default(),
+            lives: Arc::new(MemoryLives::default()),
+        }
     }
 
     fn with(mut self, change: impl FnOnce(&mut Config)) -> Self {

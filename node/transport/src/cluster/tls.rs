@@ -171,7 +171,8 @@ impl Tls {
         let is_due = {
             let state = self.lock();
             // Retry unchanged files periodically, because a certificate may become valid later.
-            let tried = |(stamps, at): &(Stamps, Instant)| *stamps == current && at.elapsed() < RELOAD_RETRY_INTERVAL;
+            let tried =
+                |(stamps, at): &(Stamps, Instant)| *stamps == current && at.elapsed() < RELOAD_RETRY_INTERVAL;
             current != state.loaded.stamps && !state.refused.as_ref().is_some_and(tried)
         };
         if is_due {

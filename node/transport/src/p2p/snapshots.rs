@@ -37,7 +37,10 @@ pub(super) fn behaviour(chain_id: &str) -> Result<Behaviour, String> {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Codec;
 
-async fn read<T: DeserializeOwned>(io: &mut (impl AsyncRead + Unpin + Send), max_bytes: usize) -> io::Result<T> {
+async fn read<T: DeserializeOwned>(
+    io: &mut (impl AsyncRead + Unpin + Send),
+    max_bytes: usize,
+) -> io::Result<T> {
     let mut bytes = vec![];
     io.take(max_bytes as u64 + 1).read_to_end(&mut bytes).await?;
     let malformed = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);

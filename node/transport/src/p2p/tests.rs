@@ -386,7 +386,8 @@ async fn strangers_take_no_place_of_a_peer_that_this_node_knows() {
     let (_commands, commands) = mpsc::channel(1);
     let (events, _heard) = mpsc::channel(16);
     let services = super::behaviour::services(false);
-    let mut host = Host::new(unspawned_swarm(1, true), "c".to_owned(), services, commands, events, Metrics::default());
+    let mut host =
+        Host::new(unspawned_swarm(1, true), "c".to_owned(), services, commands, events, Metrics::default());
     let peer = |seed| super::keypair(&FileKey::from_seed(&[seed; 32])).public().to_peer_id();
     for (seed, addresses) in [(2, vec!["/ip4/127.0.0.1/tcp/1".to_owned()]), (3, vec![])] {
         host.handle_command(Command::Dial { peer: PeerId::from(&*peer(seed).to_string()), addresses });

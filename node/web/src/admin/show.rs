@@ -151,7 +151,8 @@ fn notes(status: &Status) -> Vec<Note> {
         return notes;
     }
     // Skip witnesses. They have no engine and no DA connection, so their settings always differ.
-    let mut hashes = status.members.iter().filter(|line| !line.witness).filter_map(|line| line.config.as_ref());
+    let mut hashes =
+        status.members.iter().filter(|line| !line.witness).filter_map(|line| line.config.as_ref());
     let first = hashes.next();
     if hashes.any(|config| Some(config) != first) {
         notes.push(Note::Settings);

@@ -131,7 +131,12 @@ impl Admin {
 }
 
 /// Authorises the client, then serves its requests one at a time.
-async fn handle_connection(stream: UnixStream, desk: &Desk, config: &Config, metrics: &Metrics) -> io::Result<()> {
+async fn handle_connection(
+    stream: UnixStream,
+    desk: &Desk,
+    config: &Config,
+    metrics: &Metrics,
+) -> io::Result<()> {
     let credentials = stream.peer_cred()?;
     let peer = Peer { uid: credentials.uid(), pid: credentials.pid() };
     if !config.users.contains(&peer.uid) {

@@ -20,7 +20,7 @@ use tokio::net::UnixStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::LocalSet;
 
-use super::answer::{OUTCOME_REQUESTED, BY_OPERATOR, Desk, Links, Patience};
+use super::answer::{BY_OPERATOR, Desk, Links, OUTCOME_REQUESTED, Patience};
 use super::protocol::{Answer, Change, Command, Kind, LONGEST, Refusal};
 use super::status::tests::node_status;
 use super::{Admin, Config, Metrics, client};
@@ -419,8 +419,10 @@ fn silence_and_crowds_are_bounded() {
         let begun = tokio::time::Instant::now();
         assert_eq!(socket.raw(b"{\"v\":1").await, "", "half a line is not waited for");
         assert!(begun.elapsed() < Duration::from_millis(1500));
-        let _holders =
-            [UnixStream::connect(&socket.path).await.unwrap(), UnixStream::connect(&socket.path).await.unwrap()];
+        let _holders = [
+            UnixStream::connect(&socket.path).await.unwrap(),
+            UnixStream::connect(&socket.path).await.unwrap(),
+        ];
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert!(socket.raw(b"").await.contains("busy"));
         tokio::time::sleep(Duration::from_millis(400)).await;

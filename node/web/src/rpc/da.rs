@@ -249,7 +249,9 @@ async fn blob(State(da): State<Visualiser>, Query(wanted): Query<BlobQuery>) -> 
     let Some(blobs) = &da.about.blobs else {
         return refuse(StatusCode::SERVICE_UNAVAILABLE, NO_AGGREGATOR.to_owned());
     };
-    let Ok(_permit) = da.fetch_permits.acquire().await else { return StatusCode::SERVICE_UNAVAILABLE.into_response() };
+    let Ok(_permit) = da.fetch_permits.acquire().await else {
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    };
     // Allow only the chain's own namespaces, so that clients cannot use this route as a proxy to the
     // operator's DA node.
     let namespaces = match wanted.namespace.as_deref().map(namespace) {
@@ -320,8 +322,9 @@ mod tests {
 
     #[test]
     fn health_follows_ev_nodes_rules() {
-        let status =
-            |posted: &[Posted], second: u64| health_report(posted, Timestamp(second * SECOND))["status"].clone();
+        let status = |posted: &[Posted], second: u64| {
+            health_report(posted, Timestamp(second * SECOND))["status"].clone()
+        };
         assert_eq!(status(&[], 5), "unknown");
         assert_eq!(status(&[posted(4, true)], 5), "healthy");
         assert_eq!(status(&[posted(4, false), posted(3, true)], 5), "degraded");

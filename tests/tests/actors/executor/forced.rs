@@ -109,7 +109,10 @@ fn while_an_epoch_may_be_due_blocks_hold_only_forced_txs() {
         assert_eq!(rig.proposed.count(), 0);
         let paused = rig.paused.take();
         let change = paused.last().expect("it says why");
-        assert!(change.pause.as_deref().is_some_and(|why| why.contains("scripted")) && !change.due, "{change:?}");
+        assert!(
+            change.pause.as_deref().is_some_and(|why| why.contains("scripted")) && !change.due,
+            "{change:?}"
+        );
     });
 }
 

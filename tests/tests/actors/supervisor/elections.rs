@@ -9,7 +9,10 @@ fn a_node_reports_its_condition_per_heartbeat_and_on_change() {
         pass(305).await;
         let reported = rig.reported.take();
         assert!((10..=12).contains(&reported.len()), "{} in ten heartbeats", reported.len());
-        assert!(reported.iter().all(|reported| !reported.0.is_eligible()), "the engine has not said where it is");
+        assert!(
+            reported.iter().all(|reported| !reported.0.is_eligible()),
+            "the engine has not said where it is"
+        );
         rig.supervisor.do_send(caught_up());
         pass(1).await;
         let reported = rig.reported.take();

@@ -72,7 +72,9 @@ impl Accounts {
         let mut rows = vec![];
         while rows.len() < ROWS && Instant::now() < until && below > self.reader.initial_height() {
             let reader = self.reader.clone();
-            let Ok((non_empty, seen)) = reading(move || next_non_empty(&reader, below, until)).await else { break };
+            let Ok((non_empty, seen)) = reading(move || next_non_empty(&reader, below, until)).await else {
+                break;
+            };
             below = seen;
             for height in non_empty {
                 let block = self.block_at(height).await;
@@ -278,7 +280,10 @@ fn next_non_empty(
     until: Instant,
 ) -> Result<(Vec<Height>, Height), StoreError> {
     let mut non_empty = vec![];
-    while non_empty.len() < BLOCKS_PER_SEARCH_STEP && Instant::now() < until && below > reader.initial_height() {
+    while non_empty.len() < BLOCKS_PER_SEARCH_STEP
+        && Instant::now() < until
+        && below > reader.initial_height()
+    {
         below = below.previous();
         match reader.block(below)? {
             Some(block) if block.txs().is_empty() => {}

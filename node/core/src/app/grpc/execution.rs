@@ -23,7 +23,7 @@ use tonic::Code;
 use tracing::{error, info};
 
 use super::connection::{Address, CallError, Connection, LONGEST_ANSWER};
-use super::record::{self, Head, Records, Sent, Position};
+use super::record::{self, Head, Position, Records, Sent};
 
 /// Maximum size of a response with pending transactions, in bytes.
 const LONGEST_POOL: usize = 64 << 20;
@@ -352,7 +352,8 @@ impl Execution for Remote {
     async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError> {
         let session = self.session().await?;
         let path = "/evnode.v1.ExecutorService/GetTxs";
-        let answer = optional(session.connection.call::<_, GetTxsResponse>(path, Empty {}, LONGEST_POOL).await);
+        let answer =
+            optional(session.connection.call::<_, GetTxsResponse>(path, Empty {}, LONGEST_POOL).await);
         let GetTxsResponse { txs, tx_batch } = answer.map_err(|error| {
             self.drop_session_if_lost(&error);
             unavailable(error)
@@ -402,7 +403,8 @@ impl Execution for Remote {
         }
         let path = "/evnode.v1.ExecutorService/SetFinal";
         let request = SetFinalRequest { block_height: finalized.0 };
-        if let Err(error) = optional(session.connection.call::<_, Empty>(path, request, LONGEST_ANSWER).await) {
+        if let Err(error) = optional(session.connection.call::<_, Empty>(path, request, LONGEST_ANSWER).await)
+        {
             self.drop_session_if_lost(&error);
             return Err(unavailable(error));
         }

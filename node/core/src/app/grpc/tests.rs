@@ -11,7 +11,7 @@ use baton_messages::types::{Hash, Height, StateRoot, Timestamp, Tx};
 use baton_storage::memory::Disk;
 use bytes::Bytes;
 
-use self::fake::{Fake, Kind, Fault};
+use self::fake::{Fake, Fault, Kind};
 use super::connection::CallError;
 use super::execution::{Config, Remote};
 use super::*;
@@ -163,7 +163,10 @@ async fn a_refusal_names_the_address_the_method_and_the_reason() {
     engine.init_chain(genesis()).await.unwrap();
     fake.inject(Fault::Refuses);
     let refused = engine.execute_block(chain[0].clone()).await;
-    assert_unavailable_with(refused, &["ExecuteTxs", &fake.address().to_string(), "Internal", "no space left"]);
+    assert_unavailable_with(
+        refused,
+        &["ExecuteTxs", &fake.address().to_string(), "Internal", "no space left"],
+    );
     fake.inject(Fault::None);
     assert_eq!(follow(&mut engine, &chain).await, Ok(1));
     let gone = CallError::NoConnection { address: fake.address(), reason: String::new() };
@@ -209,7 +212,10 @@ async fn an_engine_goes_back_when_it_can() {
 async fn an_engine_that_takes_no_large_block_is_refused_at_once() {
     let (fake, disk) = (Fake::start(Kind::Reports).await, Disk::new());
     fake.inject(Fault::SmallMessageLimit);
-    assert_unavailable_with(remote(&fake, &disk).init_chain(genesis()).await, &["FilterTxs", "grpc.MaxRecvMsgSize"]);
+    assert_unavailable_with(
+        remote(&fake, &disk).init_chain(genesis()).await,
+        &["FilterTxs", "grpc.MaxRecvMsgSize"],
+    );
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use reqwest::Client;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{POLL, EXECUTION_TIMEOUT, Error, da_height};
+use super::{EXECUTION_TIMEOUT, Error, POLL, da_height};
 use crate::devnet::plan::{ETH_CHAIN_ID, Member};
 use crate::devnet::report::Detail;
 

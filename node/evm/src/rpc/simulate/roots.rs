@@ -7,7 +7,7 @@ use alloy_primitives::{Address, B256, keccak256};
 use alloy_trie::EMPTY_ROOT_HASH;
 use baton_storage::{Backend, StoreError};
 
-use crate::proof::{Trees, has_trees, set_slot, retry_read};
+use crate::proof::{Trees, has_trees, retry_read, set_slot};
 use crate::state::{AccountChange, StoredNodes};
 use crate::tables::Account;
 use crate::trie::Trie;

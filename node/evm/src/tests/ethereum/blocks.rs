@@ -110,7 +110,8 @@ fn run_one(test: &Test) -> Result<Outcome, String> {
         }
         match &block.expect_exception {
             None => take(&mut rig, parts)?,
-            Some(exception) => match TOLERATED_EXCEPTIONS.iter().find(|(built, _)| exception.contains(built)) {
+            Some(exception) => match TOLERATED_EXCEPTIONS.iter().find(|(built, _)| exception.contains(built))
+            {
                 Some((_, reason)) => return Ok(Outcome::Skipped(reason)),
                 None => refuse(&mut rig, &parts, exception)?,
             },
