@@ -227,7 +227,7 @@ impl Disk {
         let state = self.lock();
         let (durable, unsynced) = (state.durable.clone(), state.unsynced.clone());
         let mut copy = DiskState { durable, unsynced, damaged: state.damaged.clone(), ..DiskState::default() };
-        copy.lose(keep);
+        copy.drop_unsynced(keep);
         Self { state: Arc::new(Mutex::new(copy)) }
     }
 

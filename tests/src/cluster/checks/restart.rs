@@ -71,7 +71,7 @@ pub(super) fn check(
     }
     let machine = host.machine();
     progress.count += 1;
-    let keep = match progress.count % 2 == 0 || epoch != progress.epoch {
+    let keep = match progress.count.is_multiple_of(2) || epoch != progress.epoch {
         true => Keep::All,
         false => Keep::Prefix(progress.count / 2 % (machine.disk.unsynced() + 1)),
     };

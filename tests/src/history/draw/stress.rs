@@ -17,8 +17,11 @@ pub(super) const PINNED: [u64; 67] = [
 /// Size limit of an append in histories with a small one. The largest block fits, but not many of them.
 const SMALL_APPEND_BYTES: u64 = 16_000;
 
+/// Adds one feature to a history.
+type Feature = fn(&mut Draw<'_>);
+
 /// Each feature, with the percentage of histories that have it.
-const FEATURES: [(u64, fn(&mut Draw<'_>)); 9] = [
+const FEATURES: [(u64, Feature); 9] = [
     (45, triggered_faults),
     (30, late_replies),
     (30, bursts),
