@@ -226,7 +226,8 @@ impl Disk {
     pub fn after_crash(&self, keep: Keep) -> Self {
         let state = self.lock();
         let (durable, unsynced) = (state.durable.clone(), state.unsynced.clone());
-        let mut copy = DiskState { durable, unsynced, damaged: state.damaged.clone(), ..DiskState::default() };
+        let mut copy =
+            DiskState { durable, unsynced, damaged: state.damaged.clone(), ..DiskState::default() };
         copy.drop_unsynced(keep);
         Self { state: Arc::new(Mutex::new(copy)) }
     }
