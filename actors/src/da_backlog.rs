@@ -20,13 +20,13 @@ pub fn bytes_in_time(epoch: u64, submission: usize) -> usize {
 
 /// The sizes of a lane's pending blobs, cached so that each block is measured once.
 #[derive(Clone, Debug, Default)]
-pub struct Pile {
+pub struct PendingSizes {
     counted: Height,
     sizes: VecDeque<(Height, usize)>,
     bytes: usize,
 }
 
-impl Pile {
+impl PendingSizes {
     /// Drops the blocks up to `done`, which are on DA. Returns the next height to measure.
     pub fn settle(&mut self, done: Height) -> Height {
         while self.sizes.front().is_some_and(|(height, _)| *height <= done) {
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn a_pile_counts_each_block_once_and_forgets_what_is_on_da() {
-        let mut pile = Pile::default();
+        let mut pile = PendingSizes::default();
         assert_eq!(pile.settle(Height(4)), Height(5));
         pile.count(Height(5), Some(10));
         pile.count(Height(6), None);

@@ -17,10 +17,10 @@
 pub mod batching;
 mod lane;
 mod last_blob;
-mod open;
 mod outage;
 pub mod posting;
 mod searching;
+mod unconfirmed;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,11 +44,11 @@ use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use crate::world::World;
-use batching::{Batching, Reason, Strategy, Waiting};
+use batching::{Batching, PendingBlocks, Reason, Strategy};
 use lane::{LaneState, Step};
-use open::Unconfirmed;
 use outage::Outage;
-use posting::{Error, Failed, Posted, Posting, Sent, What};
+use posting::{Error, Failed, Posted, Posting, Sent, Target};
+use unconfirmed::Unconfirmed;
 
 /// Settings of the DA submitter.
 #[derive(Clone, Debug)]
@@ -232,7 +232,7 @@ impl DaSubmitter {
     }
 
     /// Summarises the lane's pending blocks. Each call measures a bounded number of new blocks.
-    fn waiting(&mut self, lane: Lane) -> Result<Waiting, StoreError> {
+    fn waiting(&mut self, lane: Lane) -> Result<PendingBlocks, StoreError> {
         let before_first = self.reader.initial_height().previous();
         let progress = self.reader.da_progress();
         let (done, other) = match lane {
@@ -272,7 +272,7 @@ impl DaSubmitter {
         let since_last = self.lane(lane).last.map(|last| last.elapsed());
         let heights = tip.0.saturating_sub(done.0);
         let paused = self.reader.pause().is_some();
-        Ok(Waiting { heights, blobs, bytes, since_last, behind: other > done, paused })
+        Ok(PendingBlocks { heights, blobs, bytes, since_last, behind: other > done, paused })
     }
 
     fn begin_posting(&mut self, lane: Lane, ctx: &mut Context<Self>) {
@@ -285,7 +285,7 @@ impl DaSubmitter {
         let done = if lane == Lane::Header { progress.headers } else { progress.data };
         let progress = self.lane(lane);
         let (what, step) = (progress.what(lost), progress.step(done));
-        if (what, step) == (What::Next, Step::Post) {
+        if (what, step) == (Target::Next, Step::Post) {
             match self.is_due(lane) {
                 Ok(true) => {}
                 Ok(false) => {
@@ -330,7 +330,7 @@ impl DaSubmitter {
     fn end_posting(
         &mut self,
         lane: Lane,
-        what: What,
+        what: Target,
         posted: Result<Posted, Failed>,
         ctx: &mut Context<Self>,
     ) {
@@ -338,7 +338,7 @@ impl DaSubmitter {
             Ok(Posted::Nothing) => {
                 let progress = self.lane(lane);
                 progress.busy = false;
-                if what != What::Next {
+                if what != Target::Next {
                     progress.repost_suspended = true;
                     warn!(%lane, ?what, "cannot post blocks again that DA has lost: their signatures are missing here");
                     return self.begin_posting(lane, ctx);
@@ -406,7 +406,7 @@ impl DaSubmitter {
                 progress.due = full;
                 progress.last = Some(Instant::now());
                 progress.max_blobs = (progress.max_blobs * 2).min(most);
-                let was = went_back.filter(|_| what == What::Next);
+                let was = went_back.filter(|_| what == Target::Next);
                 if was.is_some_and(|was| progress.loss_monitor.went_back(range.from.previous(), was)) {
                     let da_height = range.da_height.0;
                     warn!(%lane, da_height, "the DA height went back: checking which blocks DA still has");
@@ -431,7 +431,7 @@ impl DaSubmitter {
         }
     }
 
-    fn end_in_failure(&mut self, lane: Lane, what: What, failed: &Failed, ctx: &mut Context<Self>) {
+    fn end_in_failure(&mut self, lane: Lane, what: Target, failed: &Failed, ctx: &mut Context<Self>) {
         let Failed { error, sent } = failed;
         let label = FailureLabel { reason: error.reason() };
         self.metrics.failures.get_or_create(&label).inc();
@@ -493,12 +493,12 @@ impl DaSubmitter {
     fn end_too_big(
         &mut self,
         lane: Lane,
-        what: What,
+        what: Target,
         sent: Sent,
         limit: Option<usize>,
         ctx: &mut Context<Self>,
     ) {
-        if what != What::Next {
+        if what != Target::Next {
             warn!(%lane, block = sent.first.0, bytes = sent.bytes,
                 "DA has lost a block and now rejects it as too large: trying again later");
             self.lane(lane).repost_suspended = true;

@@ -41,18 +41,20 @@ mod hints;
 mod importing;
 pub mod kv;
 mod metrics;
-mod record;
+mod result_cache;
 #[cfg(test)]
 mod tests;
 
-pub use health::HANGS;
+pub use health::HUNG_CALL_PREFIX;
+#[doc(hidden)]
+pub use health::HUNG_CALL_PREFIX as HANGS;
 use health::Health;
 use hints::Hints;
 pub use hints::Sharing;
 use importing::{IMPORT, Importing};
 pub use importing::{ImportProgress, ImportStep, Importer, import_records};
 pub use metrics::Metrics;
-use record::ResultCache;
+use result_cache::ResultCache;
 
 pub use crate::snapshot_plan::SnapshotPlan;
 use crate::timer::Timer;

@@ -11,8 +11,8 @@
 pub mod build;
 mod building;
 mod metrics;
-mod notify;
 mod pausing;
+mod publish_queue;
 mod signing;
 
 use std::collections::VecDeque;
@@ -41,13 +41,13 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{Instrument, Span, debug, info, info_span, trace, warn};
 
-use crate::da_backlog::Pile;
+use crate::da_backlog::PendingSizes;
 use crate::log_throttle::LogThrottle;
 use crate::timer::Timer;
 use crate::world::World;
 use building::BlockBuilder;
 pub use metrics::{Metrics, Operation};
-use notify::PublishQueue;
+use publish_queue::PublishQueue;
 
 /// Block production settings.
 #[derive(Clone, Debug)]
@@ -267,7 +267,7 @@ pub struct Executor {
     /// Signed blocks that wait for execution before they are published.
     publish_queue: PublishQueue,
     /// Running count of the blocks and bytes that wait for DA.
-    pile: Pile,
+    pile: PendingSizes,
     /// Current limit on transaction bytes per block. It is below the configured limit if DA accepts less.
     max_bytes: usize,
 }
@@ -321,7 +321,7 @@ impl Executor {
             stopping: Vec::new(),
             closed: false,
             publish_queue: PublishQueue::default(),
-            pile: Pile::default(),
+            pile: PendingSizes::default(),
         }
     }
 
@@ -695,7 +695,7 @@ impl Executor {
         self.metrics.failures.inc();
         self.executed = None;
         let reason = error.to_string();
-        match self.failure_log.says(&reason) {
+        match self.failure_log.should_log(&reason) {
             true => warn!(%error, "failed to produce a block"),
             false => debug!(%error, "failed to produce a block"),
         }
@@ -746,7 +746,7 @@ impl Executor {
         }
         match &pause {
             _ if self.pause == pause => {}
-            Some(reason) if self.pause_log.says(reason) => warn!(%reason, "block production pauses"),
+            Some(reason) if self.pause_log.should_log(reason) => warn!(%reason, "block production pauses"),
             Some(reason) => debug!(%reason, "block production still pauses"),
             None => {
                 self.pause_log.is_over();

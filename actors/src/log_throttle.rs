@@ -15,7 +15,7 @@ pub struct LogThrottle(Option<(String, Instant)>);
 
 impl LogThrottle {
     /// Returns whether to log this reason now, and records it if so.
-    pub fn says(&mut self, reason: &str) -> bool {
+    pub fn should_log(&mut self, reason: &str) -> bool {
         let now = Instant::now();
         let due = self.0.as_ref().is_none_or(|(logged, at)| {
             !is_same(logged, reason) || now.duration_since(*at) >= REPEAT_INTERVAL
@@ -24,6 +24,11 @@ impl LogThrottle {
             self.0 = Some((reason.to_owned(), now));
         }
         due
+    }
+
+    #[doc(hidden)]
+    pub fn says(&mut self, reason: &str) -> bool {
+        self.should_log(reason)
     }
 
     /// Resets the throttle, so that the next reason is logged immediately.
@@ -56,15 +61,18 @@ mod tests {
         let mut quiet = LogThrottle::default();
         let mut logged = 0;
         for _ in 0..480 {
-            logged += u32::from(quiet.says("no quorum"));
+            logged += u32::from(quiet.should_log("no quorum"));
             tokio::time::advance(Duration::from_millis(250)).await;
         }
         assert_eq!(logged, 2, "two minutes");
-        assert!(quiet.says("the engine is away") && quiet.says("no quorum"));
-        assert!(!quiet.says("no quorum"));
+        assert!(quiet.should_log("the engine is away") && quiet.should_log("no quorum"));
+        assert!(!quiet.should_log("no quorum"));
         quiet.is_over();
-        assert!(quiet.says("no quorum"));
-        assert!(quiet.says("executed 51 of 3795") && !quiet.says("executed 52 of 3795"));
-        assert!(quiet.says("no answer from 10.0.0.1:5001") && quiet.says("no answer from 10.0.0.2:5001"));
+        assert!(quiet.should_log("no quorum"));
+        assert!(quiet.should_log("executed 51 of 3795") && !quiet.should_log("executed 52 of 3795"));
+        assert!(
+            quiet.should_log("no answer from 10.0.0.1:5001")
+                && quiet.should_log("no answer from 10.0.0.2:5001")
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! Requests between cluster members, including Raft's calls: wire format, admission, replies and transport.
 //!
-//! Incoming requests are served directly from `shared::Shared`, without the Raft actor's mailbox. Local
+//! Incoming requests are served directly from `shared::ClusterState`, without the Raft actor's mailbox. Local
 //! actors send their outgoing requests through the Raft actor, which knows the membership. Each kind of
 //! request has its own submodule.
 

@@ -31,7 +31,9 @@ use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, StreamHandler, WrapFuture,
 };
 use baton_messages::chain::Signer;
-use baton_messages::p2p::{Gossiped, Item, MAX_JUDGED, MeetMembers, NetView, PeerChanged, PeerId, Verdict};
+use baton_messages::p2p::{
+    ExchangePeerAddresses, Gossiped, Item, MAX_PENDING_GOSSIP, NetView, PeerChanged, PeerId, Verdict,
+};
 use baton_messages::types::Term;
 use baton_messages::wire::exchange::HeaderRequest;
 use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, Service};
@@ -47,11 +49,11 @@ use dialling::Dialling;
 use fetching::Fetches;
 use intake::{Intake, Key, Stopped};
 use judge::{Judge, Judgement};
-use library::Library;
+use library::ServedBlocks;
 pub use metrics::Metrics;
 use network::{AskId, Command, Event, Network, Token};
 use notify::{Announcer, ENVELOPE};
-use peers::{Consequence, Deed, Peers};
+use peers::{Consequence, PeerBehaviour, Peers};
 
 /// Settings of the p2p actor.
 #[derive(Clone, Debug)]
@@ -118,7 +120,7 @@ pub struct Links {
     /// Notified when a peer that serves this chain connects or disconnects.
     pub peers: Vec<Recipient<PeerChanged>>,
     /// Provides the addresses of the other cluster members. `None` on full and light nodes.
-    pub members: Option<Recipient<MeetMembers>>,
+    pub members: Option<Recipient<ExchangePeerAddresses>>,
 }
 
 /// The actor's connection to the network adapter.
@@ -158,7 +160,7 @@ pub struct P2p {
     dialling: Dialling,
     intake: Intake,
     judge: Judge,
-    library: Library,
+    library: ServedBlocks,
     announcer: Announcer,
     fetches: Fetches,
     snapshots: snapshots::Exchange,
@@ -226,7 +228,7 @@ impl P2p {
             dialling: Dialling::new(&config.seeds, now),
             intake: Intake::new(reader.chain_id(), reader.initial_height(), config.remember),
             judge: Judge::new(reader.clone(), reader.genesis().proposer_address.clone()),
-            library: Library::new(reader.clone(), config.signer.clone()),
+            library: ServedBlocks::new(reader.clone(), config.signer.clone()),
             announcer: Announcer::new(reader.clone(), config.tail),
             fetches: Fetches::new(config.range, config.max_fetches, reader.chain_id()),
             snapshots: snapshots::Exchange::new(config.snapshots, reader),
@@ -260,7 +262,7 @@ impl P2p {
     }
 
     /// Updates a peer's score, and bans the peer if the score reaches the minimum.
-    fn score_peer(&mut self, peer: &PeerId, deed: Deed) {
+    fn score_peer(&mut self, peer: &PeerId, deed: PeerBehaviour) {
         match self.peers.did(peer, deed, Instant::now()) {
             Consequence::None => {}
             Consequence::Banned { length, freed } => {
@@ -288,7 +290,7 @@ impl P2p {
         }
         // This node has no address to share until it is listening, so retry on the next tick.
         self.met = (!self.listening.is_empty()).then_some(now);
-        let lookup = members.send(MeetMembers { own: self.listening.iter().cloned().collect() });
+        let lookup = members.send(ExchangePeerAddresses { own: self.listening.iter().cloned().collect() });
         ctx.spawn(lookup.timeout(self.config.meet_every).into_actor(self).map(|answer, this, _| {
             let Ok(addresses) = answer else { return };
             let peers = addresses.into_iter().filter_map(|address| {
@@ -458,7 +460,7 @@ impl P2p {
         let peer = &from.forwarder;
         if !self.peers.may_gossip(peer, Instant::now()) {
             self.metrics.gossiped(service, "flood");
-            self.score_peer(peer, Deed::TooMuch);
+            self.score_peer(peer, PeerBehaviour::TooMuch);
             self.send_command(Command::Judge { token, verdict: Verdict::Ignore });
             return;
         }
@@ -511,7 +513,8 @@ impl P2p {
         ctx: &mut Context<Self>,
     ) {
         let weight = item.weight();
-        if self.judging >= MAX_JUDGED || (self.judging > 0 && self.judging_bytes + weight > MAX_JUDGING_BYTES)
+        if self.judging >= MAX_PENDING_GOSSIP
+            || (self.judging > 0 && self.judging_bytes + weight > MAX_JUDGING_BYTES)
         {
             self.intake.settled(key, Verdict::Ignore);
             return self.settle_blaming_publisher(token, &from, key.0, Verdict::Ignore);
@@ -553,7 +556,7 @@ impl P2p {
 
     fn settle(&mut self, token: Token, peer: &PeerId, service: Service, verdict: Verdict) {
         self.metrics.gossiped(service, metrics::verdict(verdict));
-        self.score_peer(peer, Deed::Gossiped(verdict));
+        self.score_peer(peer, PeerBehaviour::Gossiped(verdict));
         self.send_command(Command::Judge { token, verdict });
     }
 
@@ -564,7 +567,8 @@ impl P2p {
             Ok(Judgement::Verdict(verdict)) => verdict,
             Ok(Judgement::TooEarly) => {
                 let held: usize = self.early.iter().map(|early| early.item.weight()).sum();
-                let room = self.early.len() < MAX_JUDGED && held + early.item.weight() <= MAX_EARLY_BYTES;
+                let room =
+                    self.early.len() < MAX_PENDING_GOSSIP && held + early.item.weight() <= MAX_EARLY_BYTES;
                 if room && early.since.elapsed() < self.config.judge_within {
                     return self.early.push(early);
                 }
@@ -604,11 +608,11 @@ impl P2p {
                 None
             }),
             false => {
-                self.score_peer(peer, Deed::TooMuch);
+                self.score_peer(peer, PeerBehaviour::TooMuch);
                 None
             }
         };
-        let of = metrics::Of { service: metrics::name(service) };
+        let of = metrics::ServiceLabel { service: metrics::name(service) };
         match &answer {
             Some(items) => {
                 self.metrics.served.get_or_create(&of).inc_by(items.len() as u64);

@@ -13,9 +13,10 @@ use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
 use baton_messages::chain::{P2pData, P2pSignedHeader};
-use baton_messages::follow::{Candidate, CheckHeaders, DaHint, Judged, Offer, Origin, Piece};
+use baton_messages::follow::{Candidate, CheckHeaders, DaHint, Offer, Origin, Piece, PieceStatus};
 use baton_messages::p2p::{
-    FetchData, FetchError, FetchHead, FetchHeaders, Fetched, Given, Offence, PeerChanged, PeerId, ReportPeer,
+    FetchData, FetchError, FetchHead, FetchHeaders, Fetched, FromPeer, Offence, PeerChanged, PeerId,
+    ReportPeer,
 };
 use baton_messages::types::{DaHeight, Height};
 use baton_messages::wire::validate::{Invalid, Payload};
@@ -351,7 +352,7 @@ impl RoundTask {
 
     /// Offers pieces to the syncer and reports the senders of invalid ones. Returns the verdicts and the
     /// height of the highest header that the syncer has received.
-    async fn offer(&self, candidates: Vec<Candidate>) -> Result<(Vec<Judged>, Height), Error> {
+    async fn offer(&self, candidates: Vec<Candidate>) -> Result<(Vec<PieceStatus>, Height), Error> {
         if candidates.is_empty() {
             return Ok((vec![], Height(0)));
         }
@@ -360,7 +361,7 @@ impl RoundTask {
         let taken = self.links.offer.send(offer).timeout(self.config.taken_within).await;
         let taken = taken.map_err(|source| Error::NoReply { callee: "syncer", source })?;
         for (origin, judged) in origins.iter().zip(&taken.judged) {
-            if let (Origin::Peer(peer), Judged::Invalid(reason)) = (origin, judged) {
+            if let (Origin::Peer(peer), PieceStatus::Invalid(reason)) = (origin, judged) {
                 self.report(&PeerId(peer.clone()), reason.clone());
             }
         }
@@ -378,15 +379,15 @@ impl RoundTask {
     }
 }
 
-const fn is_wrong(judged: &Judged) -> bool {
-    matches!(judged, Judged::Invalid(_))
+const fn is_wrong(judged: &PieceStatus) -> bool {
+    matches!(judged, PieceStatus::Invalid(_))
 }
 
 /// Returns the number of leading headers whose data was received or is empty.
 fn whole(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
     let heights = data.iter().filter_map(|given| given.item.data.metadata.as_ref());
     let heights: BTreeSet<Height> = heights.map(|metadata| metadata.height).collect();
-    let has_data = |given: &&Given<P2pSignedHeader>| {
+    let has_data = |given: &&FromPeer<P2pSignedHeader>| {
         let header = &given.item.signed.header;
         is_empty(&header.data_hash) || heights.contains(&header.height)
     };
@@ -405,8 +406,8 @@ fn height_of(piece: &Piece) -> Option<Height> {
 
 /// Returns the number of leading blocks for which the syncer had room, or `u64::MAX` if it had room for all.
 /// The remaining blocks are requested again before any later ones.
-fn taken(from: Height, heights: &[Option<Height>], judged: &[Judged]) -> u64 {
-    let ignored = heights.iter().zip(judged).filter(|(_, judged)| **judged == Judged::Ignored);
+fn taken(from: Height, heights: &[Option<Height>], judged: &[PieceStatus]) -> u64 {
+    let ignored = heights.iter().zip(judged).filter(|(_, judged)| **judged == PieceStatus::Ignored);
     let first = ignored.filter_map(|(height, _)| *height).min();
     first.map_or(u64::MAX, |first| first.0.saturating_sub(from.0))
 }
@@ -475,12 +476,12 @@ mod tests {
                 ..Header::default()
             };
             let signed = SignedHeader { header, ..SignedHeader::default() };
-            Given { peer: "a".into(), item: Arc::new(P2pSignedHeader { signed, da_height_hint: 0 }) }
+            FromPeer { peer: "a".into(), item: Arc::new(P2pSignedHeader { signed, da_height_hint: 0 }) }
         };
         let data = |height: u64| {
             let metadata = Some(Metadata { height: Height(height), ..Metadata::default() });
             let data = Data { metadata, ..Data::default() };
-            Given { peer: "a".into(), item: Arc::new(P2pData { data, da_height_hint: 0 }) }
+            FromPeer { peer: "a".into(), item: Arc::new(P2pData { data, da_height_hint: 0 }) }
         };
         let headers = vec![header(1, b"x"), header(2, b""), header(3, b"x"), header(4, b"x"), header(5, b"")];
         assert_eq!(whole(&headers, &vec![data(1), data(3)]), 3);
@@ -494,8 +495,9 @@ mod tests {
     #[test]
     fn blocks_the_syncer_had_no_room_for_are_requested_first() {
         let heights = [Some(Height(7)), Some(Height(7)), None, Some(Height(8)), Some(Height(9))];
-        let (new, ignored) = (Judged::New, Judged::Ignored);
-        let judged = |last: [&Judged; 3]| [&[new.clone(), new.clone()][..], &last.map(Clone::clone)].concat();
+        let (new, ignored) = (PieceStatus::New, PieceStatus::Ignored);
+        let judged =
+            |last: [&PieceStatus; 3]| [&[new.clone(), new.clone()][..], &last.map(Clone::clone)].concat();
         assert_eq!(taken(Height(7), &heights, &judged([&ignored, &new, &new])), u64::MAX);
         assert_eq!(taken(Height(7), &heights, &judged([&new, &ignored, &ignored])), 1);
     }

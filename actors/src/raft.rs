@@ -9,19 +9,19 @@
 
 pub mod bootstrap;
 pub(crate) mod change;
+mod coalescing;
 mod election_backoff;
-mod gathering;
+mod handlers;
+mod maintenance;
 pub mod membership;
 pub mod metrics;
 pub mod network;
 mod notify;
 mod opening;
-mod ports;
 pub(crate) mod proposing;
 mod quorum_log;
 pub mod retention;
 pub(crate) mod succession;
-mod tending;
 mod transfer;
 pub mod validate;
 
@@ -36,7 +36,9 @@ use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, ResponseFuture,
     WrapFuture,
 };
-use baton_messages::cluster::{ForwardedTxs, MemberSettings, MemberTold, MembersChanged, StandingChanged};
+use baton_messages::cluster::{
+    ConditionReceived, ForwardedTxs, MemberSettings, MembersChanged, MembershipDenialChanged,
+};
 use baton_messages::da::GetDaHead;
 use baton_messages::hint::HintShared;
 use baton_messages::raft::{
@@ -59,7 +61,7 @@ pub use crate::members::{admit, removal, transport, wire};
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
 
-use crate::members::shared::{Shared, Times};
+use crate::members::shared::{ClusterState, Times};
 use crate::members::transport::Transport;
 use network::{Network, Pulse};
 use notify::role;
@@ -111,7 +113,7 @@ pub struct Links {
     /// Notified when Raft stops or resumes.
     pub health: Recipient<RaftHealthChanged>,
     /// Receives the status reports of other members.
-    pub told: Recipient<MemberTold>,
+    pub told: Recipient<ConditionReceived>,
     /// Notified of membership changes.
     pub members: Vec<Recipient<MembersChanged>>,
     /// Receive every applied block for their records. A dropped message leaves a gap.
@@ -121,7 +123,7 @@ pub struct Links {
     /// Counts this node's accepted transactions. The leader requests the count before it removes this node.
     pub accepted: Recipient<CountAccepted>,
     /// Notified when other members start or stop rejecting this node as a non-member.
-    pub standing: Vec<Recipient<StandingChanged>>,
+    pub standing: Vec<Recipient<MembershipDenialChanged>>,
     /// Provides the current DA height. `None` on a witness.
     pub da_head: Option<Recipient<GetDaHead>>,
     /// Receive the members' reports of their DA submissions.
@@ -150,7 +152,7 @@ pub struct Raft {
     links: Links,
     metrics: Metrics,
     store: Store,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ClusterState>,
     raft: Option<Openraft>,
     /// Token that each instance's state machine holds until it is dropped. A state machine may still be
     /// applying entries after its instance has shut down.
@@ -162,7 +164,7 @@ pub struct Raft {
     instance: u64,
     /// Start time of the current instance.
     opened_at: Option<tokio::time::Instant>,
-    pub(crate) told: Option<LeadershipChanged>,
+    pub(crate) notified_leadership: Option<LeadershipChanged>,
     notified_term: Option<Term>,
     notified_members: Option<MembersChanged>,
     /// Scales the election timeouts. Preserved across instances.
@@ -181,15 +183,15 @@ pub struct Raft {
     succession: Option<actix::SpawnHandle>,
     /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
-    maintenance: tending::Maintenance,
+    maintenance: maintenance::Maintenance,
     /// Members with a status report from this node in flight.
     pub(crate) reports_in_flight: BTreeSet<MemberId>,
     /// State of the build hints sent to other members' engines.
     pub(crate) hints: crate::members::hints::Hints,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
-    /// The last `StandingChanged` notification.
-    notified_standing: StandingChanged,
+    /// The last `MembershipDenialChanged` notification.
+    notified_denial: MembershipDenialChanged,
     /// Names of the voters that are low on disk space, if no quorum is possible without them.
     full: Option<String>,
     /// Hash of the last proposed block.
@@ -210,7 +212,7 @@ impl Raft {
         store: Store,
         transport: Arc<dyn Transport>,
     ) -> Self {
-        let shared = Arc::new(Shared::new(
+        let shared = Arc::new(ClusterState::new(
             config.member.clone(),
             config.settings.clone(),
             store.clone(),
@@ -224,7 +226,7 @@ impl Raft {
             links.hints.clone(),
             links.snapshots.clone(),
             config.bootstrap.names(&config.member.name),
-            Times { election_max: config.election_timeout_max, question: config.question_within },
+            Times { election_max: config.election_timeout_max, request_timeout: config.question_within },
         ));
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
@@ -241,7 +243,7 @@ impl Raft {
             failures: 0,
             instance: 0,
             opened_at: None,
-            told: None,
+            notified_leadership: None,
             notified_term: None,
             notified_members: None,
             backoff,
@@ -253,11 +255,11 @@ impl Raft {
             quorum_log: quorum_log::QuorumLog::default(),
             succession: None,
             leads_since: None,
-            maintenance: tending::Maintenance::default(),
+            maintenance: maintenance::Maintenance::default(),
             reports_in_flight: BTreeSet::new(),
             hints: crate::members::hints::Hints::default(),
             removal: removal::Removal::default(),
-            notified_standing: StandingChanged { stranger_to: None },
+            notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,
             appended: None,
             proposing: Rc::default(),

@@ -12,10 +12,10 @@
 pub mod forward;
 mod handlers;
 mod intake;
-mod leaving;
 pub mod metrics;
 pub mod queue;
 pub mod refusals;
+mod shutdown;
 pub mod waiters;
 pub mod window;
 

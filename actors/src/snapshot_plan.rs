@@ -29,14 +29,14 @@ impl SnapshotPlan {
 
     /// Returns the handle through which the p2p actor serves the snapshots.
     #[must_use]
-    pub fn shelf(&self) -> Shelf {
-        Shelf { snapshots: self.snapshots.clone(), completion: self.store.completion() }
+    pub fn shelf(&self) -> ServedSnapshots {
+        ServedSnapshots { snapshots: self.snapshots.clone(), completion: self.store.completion() }
     }
 }
 
 /// The snapshots that a node serves.
 #[derive(Clone, Debug)]
-pub struct Shelf {
+pub struct ServedSnapshots {
     /// The snapshots on this node's disk.
     pub snapshots: Snapshots,
     /// Whether disk operations run on separate threads.

@@ -10,22 +10,26 @@
 
 pub mod da;
 pub mod election;
+pub mod eligibility_log;
 mod handlers;
 pub mod handoff;
 mod leading;
 mod metrics;
-pub mod outlook;
 pub mod peers;
 pub mod plan;
 pub mod timeline;
 pub mod watchdog;
+
+#[doc(hidden)]
+pub use self::eligibility_log as outlook;
 
 use std::fmt;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::cluster::{
-    AskDa, Campaign, Condition, HandOffError, HandedOff, Heartbeats, Stand, TellCondition, TransferLeadership,
+    BroadcastCondition, Campaign, CollectDaHeads, Condition, HandOffError, HandedOff, Heartbeats,
+    StartElection, TransferLeadership,
 };
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::signer::GetSignerView;
@@ -40,13 +44,13 @@ use crate::child::Child;
 use crate::log_throttle::LogThrottle;
 use da::DaWatch;
 use election::Gate;
+use eligibility_log::{EligibilityChange, EligibilityLog};
 use handoff::HandOver;
 pub use metrics::{ByCause, ByMember, ByOutcome, ByPart, ByStage, Metrics};
-use outlook::{News, Outlook};
 use peers::{Moment, Peers, Position, Times};
 use plan::{Action, Part, Plan};
 use timeline::Timeline;
-use watchdog::{ABDICATION_PAUSE, Abdication, Silence, StallWatch, StorageWatch};
+use watchdog::{ABDICATION_PAUSE, Abdication, HeartbeatPause, StallWatch, StorageWatch};
 
 /// A named factory for an actor that runs only while this node holds a grant.
 pub struct Producer {
@@ -163,17 +167,17 @@ impl fmt::Debug for Sources {
 #[derive(Clone, Debug)]
 pub struct ClusterLinks {
     /// Sends this node's status report to the other members.
-    pub tell: Recipient<TellCondition>,
+    pub tell: Recipient<BroadcastCondition>,
     /// Sets whether an election timeout makes this node a candidate.
     pub campaign: Recipient<Campaign>,
     /// Starts an election immediately.
-    pub stand: Recipient<Stand>,
+    pub stand: Recipient<StartElection>,
     /// Enables or disables heartbeats.
     pub heartbeats: Recipient<Heartbeats>,
     /// Transfers leadership to another voter.
     pub transfer: Recipient<TransferLeadership>,
     /// Polls the members for their DA heights.
-    pub ask_da: Recipient<AskDa>,
+    pub ask_da: Recipient<CollectDaHeads>,
 }
 
 /// The supervisor's outgoing messages. Producers are not listed, because the supervisor starts them itself.
@@ -207,7 +211,7 @@ pub struct Supervisor {
     stall: StallWatch,
     abdication: Abdication,
     da: DaWatch,
-    silence: Silence,
+    silence: HeartbeatPause,
     timeline: Timeline,
     /// Tracing span of the failover in progress.
     failover: Span,
@@ -229,7 +233,7 @@ pub struct Supervisor {
     /// Throttles the log line that no member has a better DA layer.
     da_log: LogThrottle,
     /// Decides when to log changes of this node's eligibility.
-    outlook: Outlook,
+    eligibility_log: EligibilityLog,
     /// Summary of the last status report sent to the other members.
     last_summary: Option<StatusSummary>,
     /// Reason why the executor is paused.
@@ -296,7 +300,7 @@ impl Supervisor {
             stall: StallWatch::new(config.stalled_after, times.election_max * ABDICATION_PAUSE),
             abdication: Abdication::new(times),
             da: DaWatch::new(config.da_limit, config.da_every),
-            silence: Silence::new(times),
+            silence: HeartbeatPause::new(times),
             timeline: Timeline::default(),
             failover: Span::none(),
             leader: None,
@@ -308,7 +312,7 @@ impl Supervisor {
             waits_for: None,
             obstacle_log: LogThrottle::default(),
             da_log: LogThrottle::default(),
-            outlook: Outlook::default(),
+            eligibility_log: EligibilityLog::default(),
             last_summary: None,
             pause: None,
             due: true,
@@ -505,7 +509,7 @@ impl Supervisor {
             lacks.then(|| format!("fetching old blocks: {} left", self.sources.reader.bodies_missing()));
         let outside = self.leads().is_some() && self.peers.own().is_some() && !self.peers.is_voter();
         let outside = outside.then(|| "this leader is no longer a voter".to_owned());
-        let stranger = self.stranger_to.as_ref().map(|by| format!("{NO_SAY}, according to {by}"));
+        let stranger = self.stranger_to.as_ref().map(|by| format!("{NOT_A_VOTER}, according to {by}"));
         let outside = outside.or(stranger);
         if outside.is_some() != self.plan.parts().any(|part| part == Part::Vote) {
             self.health(Part::Vote, outside, ctx);
@@ -522,28 +526,32 @@ impl Supervisor {
             self.health(Part::Takeover, waits.map(|waits| waits.to_string()), ctx);
         }
         self.metrics.in_trouble(self.plan.parts());
-        self.log_outlook(now);
-        self.metrics.heard(self.peers.ages(now));
+        self.log_eligibility(now);
+        self.metrics.set_contact_ages(self.peers.ages(now));
         self.review_da(ctx);
         self.review(ctx);
         self.report_status();
     }
 
-    fn log_outlook(&mut self, now: Moment) {
+    fn log_eligibility(&mut self, now: Moment) {
         if self.closing {
             return;
         }
-        let Some(news) = self.outlook.look(now, self.plan.parts()) else { return };
+        let Some(news) = self.eligibility_log.look(now, self.plan.parts()) else { return };
         let reasons = self.plan.reasons().join("; ");
         match news {
             // Removal from the cluster is logged separately.
-            News::Unfit { .. } if self.stranger_to.is_some() => {}
-            News::Unfit { .. } if self.leads().is_some() => {
+            EligibilityChange::Unfit { .. } if self.stranger_to.is_some() => {}
+            EligibilityChange::Unfit { .. } if self.leads().is_some() => {
                 warn!("this leader cannot produce blocks: {reasons}")
             }
-            News::Unfit { by_itself: true } => info!("this node cannot take over leadership yet: {reasons}"),
-            News::Unfit { by_itself: false } => warn!("this node cannot take over leadership: {reasons}"),
-            News::Fit => info!("this node can take over leadership"),
+            EligibilityChange::Unfit { by_itself: true } => {
+                info!("this node cannot take over leadership yet: {reasons}")
+            }
+            EligibilityChange::Unfit { by_itself: false } => {
+                warn!("this node cannot take over leadership: {reasons}")
+            }
+            EligibilityChange::Fit => info!("this node can take over leadership"),
         }
     }
 
@@ -606,7 +614,7 @@ impl Supervisor {
     fn report_status(&mut self) {
         self.last_summary = Some(self.summary());
         // If the mailbox is full, drop the report. The next one follows after a heartbeat interval.
-        let _ = self.links.cluster.tell.try_send(TellCondition(self.condition()));
+        let _ = self.links.cluster.tell.try_send(BroadcastCondition(self.condition()));
     }
 }
 
@@ -654,7 +662,10 @@ fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<T
 
 /// Ineligibility reason for a node that the other members do not count as a voter, or whose disk was rolled
 /// back.
-pub const NO_SAY: &str = "this node has no vote in the cluster";
+pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
+
+#[doc(hidden)]
+pub use self::NOT_A_VOTER as NO_SAY;
 
 /// Ineligibility reason for a member whose settings differ from the leader's. `baton cluster status` shows
 /// the differences.

@@ -467,7 +467,7 @@ impl Syncer {
         self.metrics.failures.inc();
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
         let integrity = error.is_integrity();
-        let is_news = self.throttle.says(&error.to_string());
+        let is_news = self.throttle.should_log(&error.to_string());
         match error {
             _ if integrity => error!(%error, "execution stopped: manual intervention required"),
             // The engine actor already logs this error.

@@ -5,7 +5,7 @@
 //! leader. It never affects how blocks are applied, which depends only on the log.
 
 mod alarm;
-mod following;
+mod chain_clock;
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use tracing::{info, warn};
 
 use crate::world::World;
-use alarm::{Alarm, Off, Say};
-use following::Following;
+use alarm::{Alarm, AlarmEvent, Skew};
+use chain_clock::ChainClock;
 
 /// Interval between clock checks, and thus the longest time that a clock jump goes unnoticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ crate::metrics! {
 pub struct Timekeeper {
     metrics: Metrics,
     world: World,
-    following: Following,
+    following: ChainClock,
     alarm: Alarm,
 }
 
@@ -50,7 +50,7 @@ impl Timekeeper {
     #[must_use]
     pub fn new(metrics: Metrics, world: World) -> Self {
         let alarm = Alarm::new(world.limit());
-        Self { metrics, world, following: Following::default(), alarm }
+        Self { metrics, world, following: ChainClock::default(), alarm }
     }
 
     /// Compares the clocks and updates the metrics and the alarm. Frequent checks also let `World` notice a
@@ -68,32 +68,32 @@ impl Timekeeper {
         self.metrics.chain_offset.set(offset);
         // A leader that holds back block times also sees the chain as behind. Report only the cause.
         let off = if held_back > Duration::ZERO {
-            Some(Off::HeldBack(held_back + self.world.limit()))
+            Some(Skew::HeldBack(held_back + self.world.limit()))
         } else if ahead > behind {
-            ahead.map(Off::ChainAhead)
+            ahead.map(Skew::ChainAhead)
         } else {
-            behind.map(Off::ChainBehind)
+            behind.map(Skew::ChainBehind)
         };
         self.report(off);
     }
 
-    fn report(&mut self, off: Option<Off>) {
+    fn report(&mut self, off: Option<Skew>) {
         match self.alarm.look(off) {
-            Say::Nothing => {}
-            Say::Over => info!("this node's clock matches the block times again"),
-            Say::Off { off, first } => {
+            AlarmEvent::Nothing => {}
+            AlarmEvent::Over => info!("this node's clock matches the block times again"),
+            AlarmEvent::Off { off, first } => {
                 self.metrics.alarms.inc_by(u64::from(first));
                 match off {
-                    Off::HeldBack(by) => warn!(
+                    Skew::HeldBack(by) => warn!(
                         seconds = by.as_secs_f64(),
                         "this node's clock is ahead: its block times approach the clock at most twice as fast \
                          as time passes. Correct the clock; if it is right, restart the node"
                     ),
-                    Off::ChainAhead(by) => warn!(
+                    Skew::ChainAhead(by) => warn!(
                         seconds = by.as_secs_f64(),
                         "block times are ahead of this node's clock: correct this clock or the leader's"
                     ),
-                    Off::ChainBehind(by) => warn!(
+                    Skew::ChainBehind(by) => warn!(
                         seconds = by.as_secs_f64(),
                         "block times are behind this node's clock: correct this clock or the leader's"
                     ),

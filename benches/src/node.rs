@@ -252,7 +252,7 @@ fn parts(directory: Option<&TempDir>, store: &Store, key: FileKey) -> Parts {
     Parts {
         world: World::new(Arc::new(SystemClock), 1),
         store: store.clone(),
-        transport: Arc::new(raft::transport::Nobody),
+        transport: Arc::new(raft::transport::NoTransport),
         execution: Some(Box::new(move || Box::new(kv) as Box<dyn Execution>)),
         da: Some(Rc::new(Accepting::default())),
         signer: Some(signer::Parts {

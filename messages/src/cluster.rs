@@ -67,12 +67,15 @@ impl Condition {
 /// Send this node's condition to the other members. Sent by the supervisor to Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct TellCondition(pub Condition);
+pub struct BroadcastCondition(pub Condition);
+
+#[doc(hidden)]
+pub use self::BroadcastCondition as TellCondition;
 
 /// Another member reported its condition. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct MemberTold {
+pub struct ConditionReceived {
     pub condition: Condition,
     /// Whether this node accepted a leader's message from that member within the maximum election timeout.
     ///
@@ -81,6 +84,9 @@ pub struct MemberTold {
     pub leads: bool,
 }
 
+#[doc(hidden)]
+pub use self::ConditionReceived as MemberTold;
+
 /// Collect the DA head height that each voter sees, including this node.
 ///
 /// Sent to Raft by the supervisor of a leader whose blocks do not reach DA. Raft queries the other members. A
@@ -88,7 +94,10 @@ pub struct MemberTold {
 /// does not support the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaHeight>")]
-pub struct AskDa;
+pub struct CollectDaHeads;
+
+#[doc(hidden)]
+pub use self::CollectDaHeads as AskDa;
 
 /// The effective membership changed. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
@@ -109,14 +118,17 @@ pub struct MembersChanged {
 /// transactions that a non-member has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct StandingChanged {
+pub struct MembershipDenialChanged {
     /// The name of a member that denies this node's membership. `None` if no denial is known.
     pub stranger_to: Option<String>,
 }
 
+#[doc(hidden)]
+pub use self::MembershipDenialChanged as StandingChanged;
+
 /// Allow or forbid this node to start an election when it has no leader. Sent by the supervisor to Raft.
 ///
-/// The setting applies only to election timeouts. A leadership transfer to this node or [`Stand`] overrides
+/// The setting applies only to election timeouts. A leadership transfer to this node or [`StartElection`] overrides
 /// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
@@ -130,7 +142,10 @@ pub struct Campaign {
 /// leads only until an eligible member can take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct Stand;
+pub struct StartElection;
+
+#[doc(hidden)]
+pub use self::StartElection as Stand;
 
 /// Enable or disable the leader's heartbeats.
 ///
@@ -360,7 +375,7 @@ pub struct MemberNames {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
     /// This node is not the leader. Send the request to the leader.
-    #[error("this node does not lead; {}", leader_words(.0.as_ref()))]
+    #[error("this node does not lead; {}", describe_leader(.0.as_ref()))]
     NotLeader(Option<LeaderHint>),
     /// The membership changed in the meantime. Check the status again.
     #[error("the config version is {current}, not {expected}: look at `baton cluster status` again")]
@@ -381,7 +396,7 @@ pub enum ChangeError {
     Unconfirmed(String),
 }
 
-fn leader_words(leader: Option<&LeaderHint>) -> String {
+fn describe_leader(leader: Option<&LeaderHint>) -> String {
     leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("the leader is {}", leader.name))
 }
 
@@ -426,7 +441,7 @@ pub struct HandedOff {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum HandOffError {
     /// This node is not the leader.
-    #[error("this node does not lead; {}", leader_words(.0.as_ref()))]
+    #[error("this node does not lead; {}", describe_leader(.0.as_ref()))]
     NotLeader(Option<LeaderHint>),
     /// No voter can take over. The text gives the reason for each voter.
     #[error("no member can take over: {0}")]

@@ -102,7 +102,7 @@ pub struct Offer {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Taken {
     /// One result per piece, in order.
-    pub judged: Vec<Judged>,
+    pub judged: Vec<PieceStatus>,
     /// The DA height at which to continue instead of `DaRead::next`.
     ///
     /// Set if the syncer now needs a piece that it dropped earlier for lack of room.
@@ -113,7 +113,7 @@ pub struct Taken {
 
 /// The syncer's decision about one piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judged {
+pub enum PieceStatus {
     /// The piece is new, and is buffered until its block can be stored.
     New,
     /// The data is buffered, but cannot be verified until the header of the same height arrives.
@@ -127,6 +127,9 @@ pub enum Judged {
     /// The header conflicts with another header from the same proposer. Both are stored as evidence.
     Fork,
 }
+
+#[doc(hidden)]
+pub use self::PieceStatus as Judged;
 
 /// Read this DA height ahead of order, because it may hold blocks.
 ///

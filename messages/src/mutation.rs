@@ -101,13 +101,13 @@ mutations! {
         "After an unknown outcome another block is built for the same height.";
     PostBeforeExecution: "post before execution", "P10, D2", "actors/src/da_submitter/posting.rs",
         "Blocks go to DA up to the tip, executed or not.";
-    TellBeforeExecution: "tell before execution", "P10, I3", "actors/src/executor/notify.rs",
+    TellBeforeExecution: "tell before execution", "P10, I3", "actors/src/executor/publish_queue.rs",
         "Peers are told of a block that is signed and not executed.";
     LeadWithoutGuard: "lead without a guard", "L3, S3", "actors/src/supervisor/leading.rs",
         "That the guard refuses is no trouble of a leader.";
     StrangerForEver: "stranger for ever", "B15, L1", "actors/src/sequencer/handlers.rs",
         "Who was taken for a stranger accepts nothing any more, also as a member.";
-    ActivateEarly: "activate too early", "A25", "actors/src/raft/tending.rs",
+    ActivateEarly: "activate too early", "A25", "actors/src/raft/maintenance.rs",
         "A new version of log entries begins once one voter knows it.";
     LocalForcedPosition: "local forced cursor", "E7, B8, B9, I8", "actors/src/inbox.rs",
         "The position of forced inclusion is this node's own, and moves when transactions are shown.";

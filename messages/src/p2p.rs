@@ -162,7 +162,7 @@ pub enum Verdict {
 /// the future. It has also verified a header's signature against the key in the header, which can be any key.
 /// The syncer must check the proposer, the order, and everything else that depends on the chain.
 ///
-/// The syncer must reply quickly. At most [`MAX_JUDGED`] requests are pending, and further items are ignored.
+/// The syncer must reply quickly. At most [`MAX_PENDING_GOSSIP`] requests are pending, and further items are ignored.
 /// An item is also ignored if its reply takes more than a few seconds.
 ///
 /// An honest publisher sends a header before its data, but the messages may arrive in either order.
@@ -178,21 +178,27 @@ pub struct Gossiped {
 }
 
 /// Maximum number of pending [`Gossiped`] requests.
-pub const MAX_JUDGED: usize = 64;
+pub const MAX_PENDING_GOSSIP: usize = 64;
+
+#[doc(hidden)]
+pub use self::MAX_PENDING_GOSSIP as MAX_JUDGED;
 
 /// An item and the peer that sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Given<T> {
+pub struct FromPeer<T> {
     pub peer: PeerId,
     pub item: Arc<T>,
 }
+
+#[doc(hidden)]
+pub use self::FromPeer as Given;
 
 /// Fetched items with consecutive heights, starting at the first requested height.
 ///
 /// The list may be shorter than requested, but is never empty. The actor has checked that the items decode,
 /// belong to this chain and have the expected heights. It checks hash links only within one reply from one
 /// peer. The caller must check everything else, and report invalid items with [`ReportPeer`].
-pub type Fetched<T> = Vec<Given<T>>;
+pub type Fetched<T> = Vec<FromPeer<T>>;
 
 /// Exchange peer-to-peer addresses with the other cluster members, so that members connect to each other as
 /// peers.
@@ -201,10 +207,13 @@ pub type Fetched<T> = Vec<Given<T>>;
 /// members reported. Each is a multiaddress that ends in `/p2p/<id>` and has at most [`MAX_ADDRESS`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<String>")]
-pub struct MeetMembers {
+pub struct ExchangePeerAddresses {
     /// This node's listen addresses.
     pub own: Vec<String>,
 }
+
+#[doc(hidden)]
+pub use self::ExchangePeerAddresses as MeetMembers;
 
 /// Maximum length of an address exchanged between members, in bytes.
 pub const MAX_ADDRESS: usize = 256;

@@ -56,7 +56,10 @@ pub struct FindTxs(pub Vec<Hash>);
 /// because transactions that are still being written are not in the queue yet.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<bool>")]
-pub struct WhichWait(pub Vec<Hash>);
+pub struct CheckQueued(pub Vec<Hash>);
+
+#[doc(hidden)]
+pub use self::CheckQueued as WhichWait;
 
 /// The result of a lookup in the replay window.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

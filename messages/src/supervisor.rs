@@ -40,7 +40,10 @@ pub struct CheckAgain {
 
 /// Part of the message that reports low disk space. Members search for it in each other's
 /// `Condition::reasons`.
-pub const FILLS_UP: &str = "bytes are free";
+pub const LOW_DISK_MARKER: &str = "bytes are free";
+
+#[doc(hidden)]
+pub use self::LOW_DISK_MARKER as FILLS_UP;
 
 /// The disk became full or unresponsive, or recovered. Sent by the node's disk watch.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]

@@ -5,18 +5,21 @@
 mod convert;
 pub mod exchange;
 pub mod executor;
-pub mod glance;
 mod hash;
 mod invalid;
 mod json;
 pub mod keys;
-mod known;
+pub mod lenient;
 pub mod p2p;
 pub mod proto;
 pub mod records;
 pub mod rpc;
 mod sequence;
+mod signature_cache;
 pub mod validate;
+
+#[doc(hidden)]
+pub use self::lenient as glance;
 
 use prost::Message;
 

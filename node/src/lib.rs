@@ -42,7 +42,7 @@ pub use {baton_actors as actors, baton_messages as messages, baton_storage as st
 /// }
 /// ```
 pub fn run_with(apps: Vec<Box<dyn app::App>>) -> ! {
-    memory::hold_little();
+    memory::tune_allocator();
     devnet::die_with_parent();
     failpoints::arm();
     app::register(apps);

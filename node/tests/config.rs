@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use baton::config::settings::Source;
 use baton::config::table::{KEYS, find};
-use baton::config::{Config, ConfigError, Env, First, Flags, Misfit, Warning, config_file};
+use baton::config::{BootstrapMode, Config, ConfigError, Env, Flags, Warning, YamlValueError, config_file};
 use baton_actors::da_submitter::batching::Strategy;
 use baton_messages::genesis::Genesis;
 
@@ -195,10 +195,10 @@ fn what_is_no_configuration_is_refused_and_says_where() {
         assert!(*path == home.file() && reason.contains(named), "{yaml:?}: {error}");
     }
     for (yaml, misfit) in [
-        ("- a\n", Misfit::NoSection),
-        ("node: 7\n", Misfit::NoSection),
-        ("node:\n  block_time: [1s]\n", Misfit::Several),
-        ("raft:\n  node_id: 1.50\n", Misfit::Unquoted),
+        ("- a\n", YamlValueError::NoSection),
+        ("node: 7\n", YamlValueError::NoSection),
+        ("node:\n  block_time: [1s]\n", YamlValueError::Several),
+        ("raft:\n  node_id: 1.50\n", YamlValueError::Unquoted),
     ] {
         let error = Home::with(yaml).refused(&[]);
         let ConfigError::BadValue { rule, from, .. } = &error else { panic!("{yaml:?}: {error}") };
@@ -294,7 +294,7 @@ fn ev_nodes_raft_settings_configure_a_member_if_raft_is_on() {
     assert_eq!(warnings, []);
     let cluster = config.raft.cluster.unwrap();
     assert_eq!((&*cluster.listen, &*cluster.advertise), ("10.0.0.1:5001", "10.0.0.1:5001"));
-    let First::Peers(peers) = cluster.first else { panic!("the list was lost") };
+    let BootstrapMode::Peers(peers) = cluster.first else { panic!("the list was lost") };
     assert_eq!(peers.iter().map(|peer| &*peer.name).collect::<Vec<_>>(), ["node1", "node2", "node3"]);
 
     let (config, warnings) = aggregator().load(&ev_node[1..], &[]).unwrap();
@@ -478,7 +478,10 @@ fn keys_have_any_letter_case_as_in_ev_node() {
     let (config, _) = Home::with("Node:\n  Aggregator: true\n  BLOCK_TIME: 3s\n").load(&[], &[]).unwrap();
     assert_eq!((config.node.aggregator, config.node.block_time), (true, Duration::from_secs(3)));
     let twice = Home::with("node:\n  block_time: 3s\nNode:\n  Block_Time: 4s\n").refusal(&[]);
-    assert!(twice.contains("node.block_time") && twice.contains(&Misfit::Twice.to_string()), "{twice}");
+    assert!(
+        twice.contains("node.block_time") && twice.contains(&YamlValueError::Twice.to_string()),
+        "{twice}"
+    );
     assert_eq!(unknown(Home::with("node:\n  BlockTime: 3s\n").refused(&[])), "node.BlockTime");
 }
 

@@ -197,7 +197,10 @@ impl StoreError {
 pub type ReadMeta<'a> = dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError> + 'a;
 
 /// A continuation that performs a pending sync.
-pub type Go = Box<dyn FnOnce() + Send>;
+pub type SyncContinuation = Box<dyn FnOnce() + Send>;
+
+#[doc(hidden)]
+pub use self::SyncContinuation as Go;
 
 /// Direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -295,7 +298,7 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// Returns `Some(go)` if the sync may start now. Returns `None` if the backend keeps `go` and calls it
     /// later.
-    fn wait_to_sync(&self, go: Go) -> Option<Go> {
+    fn wait_to_sync(&self, go: SyncContinuation) -> Option<SyncContinuation> {
         Some(go)
     }
 

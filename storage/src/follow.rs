@@ -66,14 +66,17 @@ pub struct LeftOut {
     pub da_height: DaHeight,
     /// The number of omitted transactions.
     pub count: u64,
-    /// The hashes of the first omitted transactions, at most [`MOST_EVIDENCE`].
+    /// The hashes of the first omitted transactions, at most [`MAX_EVIDENCE`].
     pub txs: Vec<Hash>,
     /// The local time of detection.
     pub found: Timestamp,
 }
 
 /// Maximum number of stored evidence records. One record is enough to prove a fork.
-pub const MOST_EVIDENCE: usize = 16;
+pub const MAX_EVIDENCE: usize = 16;
+
+#[doc(hidden)]
+pub use self::MAX_EVIDENCE as MOST_EVIDENCE;
 
 /// The reason why a store cannot be used by a full or light node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -110,7 +113,7 @@ pub(crate) fn load_evidence(backend: &dyn Backend) -> Result<Vec<Evidence>, Stor
     use std::ops::Bound;
     let (from, to) = (evidence_key(0), evidence_key(u8::MAX));
     let range = (Bound::Included(&from[..]), Bound::Included(&to[..]));
-    let found = backend.scan(Family::Meta, range, Direction::Forward, MOST_EVIDENCE)?;
+    let found = backend.scan(Family::Meta, range, Direction::Forward, MAX_EVIDENCE)?;
     found.iter().map(|(_, bytes)| decode("evidence", bytes)).collect()
 }
 
@@ -220,7 +223,7 @@ impl Writer {
     }
 
     /// Durably stores a pair of conflicting headers. Does nothing if the pair is already stored or
-    /// `MOST_EVIDENCE` is reached.
+    /// `MAX_EVIDENCE` is reached.
     ///
     /// # Errors
     ///
@@ -232,7 +235,7 @@ impl Writer {
         let number = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             let known = |kept: &Evidence| kept.first == evidence.first && kept.second == evidence.second;
-            if chain.evidence.len() >= MOST_EVIDENCE || chain.evidence.iter().any(known) {
+            if chain.evidence.len() >= MAX_EVIDENCE || chain.evidence.iter().any(known) {
                 return Ok(());
             }
             chain.evidence.len()

@@ -42,7 +42,9 @@ pub use backend::{Backend, Batch, Direction, Family, StoreError, View};
 pub use base::Base;
 pub use da_notes::{LaneNotes, Submitting};
 pub use filler::Filler;
-pub use follow::{Evidence, FollowError, FollowRecord, LeftOut, MOST_EVIDENCE};
+#[doc(hidden)]
+pub use follow::MAX_EVIDENCE as MOST_EVIDENCE;
+pub use follow::{Evidence, FollowError, FollowRecord, LeftOut, MAX_EVIDENCE};
 pub use head::{Head, HeadError};
 pub use jobs::Completion;
 pub use log_store::LogStore;
@@ -51,7 +53,9 @@ pub use queue::QueueStore;
 pub use raft_types::TypeConfig;
 pub use reader::Reader;
 pub use records::{LogIdRecord, MembersRecord, VoteRecord};
-pub use recover::{RecoverError, Rest};
+#[doc(hidden)]
+pub use recover::SurvivorState as Rest;
+pub use recover::{RecoverError, SurvivorState};
 pub use replicated::Replicated;
 pub use runtime::Runtime;
 pub use snapshots::Snapshots;

@@ -13,7 +13,8 @@ use baton_messages::types::{DaHeight, Height, Timestamp};
 use bytes::Bytes;
 
 use crate::backend::{
-    Backend, Batch, Direction, Family, Go, Operation, ReadMeta, ReadView, StoreError, View, Visit,
+    Backend, Batch, Direction, Family, Operation, ReadMeta, ReadView, StoreError, SyncContinuation, View,
+    Visit,
 };
 use crate::jobs::Completion;
 use crate::records::{Applied, LogRecord, VoteRecord, decode, meta, number_key};
@@ -59,7 +60,7 @@ pub enum EffectOutcome {
 
 /// A callback that can delay a sync. It either keeps the continuation and calls it later, or returns it to
 /// let the sync start now.
-pub type SyncWait = Arc<dyn Fn(Go) -> Option<Go> + Send + Sync>;
+pub type SyncWait = Arc<dyn Fn(SyncContinuation) -> Option<SyncContinuation> + Send + Sync>;
 
 /// A callback that decides the outcome of each `Effect`.
 pub type Hook = Arc<dyn Fn(Effect) -> EffectOutcome + Send + Sync>;
@@ -226,7 +227,8 @@ impl Disk {
     pub fn after_crash(&self, keep: Keep) -> Self {
         let state = self.lock();
         let (durable, unsynced) = (state.durable.clone(), state.unsynced.clone());
-        let mut copy = DiskState { durable, unsynced, damaged: state.damaged.clone(), ..DiskState::default() };
+        let mut copy =
+            DiskState { durable, unsynced, damaged: state.damaged.clone(), ..DiskState::default() };
         copy.lose(keep);
         Self { state: Arc::new(Mutex::new(copy)) }
     }
@@ -485,7 +487,7 @@ impl Backend for Memory {
         read(&Frozen { tables, damaged })
     }
 
-    fn wait_to_sync(&self, go: Go) -> Option<Go> {
+    fn wait_to_sync(&self, go: SyncContinuation) -> Option<SyncContinuation> {
         // Call `wait` without holding the lock, because the continuation accesses the disk.
         let wait = self.disk.lock().sync_wait.clone();
         match wait {

@@ -23,7 +23,7 @@ use crate::store::Store;
 
 /// The state of a surviving member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rest {
+pub struct SurvivorState {
     /// The last block in the member's log.
     pub last: (Height, Hash),
     /// The highest block that the member knows to be committed.
@@ -71,7 +71,7 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if this member cannot be recovered. See `RecoverError`.
-    pub fn rest(&self) -> Result<Rest, RecoverError> {
+    pub fn rest(&self) -> Result<SurvivorState, RecoverError> {
         if self.cluster().is_none() {
             return Err(RecoverError::NoCluster);
         }
@@ -100,7 +100,7 @@ impl Store {
         }
         let last = above.last().copied().unwrap_or((tip.height, tip.hash));
         let log = reader.last_log().unwrap_or_default();
-        Ok(Rest { last, committed: tip.height, above, log, own, others })
+        Ok(SurvivorState { last, committed: tip.height, above, log, own, others })
     }
 
     /// Makes this node the only member of a new cluster that continues the chain.
@@ -111,7 +111,7 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if this member cannot be recovered. See `RecoverError`.
-    pub async fn go_on_alone(&self, cluster: Uuid) -> Result<Rest, RecoverError> {
+    pub async fn go_on_alone(&self, cluster: Uuid) -> Result<SurvivorState, RecoverError> {
         let rest = self.rest()?;
         let inner = &*self.inner;
         let id = MemberId::of(inner.identity.storage);

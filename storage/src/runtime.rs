@@ -29,9 +29,12 @@ pub fn keep_to_task_sets(keep: bool) {
 /// Seeds openraft's random numbers on this thread. `None` restores system entropy.
 ///
 /// Intended for simulations, which run all nodes on one thread.
-pub fn seed_chance(seed: Option<u64>) {
+pub fn seed_rng(seed: Option<u64>) {
     SEED.set(seed);
 }
+
+#[doc(hidden)]
+pub use self::seed_rng as seed_chance;
 
 /// The tokio runtime, adapted for openraft.
 #[derive(Debug)]
@@ -46,9 +49,12 @@ enum Source {
 
 /// The random number generator for openraft.
 #[derive(Debug)]
-pub struct Chance(Source);
+pub struct SeedableRandom(Source);
 
-impl Chance {
+#[doc(hidden)]
+pub use self::SeedableRandom as Chance;
+
+impl SeedableRandom {
     #[allow(clippy::disallowed_methods, reason = "the machine's entropy, where no seed is set")]
     fn next() -> Self {
         match SEED.get() {
@@ -63,7 +69,7 @@ impl Chance {
     }
 }
 
-impl TryRng for Chance {
+impl TryRng for SeedableRandom {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -95,7 +101,7 @@ impl AsyncRuntime for Runtime {
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = Chance;
+    type ThreadLocalRng = SeedableRandom;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
@@ -136,7 +142,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        Chance::next()
+        SeedableRandom::next()
     }
 
     fn new(threads: usize) -> Self {
@@ -160,9 +166,9 @@ mod tests {
     #[test]
     fn the_same_seed_repeats_the_same_random_sequence() {
         let draws = |seed| {
-            seed_chance(Some(seed));
+            seed_rng(Some(seed));
             let drawn: Vec<u64> = (0..4).map(|_| Runtime::thread_rng().next_u64()).collect();
-            seed_chance(None);
+            seed_rng(None);
             drawn
         };
         let first = draws(7);

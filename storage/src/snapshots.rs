@@ -106,12 +106,15 @@ pub type Written = Box<dyn FnOnce(Result<Manifest, SnapshotError>) + Send>;
 
 /// A snapshot stored on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct StoredSnapshot {
     /// The description of the snapshot's contents.
     pub manifest: Manifest,
     /// Whether the snapshot's block is final and the header that commits to its state is stored.
     pub is_complete: bool,
 }
+
+#[doc(hidden)]
+pub use self::StoredSnapshot as Kept;
 
 /// A handle to a node's state snapshots. Clones share the same state.
 #[derive(Clone)]
@@ -354,10 +357,10 @@ impl Snapshots {
     /// # Errors
     ///
     /// Returns an error if the snapshot's files cannot be read.
-    pub fn kept(&self, height: Height) -> Result<Option<Kept>, SnapshotError> {
+    pub fn kept(&self, height: Height) -> Result<Option<StoredSnapshot>, SnapshotError> {
         let Some(manifest) = self.manifest(height)? else { return Ok(None) };
         let is_complete = self.files.read(height, NEXT)?.is_some();
-        Ok(Some(Kept { manifest, is_complete }))
+        Ok(Some(StoredSnapshot { manifest, is_complete }))
     }
 
     /// Returns all snapshots that have a manifest, in ascending order of height.
@@ -365,7 +368,7 @@ impl Snapshots {
     /// # Errors
     ///
     /// Returns an error if the files cannot be read.
-    pub fn list(&self) -> Result<Vec<Kept>, SnapshotError> {
+    pub fn list(&self) -> Result<Vec<StoredSnapshot>, SnapshotError> {
         let heights = self.files.heights()?.into_iter();
         heights.filter_map(|height| self.kept(height).transpose()).collect()
     }

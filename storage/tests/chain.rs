@@ -24,7 +24,7 @@ fn store_with_blocks(count: u64) -> (Disk, Store, Vec<Arc<Block>>) {
     let disk = Disk::new();
     let store = create(&disk);
     let chain = blocks(count);
-    store.writer(nobody()).import(&entries(&chain)).unwrap();
+    store.writer(no_notify()).import(&entries(&chain)).unwrap();
     (disk, store, chain)
 }
 
@@ -43,7 +43,7 @@ fn a_block_entry_brings_the_signature_of_the_block_before() {
     let second = next_block(&reader.tip(), &[]);
     let forced = ForcedPosition { da_height: DaHeight(5), tx_index: 2 };
     let command = BlockEntry { tail: Some(signature(&chain[0])), forced, ..block_entry(1, &second) };
-    store.writer(nobody()).import(&[normal(1, 2, Command::Block(command))]).unwrap();
+    store.writer(no_notify()).import(&[normal(1, 2, Command::Block(command))]).unwrap();
 
     assert_eq!(reader.signature(Height(1)).unwrap(), Some(signature(&chain[0]).signature));
     let signed = reader.signed_header(Height(1), &signer).unwrap().unwrap();
@@ -55,7 +55,7 @@ fn a_block_entry_brings_the_signature_of_the_block_before() {
 #[test]
 fn a_standalone_signature_is_recorded_for_a_committed_block() {
     let (_, store, chain) = store_with_blocks(2);
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     let record = |index, signature| normal(1, index, Command::Signature(signature));
     let mut wrong = signature(&chain[1]);
     wrong.hash = Hash([8; 32]);
@@ -69,7 +69,7 @@ fn a_standalone_signature_is_recorded_for_a_committed_block() {
 #[test]
 fn a_late_signature_below_the_window_must_match_its_header() {
     let (_, store, chain) = store_with_blocks(WINDOW + 2);
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     let mut wrong = signature(&chain[0]);
     wrong.hash = Hash([8; 32]);
     let record = |index, signature| normal(1, index, Command::Signature(signature));
@@ -82,7 +82,7 @@ fn a_late_signature_below_the_window_must_match_its_header() {
 #[test]
 fn a_range_answers_for_every_height_in_it() {
     let (_, store, _) = store_with_blocks(6);
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     let range = |index, lane, from, to, at| {
         let range = Submitted { lane, from: Height(from), to: Height(to), da_height: DaHeight(at) };
         normal(1, index, Command::Submitted(range))
@@ -142,7 +142,7 @@ fn the_state_is_the_same_after_a_restart() {
     let member = Member { name: "one".into(), ..Member::default() };
     let membership = Membership::from(std::collections::BTreeMap::from([(MemberId(1), member)]));
     let change = Entry { log_id: log_id(2, 6), payload: Payload::Membership(membership.clone()) };
-    store.writer(nobody()).commit(&[change]).unwrap();
+    store.writer(no_notify()).commit(&[change]).unwrap();
     let before = store.reader();
     disk.crash(Keep::All);
     let after = reopen(&disk).reader();
@@ -158,18 +158,18 @@ fn the_state_is_the_same_after_a_restart() {
 #[tokio::test]
 async fn a_member_continues_from_a_snapshot_and_backfills_downwards() {
     let (_, leader, chain) = store_with_blocks(10);
-    let head = leader.writer(nobody()).build_head().unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let sent: Head = Head::decode(&head.encode()).unwrap();
 
     let disk = Disk::new();
     let store = create(&disk);
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     writer.import(&entries(&chain[..3])).unwrap();
     writer.install_head(sent).await.unwrap();
     disk.crash(Keep::None);
     let store = reopen(&disk);
     assert_eq!(store.reader().tip(), reader.tip(), "an installed head is durable");
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     assert_eq!(reader.tip(), tip_of(&chain[9], 1));
     assert_eq!(reader.first_height_with_body(), Height(11));
     assert_eq!(reader.missing().unwrap(), Some((Height(10), chain[9].hash())));
@@ -190,7 +190,7 @@ async fn a_member_continues_from_a_snapshot_and_backfills_downwards() {
     assert_eq!(next, Some((Height(7), chain[6].hash())));
     disk.crash(Keep::None);
     let store = reopen(&disk);
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     assert_eq!(reader.missing().unwrap(), next, "what was filled in is durable");
     assert_eq!(reader.first_height_with_body(), Height(8));
     assert_eq!(reader.signature(Height(10)).unwrap(), Some(signature(&chain[9]).signature));
@@ -218,10 +218,10 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
     };
     let own = MemberId::of(store.identity().storage);
     let other = MemberId(own.0 ^ 1);
-    store.writer(nobody()).commit(&[named(1, &[other])]).unwrap();
+    store.writer(no_notify()).commit(&[named(1, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(false));
     // One batch adds and removes the node, so no membership that readers can see includes it.
-    store.writer(nobody()).commit(&[named(2, &[other, own]), named(3, &[other])]).unwrap();
+    store.writer(no_notify()).commit(&[named(2, &[other, own]), named(3, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(true));
     disk.crash(Keep::All);
     assert_eq!(reopen(&disk).reader().has_belonged(), Ok(true));
@@ -238,7 +238,7 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
         let membership = Membership::from(members.collect::<std::collections::BTreeMap<_, _>>());
         Entry { log_id: log_id(1, index), payload: Payload::Membership(membership) }
     };
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     writer.import(&[voters(1, &[own]), entry(1, 2, &chain[0])]).unwrap();
     assert_eq!(reader.signs_alone_above(), Some(Height(0)));
     writer.import(&[voters(3, &[own, MemberId(own.0 ^ 1)]), entry(1, 4, &chain[1])]).unwrap();
@@ -265,7 +265,7 @@ async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
         let membership = Membership::from(members.collect::<std::collections::BTreeMap<_, _>>());
         Entry { log_id: log_id(1, index), payload: Payload::Membership(membership) }
     };
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     writer.import(&[voters(1, &[own, MemberId(own.0 ^ 1)]), entry(1, 2, &chain[0])]).unwrap();
     writer.import(&[voters(3, &[own]), entry(1, 4, &chain[1])]).unwrap();
     assert_eq!(store.reader().signs_alone_above(), Some(Height(1)));
@@ -276,7 +276,7 @@ async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
     let (_, _, chain) = store_with_blocks(3);
     let disk = Disk::new();
     let store = create(&disk);
-    store.writer(nobody()).import(&entries(&chain)).unwrap();
+    store.writer(no_notify()).import(&entries(&chain)).unwrap();
     assert_eq!(disk.durably_applied(), 0, "applied, and not synced");
     assert_eq!(store.rests_on(log_id(1, 4)).await, Ok(false));
     assert_eq!(disk.durably_applied(), 0);
@@ -288,9 +288,9 @@ async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
 #[tokio::test]
 async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
     let (_, leader, chain) = store_with_blocks(5);
-    let head = leader.writer(nobody()).build_head().unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let store = create(&Disk::new());
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     writer.install_head(head).await.unwrap();
 
     let other = block_at(&tip_of(&chain[3], 1), baton_messages::types::Timestamp(99_999), &[]);
@@ -317,9 +317,9 @@ async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
 #[tokio::test]
 async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
     let (_, leader, chain) = store_with_blocks(4);
-    let head = leader.writer(nobody()).build_head().unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let store = create(&Disk::new());
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     // A different first block with the genesis time creates a fork, which the backfill must detect.
     writer.import(&[entry(1, 1, &next_block(&Tip::default(), &[b"fork"]))]).unwrap();
     writer.install_head(head).await.unwrap();
@@ -331,14 +331,14 @@ async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
 #[tokio::test]
 async fn verdicts_agree_between_full_and_snapshot_based_members() {
     let (_, leader, chain) = store_with_blocks(WINDOW + 10);
-    let old = leader.writer(nobody());
+    let old = leader.writer(no_notify());
     let head = old.build_head().unwrap();
     let store = create(&Disk::new());
-    let new = store.writer(nobody());
+    let new = store.writer(no_notify());
     new.install_head(head).await.unwrap();
     // A third member installs the second member's snapshot, which must carry the same verdict window.
     let third = create(&Disk::new());
-    let third = third.writer(nobody());
+    let third = third.writer(no_notify());
     third.install_head(new.build_head().unwrap()).await.unwrap();
     let last = WINDOW + 10;
     let mut index = last;
@@ -356,15 +356,15 @@ async fn verdicts_agree_between_full_and_snapshot_based_members() {
 #[tokio::test]
 async fn an_unacceptable_snapshot_changes_nothing() {
     let (_, store, chain) = store_with_blocks(3);
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     let (_, behind, _) = store_with_blocks(2);
-    let error = writer.install_head(behind.writer(nobody()).build_head().unwrap()).await.unwrap_err();
+    let error = writer.install_head(behind.writer(no_notify()).build_head().unwrap()).await.unwrap_err();
     assert!(matches!(error, HeadError::Contradiction(_)), "{error}");
 
     let mut other = options(baton_storage::Completion::Inline);
     other.genesis.start_time = baton_messages::types::Timestamp(77);
     let other = Store::create_in_memory(&Disk::new(), other, STORAGE).unwrap();
-    let error = writer.install_head(other.writer(nobody()).build_head().unwrap()).await.unwrap_err();
+    let error = writer.install_head(other.writer(no_notify()).build_head().unwrap()).await.unwrap_err();
     assert!(matches!(error, HeadError::OtherChain { .. }), "{error}");
     assert_eq!(store.reader().tip(), tip_of(&chain[2], 1));
     assert_eq!(store.trouble(), None);
@@ -373,13 +373,13 @@ async fn an_unacceptable_snapshot_changes_nothing() {
 #[tokio::test]
 async fn openrafts_snapshot_carries_the_head() {
     let (_, leader, chain) = store_with_blocks(4);
-    let mut machine = leader.state_machine(nobody());
+    let mut machine = leader.state_machine(no_notify());
     let snapshot = machine.build_snapshot().await.unwrap();
     assert_eq!(snapshot.meta.last_log_id, Some(log_id(1, 4)));
     assert_eq!(snapshot.snapshot.tip(), tip_of(&chain[3], 1));
 
     let follower = create(&Disk::new());
-    let mut machine = follower.state_machine(nobody());
+    let mut machine = follower.state_machine(no_notify());
     let mut wrong_meta = snapshot.meta.clone();
     wrong_meta.last_log_id = Some(log_id(1, 5));
     assert!(machine.install_snapshot(&wrong_meta, snapshot.snapshot.clone()).await.is_err());
@@ -393,10 +393,10 @@ async fn openrafts_snapshot_carries_the_head() {
 #[tokio::test]
 async fn pruned_bodies_are_gone_and_nobody_fetches_them() {
     let (_, leader, chain) = store_with_blocks(10);
-    let head = leader.writer(nobody()).build_head().unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let disk = Disk::new();
     let store = create(&disk);
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     writer.import(&entries(&chain[..3])).unwrap();
     writer.install_head(head).await.unwrap();
     assert_eq!(writer.prune(Height(6)).await, Ok(Height(6)));
@@ -404,7 +404,7 @@ async fn pruned_bodies_are_gone_and_nobody_fetches_them() {
     store.sync().await.unwrap();
     disk.crash(Keep::None);
     let store = reopen(&disk);
-    let (writer, reader) = (store.writer(nobody()), store.reader());
+    let (writer, reader) = (store.writer(no_notify()), store.reader());
     assert_eq!((reader.pruned(), reader.gaps()), (Height(6), vec![(Height(7), Height(10))]));
     assert_eq!(reader.block(Height(3)).unwrap(), None);
     assert_eq!(reader.header(Height(3)).unwrap().as_ref(), Some(chain[2].header()), "headers stay");

@@ -72,7 +72,7 @@ fn an_activation_is_applied_if_known_and_stops_older_versions() {
     let store = create(&disk);
     let newer = COMMAND_VERSION + 1;
     let activate = [normal(1, 1, Command::Activate(newer))];
-    let stopped = store.writer(nobody()).commit(&activate);
+    let stopped = store.writer(no_notify()).commit(&activate);
     assert_eq!(stopped, Err(StoreError::newer(newer, COMMAND_VERSION)));
     assert_eq!(store.reader().applied(), None, "nothing of it is applied");
 
@@ -80,7 +80,7 @@ fn an_activation_is_applied_if_known_and_stops_older_versions() {
     let store = reopen(&disk);
     store.pretend_to_know(newer);
     let again = [normal(1, 1, Command::Activate(newer)), normal(1, 2, Command::Activate(COMMAND_VERSION))];
-    assert_eq!(store.writer(nobody()).commit(&again), Ok(vec![Verdict::Recorded; 2]));
+    assert_eq!(store.writer(no_notify()).commit(&again), Ok(vec![Verdict::Recorded; 2]));
     assert_eq!(store.reader().command_version(), newer, "it never goes back");
 
     let refused = Store::in_memory(&disk, options(Completion::Inline)).map(drop);
@@ -96,26 +96,26 @@ fn an_activation_is_applied_if_known_and_stops_older_versions() {
 async fn a_snapshot_with_an_unknown_command_version_is_refused() {
     let newer = COMMAND_VERSION + 1;
     let leader = create(&Disk::new());
-    let plain = leader.writer(nobody()).build_head().unwrap();
+    let plain = leader.writer(no_notify()).build_head().unwrap();
     assert_eq!(baton_messages::codec::encode(&plain), plain.encode(), "the first version has its old bytes");
     leader.pretend_to_know(newer);
-    leader.writer(nobody()).commit(&[normal(1, 1, Command::Activate(newer))]).unwrap();
-    let head = leader.writer(nobody()).build_head().unwrap();
+    leader.writer(no_notify()).commit(&[normal(1, 1, Command::Activate(newer))]).unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let sent = Head::decode(&head.encode()).unwrap();
     assert_eq!(sent, head);
 
     let older = create(&Disk::new());
-    let refused = older.writer(nobody()).install_head(sent.clone()).await;
+    let refused = older.writer(no_notify()).install_head(sent.clone()).await;
     assert!(matches!(refused, Err(HeadError::Store(StoreError::Newer(_)))), "{refused:?}");
 
     let disk = Disk::new();
     let follower = create(&disk);
     follower.pretend_to_know(newer);
-    follower.writer(nobody()).install_head(sent).await.unwrap();
+    follower.writer(no_notify()).install_head(sent).await.unwrap();
     disk.crash(Keep::None);
     let follower = Store::in_memory_knowing(&disk, options(Completion::Inline), newer).unwrap();
     assert_eq!(follower.reader().command_version(), newer);
-    assert_eq!(follower.writer(nobody()).current_head().unwrap(), Some(head));
+    assert_eq!(follower.writer(no_notify()).current_head().unwrap(), Some(head));
 }
 
 #[tokio::test]
@@ -124,9 +124,9 @@ async fn a_pause_survives_restarts_and_snapshots_until_it_is_lifted() {
     let disk = Disk::new();
     let store = create(&disk);
     let entries = [normal(1, 1, Command::Activate(COMMAND_VERSION)), normal(1, 2, paused("da"))];
-    assert_eq!(store.writer(nobody()).commit(&entries), Ok(vec![Verdict::Recorded; 2]));
+    assert_eq!(store.writer(no_notify()).commit(&entries), Ok(vec![Verdict::Recorded; 2]));
     assert_eq!(store.reader().pause().as_deref(), Some("da"));
-    let head = store.writer(nobody()).build_head().unwrap();
+    let head = store.writer(no_notify()).build_head().unwrap();
     disk.crash(Keep::All);
     let store = reopen(&disk);
     assert_eq!(store.reader().pause().as_deref(), Some("da"), "it is part of what is stored");
@@ -135,16 +135,16 @@ async fn a_pause_survives_restarts_and_snapshots_until_it_is_lifted() {
     let follower = create(&other);
     let sent = Head::decode(&head.encode()).unwrap();
     assert_eq!(sent, head);
-    follower.writer(nobody()).install_head(sent).await.unwrap();
+    follower.writer(no_notify()).install_head(sent).await.unwrap();
     assert_eq!(follower.reader().pause().as_deref(), Some("da"), "a snapshot carries it");
 
     store
-        .writer(nobody())
+        .writer(no_notify())
         .commit(&[normal(1, 3, paused("again")), normal(1, 4, Command::Pause(None))])
         .unwrap();
     assert_eq!(store.reader().pause(), None);
-    let lifted = store.writer(nobody()).build_head().unwrap();
-    follower.writer(nobody()).install_head(Head::decode(&lifted.encode()).unwrap()).await.unwrap();
+    let lifted = store.writer(no_notify()).build_head().unwrap();
+    follower.writer(no_notify()).install_head(Head::decode(&lifted.encode()).unwrap()).await.unwrap();
     assert_eq!(follower.reader().pause(), None, "and its end");
     other.crash(Keep::None);
     assert_eq!(reopen(&other).reader().pause(), None);
@@ -189,23 +189,23 @@ fn expect_nothing_empty(state: &Replicated) {
 #[tokio::test]
 async fn a_snapshot_carries_all_state_that_follows_from_the_log() {
     let leader = create(&Disk::new());
-    leader.writer(nobody()).commit(&non_default_entries(2, 3)).unwrap();
+    leader.writer(no_notify()).commit(&non_default_entries(2, 3)).unwrap();
     let state = leader.reader().replicated();
     expect_nothing_empty(&state);
-    let head = leader.writer(nobody()).build_head().unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let sent = Head::decode(&head.encode()).unwrap();
 
     // Install into an empty store and into a store with other values. None of the old values may remain.
     for before in [vec![], non_default_entries(1, 4)] {
         let disk = Disk::new();
         let follower = create(&disk);
-        follower.writer(nobody()).commit(&before).unwrap();
-        follower.writer(nobody()).install_head(sent.clone()).await.unwrap();
+        follower.writer(no_notify()).commit(&before).unwrap();
+        follower.writer(no_notify()).install_head(sent.clone()).await.unwrap();
         assert_eq!(state.difference(&follower.reader().replicated()), None);
         disk.crash(Keep::None);
         let follower = reopen(&disk);
         assert_eq!(state.difference(&follower.reader().replicated()), None, "after a loss of power");
-        let next = follower.writer(nobody()).build_head().unwrap();
+        let next = follower.writer(no_notify()).build_head().unwrap();
         assert!(next.agrees_with(&head), "and its own snapshot carries the same: {next:?}, {head:?}");
     }
 }

@@ -125,7 +125,7 @@ struct Node {
 
 impl Node {
     fn on(store: Store) -> Self {
-        Self { log: store.log(), machine: store.state_machine(nobody()), store }
+        Self { log: store.log(), machine: store.state_machine(no_notify()), store }
     }
 
     fn applied(&self) -> u64 {
@@ -350,13 +350,13 @@ async fn a_lost_apply_is_applied_again_from_the_log() {
     let chain = blocks(2);
     let log = vec![entry(1, 1, &chain[0]), entry(1, 2, &chain[1])];
     append(&mut store.log(), log.clone()).await.unwrap();
-    store.writer(nobody()).commit(&log).unwrap();
+    store.writer(no_notify()).commit(&log).unwrap();
     assert_eq!((store.reader().tip(), disk.unsynced()), (tip_of(&chain[1], 1), 1));
     disk.crash(Keep::None);
     let store = reopen(&disk);
     assert_eq!(store.reader().tip(), Tip::default());
     assert_eq!(store.log().try_get_log_entries(1..3).await.unwrap(), log);
-    store.writer(nobody()).commit(&log).unwrap();
+    store.writer(no_notify()).commit(&log).unwrap();
     assert_eq!(store.reader().tip(), tip_of(&chain[1], 1));
 }
 

@@ -32,7 +32,7 @@ fn headers(chain: &[Arc<Block>]) -> Vec<(Arc<SignedHeader>, Hash)> {
 
 async fn light(disk: &Disk) -> Store {
     let store = create(disk);
-    store.writer(nobody()).begin_follow_headers(DaHeight(1)).await.unwrap();
+    store.writer(no_notify()).begin_follow_headers(DaHeight(1)).await.unwrap();
     store
 }
 
@@ -42,7 +42,7 @@ async fn a_header_only_store_keeps_signatures_and_lacks_all_bodies() {
     let store = light(&disk).await;
     let chain = blocks(5);
     let all = headers(&chain);
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     assert_eq!(writer.follow_headers(&all[..2], &record(3)).unwrap().height, Height(2));
     assert_eq!(writer.follow_headers(&all[2..], &record(4)).unwrap().hash, chain[4].hash());
     disk.crash(Keep::All);
@@ -59,7 +59,7 @@ async fn a_header_only_store_keeps_signatures_and_lacks_all_bodies() {
     assert_eq!((reader.gaps(), reader.first_height_with_body()), (vec![(Height(1), Height(5))], Height(6)));
     let member = Member { name: "a".into(), storage: STORAGE, ..Member::default() };
     let taken = store
-        .writer(nobody())
+        .writer(no_notify())
         .take_over(Height(5), chain[4].hash(), member, Uuid::from_u128(7), Term(0))
         .await;
     assert_eq!(taken, Err(TakeOverError::Missing(Height(1))), "a chain does not go on without its blocks");
@@ -82,7 +82,7 @@ async fn a_batch_with_a_header_that_breaks_the_chain_is_refused_whole() {
         other(&|header| header.height = Height(4)),
     ] {
         let store = light(&Disk::new()).await;
-        let writer = store.writer(nobody());
+        let writer = store.writer(no_notify());
         writer.follow_headers(&good[..1], &record(1)).unwrap();
         let refused = writer.follow_headers(&[good[1].clone(), wrong], &record(2));
         assert!(matches!(refused, Err(StoreError::Corrupt(_))), "{refused:?}");
@@ -90,7 +90,7 @@ async fn a_batch_with_a_header_that_breaks_the_chain_is_refused_whole() {
         assert_eq!((reader.tip().height, reader.follow()), (Height(1), Some(record(1))));
     }
     let store = light(&Disk::new()).await;
-    let second_first = store.writer(nobody()).follow_headers(&good[1..2], &record(1));
+    let second_first = store.writer(no_notify()).follow_headers(&good[1..2], &record(1));
     assert!(second_first.is_err(), "the first header stands at the initial height, on nothing");
 }
 
@@ -98,15 +98,15 @@ async fn a_batch_with_a_header_that_breaks_the_chain_is_refused_whole() {
 async fn a_store_holds_headers_or_blocks_for_good() {
     let disk = Disk::new();
     let store = light(&disk).await;
-    assert_eq!(store.writer(nobody()).begin_follow(DaHeight(1)).await, Err(FollowError::HeadersOnly));
+    assert_eq!(store.writer(no_notify()).begin_follow(DaHeight(1)).await, Err(FollowError::HeadersOnly));
     disk.crash(Keep::None);
     let store = reopen(&disk);
-    assert_eq!(store.writer(nobody()).begin_follow(DaHeight(1)).await, Err(FollowError::HeadersOnly));
-    let again = store.writer(nobody()).begin_follow_headers(DaHeight(9)).await;
+    assert_eq!(store.writer(no_notify()).begin_follow(DaHeight(1)).await, Err(FollowError::HeadersOnly));
+    let again = store.writer(no_notify()).begin_follow_headers(DaHeight(9)).await;
     assert_eq!(again.unwrap().cursor, DaHeight(1));
 
     let store = create(&Disk::new());
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     let whole = writer.begin_follow(DaHeight(1)).await.unwrap();
     assert_eq!(writer.begin_follow_headers(DaHeight(1)).await, Err(FollowError::WholeBlocks));
     let refused = writer.follow_headers(&headers(&blocks(1)), &whole);

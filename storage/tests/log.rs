@@ -26,7 +26,7 @@ fn bodies(store: &Store) -> usize {
 }
 
 fn apply(store: &Store, entries: &[baton_storage::raft_types::Entry]) -> Vec<Verdict> {
-    store.writer(nobody()).commit(entries).unwrap()
+    store.writer(no_notify()).commit(entries).unwrap()
 }
 
 /// A follower that a new leader needs for its quorum may have hundreds of blocks to apply at once.
@@ -110,7 +110,7 @@ async fn no_entry_is_left_out_and_none_is_applied_twice() {
     for next in [0, 1, 3] {
         let store = create(&Disk::new());
         store.join_cluster(STORAGE).await.unwrap();
-        let writer = store.writer(nobody());
+        let writer = store.writer(no_notify());
         writer.commit(&[blank(1, 0), blank(1, 1)]).unwrap();
         let applied = writer.commit(&[blank(1, next)]);
         let names = |reason: &str| reason.contains(&format!("entry {next} ")) && reason.ends_with(" 2");
@@ -120,7 +120,7 @@ async fn no_entry_is_left_out_and_none_is_applied_twice() {
     }
     let store = create(&Disk::new());
     store.join_cluster(STORAGE).await.unwrap();
-    assert!(store.writer(nobody()).commit(&[blank(1, 0), blank(1, 2)]).is_err(), "within a batch");
+    assert!(store.writer(no_notify()).commit(&[blank(1, 0), blank(1, 2)]).is_err(), "within a batch");
 }
 
 /// After a snapshot is installed, the log may hold the body of a committed block whose header is still
@@ -130,8 +130,8 @@ async fn a_purge_after_a_snapshot_takes_no_body_that_may_be_committed() {
     let chain = blocks(5);
     let all: Vec<_> = (0..).zip(&chain).map(|(index, block)| entry(1, index, block)).collect();
     let leader = create(&Disk::new());
-    leader.writer(nobody()).import(&all).unwrap();
-    let head = leader.writer(nobody()).build_head().unwrap();
+    leader.writer(no_notify()).import(&all).unwrap();
+    let head = leader.writer(no_notify()).build_head().unwrap();
     let store = create(&Disk::new());
     let mut log = store.log();
     let other = block_at(&tip_of(&chain[0], 1), Timestamp(77), &[b"never committed"]);
@@ -146,7 +146,7 @@ async fn a_purge_after_a_snapshot_takes_no_body_that_may_be_committed() {
     ];
     append(&mut log, entries.to_vec()).await.unwrap();
     apply(&store, &entries[..1]);
-    store.writer(nobody()).install_head(head).await.unwrap();
+    store.writer(no_notify()).install_head(head).await.unwrap();
     log.purge(log_id(1, 4)).await.unwrap();
     let body = |block: &Arc<Block>| {
         let all = (Bound::Unbounded, Bound::Unbounded);
@@ -246,7 +246,7 @@ async fn an_error_sticks_until_the_store_is_opened_again() {
             store.queue().append(vec![Tx(Bytes::from_static(b"x"))], Height(0)).await,
             Err(error.clone())
         );
-        assert_eq!(store.writer(nobody()).commit(&[blank(1, 0)]), Err(error));
+        assert_eq!(store.writer(no_notify()).commit(&[blank(1, 0)]), Err(error));
         store.close();
         let store = reopen(&disk);
         assert_eq!(store.trouble(), None);
@@ -361,7 +361,7 @@ async fn an_apply_waits_until_its_entry_is_in_the_write_ahead_log() {
     let (sender, flushed) = baton_storage::TypeConfig::oneshot();
     log.append(vec![entry(1, 1, &chain[0])], IOFlushed::signal(sender)).await.unwrap();
     let applied = Arc::new(AtomicBool::new(false));
-    let (mut machine, flag) = (slow.store.state_machine(nobody()), applied.clone());
+    let (mut machine, flag) = (slow.store.state_machine(no_notify()), applied.clone());
     let entries = vec![Ok((blank(1, 0), None)), Ok((entry(1, 1, &chain[0]), None))];
     let apply = tokio::spawn(async move {
         machine.apply(futures::stream::iter(entries)).await.unwrap();

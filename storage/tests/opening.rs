@@ -114,7 +114,7 @@ fn a_store_that_lost_headers_is_damaged() {
     let disk = Disk::new();
     let store = create(&disk);
     let chain = blocks(2);
-    store.writer(nobody()).import(&[entry(1, 1, &chain[0]), entry(1, 2, &chain[1])]).unwrap();
+    store.writer(no_notify()).import(&[entry(1, 1, &chain[0]), entry(1, 2, &chain[1])]).unwrap();
     let mut batch = Batch::default();
     batch.delete(Family::Headers, 2u64.to_be_bytes().to_vec());
     store.backend().write(batch).unwrap();
@@ -132,7 +132,7 @@ async fn a_missing_or_older_store_is_not_reopened_or_recreated() {
     Store::create(options.clone(), STORAGE).unwrap().close();
     copy(&path, &aside);
     let store = Store::open(options).unwrap();
-    store.writer(nobody()).import(&[entry(1, 1, &blocks(1)[0])]).unwrap();
+    store.writer(no_notify()).import(&[entry(1, 1, &blocks(1)[0])]).unwrap();
     let tip = store.reader().tip();
 
     let away = directory.path().join("away");
@@ -224,7 +224,7 @@ async fn everything_synced_is_there_after_a_restart_of_rocksdb() {
     let chain = blocks(3);
     let entries = (1..).zip(&chain).map(|(index, block)| entry(1, index, block)).collect::<Vec<_>>();
     append(&mut store.log(), entries.clone()).await.unwrap();
-    store.writer(nobody()).commit(&entries).unwrap();
+    store.writer(no_notify()).commit(&entries).unwrap();
     let numbers = store.queue().append(vec![Tx(Bytes::from_static(b"waiting"))], Height(0)).await.unwrap();
     assert_eq!(numbers, [0]);
     store.close();
@@ -245,7 +245,7 @@ async fn everything_synced_is_there_after_a_restart_of_rocksdb() {
 async fn concurrently_found_evidence_and_the_envelope_start_survive() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::create(on_disk(&directory), STORAGE).unwrap();
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     writer.begin_follow(DaHeight(1)).await.unwrap();
     let evidence = |height: u64| {
         let header = Header { height: Height(height), ..Header::default() };

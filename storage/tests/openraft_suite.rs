@@ -7,7 +7,7 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-use crate::common::{STORAGE, nobody, options};
+use crate::common::{STORAGE, no_notify, options};
 
 struct OnRocks(Completion);
 
@@ -17,7 +17,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, (TempDir, Store)> for OnRo
         let mut options = options(self.0);
         options.path = directory.path().join("store");
         let store = Store::create(options, STORAGE).unwrap();
-        let (log, machine) = (store.log(), store.state_machine(nobody()));
+        let (log, machine) = (store.log(), store.state_machine(no_notify()));
         Ok(((directory, store), log, machine))
     }
 }
@@ -27,7 +27,7 @@ struct InMemory(Completion);
 impl StoreBuilder<TypeConfig, LogStore, StateMachine> for InMemory {
     async fn build(&self) -> Result<((), LogStore, StateMachine), StorageError<TypeConfig>> {
         let store = Store::create_in_memory(&Disk::new(), options(self.0), STORAGE).unwrap();
-        Ok(((), store.log(), store.state_machine(nobody())))
+        Ok(((), store.log(), store.state_machine(no_notify())))
     }
 }
 

@@ -4,7 +4,7 @@
 use baton_messages::types::{Height, LogIndex, Member, MemberId, Term};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::raft_types::{Entry, Membership, Payload, log_id};
-use baton_storage::{RecoverError, Rest, Store};
+use baton_storage::{RecoverError, Store, SurvivorState};
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use uuid::Uuid;
 
@@ -35,7 +35,7 @@ async fn surviving_member(disk: &Disk) -> Store {
     let mut entries = vec![members(3, 0, &three)];
     entries.extend((1..).zip(&chain).map(|(index, block)| entry(3, index, block)));
     append(&mut store.log(), entries.clone()).await.unwrap();
-    store.writer(nobody()).commit(&entries[..3]).unwrap();
+    store.writer(no_notify()).commit(&entries[..3]).unwrap();
     store
 }
 
@@ -48,7 +48,10 @@ async fn the_survivor_votes_alone_in_a_new_cluster_and_keeps_its_log() {
     let others = vec![member("b", Uuid::from_u128(8 << 64)).1, member("c", Uuid::from_u128(9 << 64)).1];
     let last = (Height(3), chain[2].hash());
     let (above, log) = (vec![last], (Term(3), LogIndex(3)));
-    assert_eq!(rest, Rest { last, committed: Height(2), above, log, own: member("a", STORAGE).1, others });
+    assert_eq!(
+        rest,
+        SurvivorState { last, committed: Height(2), above, log, own: member("a", STORAGE).1, others }
+    );
     // The complete recovery survives a power loss.
     disk.crash(Keep::None);
     let store = reopen(&disk);

@@ -26,7 +26,7 @@ fn record(cursor: u64) -> FollowRecord {
 async fn followed(count: u64, last_is_signed: bool) -> (Disk, Store, Vec<Arc<Block>>) {
     let disk = Disk::new();
     let store = create(&disk);
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     writer.begin_follow(DaHeight(1)).await.unwrap();
     let chain = blocks(count);
     for (number, block) in (1..).zip(&chain) {
@@ -45,7 +45,7 @@ fn member() -> Member {
 }
 
 async fn take_over(store: &Store, block: &Block) -> Result<(), TakeOverError> {
-    store.writer(nobody()).take_over(block.height(), block.hash(), member(), CLUSTER, Term(0)).await
+    store.writer(no_notify()).take_over(block.height(), block.hash(), member(), CLUSTER, Term(0)).await
 }
 
 #[tokio::test]
@@ -73,7 +73,7 @@ async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
     assert_eq!(log.read_vote().await.unwrap(), None);
     let next = next_block(&reader.tip(), &[b"next"]);
     append(&mut log, vec![entry(1, 1, &next)]).await.unwrap();
-    let verdicts = store.writer(nobody()).commit(&[entry(1, 1, &next)]).unwrap();
+    let verdicts = store.writer(no_notify()).commit(&[entry(1, 1, &next)]).unwrap();
     assert!(matches!(verdicts[0], Verdict::Committed(tip) if tip.height == Height(6)), "{verdicts:?}");
 }
 
@@ -81,7 +81,7 @@ async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
 #[tokio::test]
 async fn terms_begin_above_the_one_in_which_the_guard_signed_last() {
     let (disk, store, chain) = followed(5, true).await;
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     writer.take_over(Height(5), chain[4].hash(), member(), CLUSTER, Term(7)).await.unwrap();
     disk.crash(Keep::None);
     let vote = reopen(&disk).log().read_vote().await.unwrap().expect("one is there");
@@ -94,13 +94,13 @@ async fn after_a_takeover_a_joining_member_backfills_the_old_chain() {
     take_over(&store, &chain[4]).await.unwrap();
     disk.crash(Keep::None);
     let store = reopen(&disk);
-    let head = store.writer(nobody()).current_head().unwrap().expect("the state machine begins at one");
+    let head = store.writer(no_notify()).current_head().unwrap().expect("the state machine begins at one");
     assert_eq!(head.meta().unwrap().last_log_id, Some(log_id(0, 0)));
-    assert!(store.state_machine(nobody()).get_current_snapshot().await.unwrap().is_some());
+    assert!(store.state_machine(no_notify()).get_current_snapshot().await.unwrap().is_some());
 
     let other = Disk::new();
     let joins = Store::create_in_memory(&other, options(Completion::Inline), Uuid::from_u128(9)).unwrap();
-    let writer = joins.writer(nobody());
+    let writer = joins.writer(no_notify());
     writer.install_head(head).await.unwrap();
     let reader = joins.reader();
     assert_eq!((reader.tip().hash, reader.gaps()), (chain[4].hash(), vec![(Height(1), Height(5))]));
@@ -131,7 +131,7 @@ async fn a_store_with_a_possibly_written_takeover_stops_following() {
     disk.set_hook(None);
     store.reopen().await.unwrap();
     assert_eq!((store.reader().follow(), store.cluster()), (None, Some(CLUSTER)));
-    assert!(store.writer(nobody()).follow(&[], &record(6)).is_err());
+    assert!(store.writer(no_notify()).follow(&[], &record(6)).is_err());
 }
 
 #[tokio::test]
@@ -139,7 +139,7 @@ async fn only_the_last_block_of_a_chain_that_is_whole_is_taken_over() {
     let (_, store, chain) = followed(5, true).await;
     let refused = take_over(&store, &chain[3]).await;
     assert!(matches!(refused, Err(TakeOverError::OtherTip { .. })), "{refused:?}");
-    let writer = store.writer(nobody());
+    let writer = store.writer(no_notify());
     let refused = writer.take_over(Height(5), Hash([8; 32]), member(), CLUSTER, Term(0)).await;
     assert!(matches!(refused, Err(TakeOverError::OtherTip { .. })), "{refused:?}");
 
@@ -166,6 +166,6 @@ async fn a_store_that_does_not_follow_or_has_a_log_is_left_alone() {
     let chain = blocks(1);
     assert_eq!(take_over(&store, &chain[0]).await, Err(TakeOverError::NotFollowing));
     append(&mut store.log(), vec![entry(1, 0, &chain[0])]).await.unwrap();
-    store.writer(nobody()).commit(&[entry(1, 0, &chain[0])]).unwrap();
+    store.writer(no_notify()).commit(&[entry(1, 0, &chain[0])]).unwrap();
     assert_eq!(take_over(&store, &chain[0]).await, Err(TakeOverError::HasLog));
 }

@@ -149,7 +149,7 @@ fn the_position_is_compared_once_every_voter_can() {
             normal(1, 2, Command::Block(block(&chain[0], forced(9)))),
             normal(1, 3, Command::Block(block(&chain[1], forced(8)))),
         ];
-        store.writer(nobody()).commit(&entries).unwrap();
+        store.writer(no_notify()).commit(&entries).unwrap();
         let expected = if refused { (Height(1), forced(9)) } else { (Height(2), forced(8)) };
         assert_eq!((store.reader().tip().height, store.reader().forced()), expected);
     }
@@ -304,7 +304,7 @@ proptest! {
     #[test]
     fn at_most_one_block_stands_at_a_height_and_all_are_linked(steps in prop::collection::vec(step(), 1..60)) {
         let store = create(&Disk::new());
-        let writer = store.writer(nobody());
+        let writer = store.writer(no_notify());
         let reader = store.reader();
         let mut existing: BTreeMap<Height, Tip> = BTreeMap::new();
         for entry in log(&steps) {
@@ -342,7 +342,7 @@ proptest! {
         let entries = log(&steps);
         let run = |size: usize| {
             let store = create(&Disk::new());
-            let writer = store.writer(nobody());
+            let writer = store.writer(no_notify());
             let verdicts: Vec<Verdict> =
                 entries.chunks(size).flat_map(|chunk| writer.import(chunk).unwrap()).collect();
             (verdicts, writer.build_head().unwrap())

@@ -11,7 +11,9 @@
 
 use std::time::Duration;
 
-pub use crate::da_backlog::{Pile, bytes_in_time};
+#[doc(hidden)]
+pub use crate::da_backlog::PendingSizes as Pile;
+pub use crate::da_backlog::{PendingSizes, bytes_in_time};
 
 /// The condition on which a lane posts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -87,7 +89,7 @@ impl Reason {
 
 /// A summary of a lane's pending blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Waiting {
+pub struct PendingBlocks {
     /// Number of blocks not yet on DA.
     pub heights: u64,
     /// Number of blobs for those blocks. An empty block has no blob in the data lane.
@@ -101,6 +103,9 @@ pub struct Waiting {
     /// Whether an operator has paused production.
     pub paused: bool,
 }
+
+#[doc(hidden)]
+pub use self::PendingBlocks as Waiting;
 
 impl Batching {
     /// Adapts the settings to a chain with forced inclusion, where full nodes may accuse the proposer if
@@ -116,7 +121,7 @@ impl Batching {
 
     /// Returns the reason to post now, or `None` if the lane should wait.
     #[must_use]
-    pub fn verdict(&self, waiting: &Waiting) -> Option<Reason> {
+    pub fn verdict(&self, waiting: &PendingBlocks) -> Option<Reason> {
         if waiting.heights == 0 {
             return None;
         }
@@ -154,9 +159,9 @@ mod tests {
         Batching { strategy, enough_bytes: 1000, max_delay, min_items: 3, most_waiting: 100 }
     }
 
-    fn waiting(blobs: usize, bytes: usize, since_last: u64) -> Waiting {
+    fn waiting(blobs: usize, bytes: usize, since_last: u64) -> PendingBlocks {
         let since_last = Some(Duration::from_secs(since_last));
-        Waiting { heights: blobs as u64, blobs, bytes, since_last, ..Waiting::default() }
+        PendingBlocks { heights: blobs as u64, blobs, bytes, since_last, ..PendingBlocks::default() }
     }
 
     #[test]
@@ -207,16 +212,16 @@ mod tests {
     #[test]
     fn no_strategy_waits_for_blocks_that_an_operator_does_not_want() {
         for strategy in [Strategy::Immediate, Strategy::Size, Strategy::Time, Strategy::Adaptive] {
-            let last = Waiting { paused: true, ..waiting(1, 1, 0) };
+            let last = PendingBlocks { paused: true, ..waiting(1, 1, 0) };
             assert!(batching(strategy).verdict(&last).is_some(), "{strategy:?}");
-            let none = Waiting { paused: true, ..waiting(0, 0, 99) };
+            let none = PendingBlocks { paused: true, ..waiting(0, 0, 99) };
             assert_eq!(batching(strategy).verdict(&none), None);
         }
     }
 
     #[test]
     fn a_producer_that_has_posted_nothing_does_not_wait_for_a_delay() {
-        let first = Waiting { since_last: None, ..waiting(3, 3, 0) };
+        let first = PendingBlocks { since_last: None, ..waiting(3, 3, 0) };
         assert_eq!(batching(Strategy::Time).verdict(&first), Some(Reason::Time));
         assert_eq!(batching(Strategy::Size).verdict(&first), None);
     }
@@ -224,16 +229,16 @@ mod tests {
     #[test]
     fn no_strategy_holds_back_so_much_that_production_would_pause() {
         for strategy in [Strategy::Size, Strategy::Time, Strategy::Adaptive] {
-            let few = Waiting { heights: 100, ..waiting(1, 1, 0) };
+            let few = PendingBlocks { heights: 100, ..waiting(1, 1, 0) };
             assert_eq!(batching(strategy).verdict(&few), Some(Reason::Backlog), "{strategy:?}");
         }
     }
 
     #[test]
     fn empty_blocks_are_recorded_once_their_headers_are_on_da() {
-        let empty = Waiting { heights: 5, ..Waiting::default() };
+        let empty = PendingBlocks { heights: 5, ..PendingBlocks::default() };
         assert_eq!(batching(Strategy::Size).verdict(&empty), None);
-        let behind = Waiting { behind: true, ..empty };
+        let behind = PendingBlocks { behind: true, ..empty };
         assert_eq!(batching(Strategy::Size).verdict(&behind), Some(Reason::Empty));
     }
 }

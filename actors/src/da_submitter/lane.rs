@@ -9,9 +9,9 @@ use baton_storage::{Reader, Submitting};
 use tokio::time::Instant;
 
 use super::Config;
-use super::open::{Copies, Unconfirmed};
-use super::posting::What;
-use crate::da_backlog::Pile;
+use super::posting::Target;
+use super::unconfirmed::{Copies, Unconfirmed};
+use crate::da_backlog::PendingSizes;
 
 /// The state of one lane.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(super) struct LaneState {
     /// posted.
     pub(super) repost_suspended: bool,
     /// The sizes of the pending blobs measured so far.
-    pub(super) pile: Pile,
+    pub(super) pile: PendingSizes,
     /// Start time of the current or last step.
     pub(super) began: Instant,
     /// Time of the lane's last successful post under this grant.
@@ -62,10 +62,10 @@ impl LaneState {
         let open = match notes.submitting {
             _ if is_new => None,
             Submitting::No => None,
-            Submitting::Unknown => Some((What::Next, None)),
-            Submitting::Since(began) => Some((What::Next, Some(began))),
+            Submitting::Unknown => Some((Target::Next, None)),
+            Submitting::Since(began) => Some((Target::Next, Some(began))),
             Submitting::AgainSince(began) => {
-                notes.lost.first().map(|(from, to)| (What::Lost(*from, *to), Some(began)))
+                notes.lost.first().map(|(from, to)| (Target::Lost(*from, *to), Some(began)))
             }
         };
         Self {
@@ -79,7 +79,7 @@ impl LaneState {
             // If the store is unreadable, the first attempt to post reports the error.
             loss_monitor: LossMonitor::new(went_back(reader, lane).unwrap_or_default()),
             repost_suspended: false,
-            pile: Pile::default(),
+            pile: PendingSizes::default(),
             began: Instant::now(),
             last: None,
             due: false,
@@ -88,11 +88,11 @@ impl LaneState {
 
     /// Selects the blocks for the next step. In order of priority: a submission with an unknown outcome, lost
     /// blocks, new blocks.
-    pub(super) fn what(&self, lost: Option<(Height, Height)>) -> What {
+    pub(super) fn what(&self, lost: Option<(Height, Height)>) -> Target {
         match (&self.open, lost.filter(|_| !self.repost_suspended)) {
             (Some(open), _) => open.what,
-            (None, Some((from, to))) => What::Lost(from, to),
-            (None, None) => What::Next,
+            (None, Some((from, to))) => Target::Lost(from, to),
+            (None, None) => Target::Next,
         }
     }
 

@@ -62,7 +62,7 @@ impl Outage {
             return Some(LogLine::Begins);
         };
         let lasted = now.duration_since(since);
-        (lasted >= WARN_AFTER && self.quiet.says(reason)).then_some(LogLine::Lasts(lasted))
+        (lasted >= WARN_AFTER && self.quiet.should_log(reason)).then_some(LogLine::Lasts(lasted))
     }
 }
 

@@ -139,12 +139,15 @@ pub enum Posted {
 
 /// The blocks that an attempt covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum Target {
     /// The blocks after the last recorded one.
     Next,
     /// A range that DA has lost.
     Lost(Height, Height),
 }
+
+#[doc(hidden)]
+pub use self::Target as What;
 
 /// A block height and its blob. An empty block has no blob in the data lane.
 pub(super) type Item = (Height, Option<Bytes>);
@@ -157,7 +160,7 @@ pub struct Posting {
     pub(super) reader: Reader,
     pub(super) grant: Grant,
     pub(super) lane: Lane,
-    pub(super) what: What,
+    pub(super) what: Target,
     pub(super) max_blobs: usize,
     pub(super) max_bytes: usize,
     /// The DA head, if it was observed recently.
@@ -228,7 +231,7 @@ impl Posting {
     /// case the next leader always waits.
     async fn announce(&self) -> Result<Option<DaHeight>, Error> {
         let done = self.done();
-        if self.what == What::Next && done < self.reader.initial_height() {
+        if self.what == Target::Next && done < self.reader.initial_height() {
             return Ok(self.head);
         }
         let since = match self.head {
@@ -236,8 +239,8 @@ impl Posting {
             None => self.head().await?.height,
         };
         let (heights, note) = match self.what {
-            What::Next => ((done, done), DaNote::Submitting(since)),
-            What::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
+            Target::Next => ((done, done), DaNote::Submitting(since)),
+            Target::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
         };
         self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await?;
         Ok(Some(since))
@@ -271,12 +274,12 @@ impl Posting {
         let executed =
             if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };
         let (mut height, last) = match self.what {
-            What::Next => (self.done().max(self.reader.initial_height().previous()).next(), executed),
+            Target::Next => (self.done().max(self.reader.initial_height().previous()).next(), executed),
             // The data of pruned blocks cannot be posted again.
-            What::Lost(from, to) if self.lane == Lane::Data => {
+            Target::Lost(from, to) if self.lane == Lane::Data => {
                 (from.max(self.reader.pruned().next()), to.min(executed))
             }
-            What::Lost(from, to) => (from, to.min(executed)),
+            Target::Lost(from, to) => (from, to.min(executed)),
         };
         let (mut items, mut blobs, mut bytes) = (Vec::new(), 0, 0);
         while height <= last {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::hints::{HintOutcome, Sharing};
-use super::record::BlockId;
+use super::result_cache::BlockId;
 use super::{Answer, Engine, Execution};
 
 /// State shared by the `lookup`, `call` and `end` steps of one execution.

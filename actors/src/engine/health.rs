@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_messages::engine::EngineError;
 
 /// Prefix of the health report for a hung call. The call's name and the timeout follow it.
-pub const HANGS: &str = "the engine has not responded to";
+pub const HUNG_CALL_PREFIX: &str = "the engine has not responded to";
 
 /// The engine's current problems, and the last one that was reported.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(super) struct Health {
 impl Health {
     /// Records that a call has exceeded its timeout.
     pub(super) fn hangs(&mut self, call: &str, limit: Duration) {
-        self.hung = Some(format!("{HANGS} {call} for {limit:?}"));
+        self.hung = Some(format!("{HUNG_CALL_PREFIX} {call} for {limit:?}"));
     }
 
     /// Returns a description of the hung call, if there is one.

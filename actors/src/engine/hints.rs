@@ -16,7 +16,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::record::BlockId;
+use super::result_cache::BlockId;
 
 /// Number of recent hints kept in memory, for an engine that lags slightly.
 const MAX_HINTS: usize = 64;

@@ -18,7 +18,7 @@ use super::wire::{Call, RaftCall, Request};
 
 /// The local state that admission depends on.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Here {
+pub struct LocalState {
     /// The cluster that this node's store belongs to.
     pub cluster: Option<Uuid>,
     /// Whether this node has a membership.
@@ -28,9 +28,12 @@ pub struct Here {
     pub leads: bool,
 }
 
+#[doc(hidden)]
+pub use self::LocalState as Here;
+
 /// The caller's status in this node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum MemberStatus {
     /// A voter in at least one active configuration.
     Voter,
     /// A member without a vote.
@@ -38,6 +41,9 @@ pub enum Standing {
     /// Not a member.
     Stranger,
 }
+
+#[doc(hidden)]
+pub use self::MemberStatus as Standing;
 
 /// The reason why a request is denied. Also used as a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -91,8 +97,14 @@ impl Denial {
     /// Returns whether a member's error text denotes this denial. Denials are sent as text, which must be the
     /// same in all versions.
     #[must_use]
-    pub fn is_said_in(self, reason: &str) -> bool {
+    pub fn matches_text(self, reason: &str) -> bool {
         reason.starts_with(&self.to_string())
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_said_in(self, reason: &str) -> bool {
+        self.matches_text(reason)
     }
 }
 
@@ -149,7 +161,12 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
 ///
 /// Returns an error if the caller lacks the required membership status, belongs to another cluster, or uses
 /// another member's id.
-pub fn admit(here: &Here, caller: MemberId, standing: Standing, request: &Request) -> Result<(), Denial> {
+pub fn admit(
+    here: &LocalState,
+    caller: MemberId,
+    caller_status: MemberStatus,
+    request: &Request,
+) -> Result<(), Denial> {
     match request {
         // Open to any node of the same chain. The handshake has already checked the chain.
         Request::Identify | Request::Join { .. } => Ok(()),
@@ -168,24 +185,29 @@ pub fn admit(here: &Here, caller: MemberId, standing: Standing, request: &Reques
         | Request::Hint(_)
         | Request::Report(_)
         | Request::Settings => {
-            if standing == Standing::Stranger && here.initialised {
+            if caller_status == MemberStatus::Stranger && here.initialised {
                 Err(Denial::Stranger)
             } else {
                 Ok(())
             }
         }
-        Request::Raft(call) => admit_raft(here, caller, standing, call),
+        Request::Raft(call) => admit_raft(here, caller, caller_status, call),
     }
 }
 
-fn admit_raft(here: &Here, caller: MemberId, standing: Standing, call: &RaftCall) -> Result<(), Denial> {
+fn admit_raft(
+    here: &LocalState,
+    caller: MemberId,
+    caller_status: MemberStatus,
+    call: &RaftCall,
+) -> Result<(), Denial> {
     if here.cluster.is_some_and(|cluster| cluster != call.cluster) {
         return Err(Denial::OtherCluster);
     }
     if call.call.speaker() != caller {
         return Err(Denial::Impostor);
     }
-    if !here.initialised || standing == Standing::Voter {
+    if !here.initialised || caller_status == MemberStatus::Voter {
         return Ok(());
     }
     match &call.call {
@@ -194,10 +216,10 @@ fn admit_raft(here: &Here, caller: MemberId, standing: Standing, call: &RaftCall
         Call::Vote(ballot) | Call::PreVote(ballot) => {
             let newer = ballot.last.map(|last| (last.term, last.index))
                 > here.membership.map(|here| (here.term, here.index));
-            match standing {
+            match caller_status {
                 _ if newer => Ok(()),
-                Standing::Learner => Err(Denial::NotVoter),
-                Standing::Stranger | Standing::Voter => Err(Denial::Stranger),
+                MemberStatus::Learner => Err(Denial::NotVoter),
+                MemberStatus::Stranger | MemberStatus::Voter => Err(Denial::Stranger),
             }
         }
         // A leader was elected by a quorum of this cluster, even if this node does not know it as a voter.
@@ -220,9 +242,9 @@ mod tests {
     const OTHER: Uuid = Uuid::from_u128(2);
     const CALLER: MemberId = MemberId(7);
 
-    fn here() -> Here {
+    fn here() -> LocalState {
         let membership = Some(LogIdRecord { term: 2, index: 10 });
-        Here { cluster: Some(OWN), initialised: true, membership, leads: false }
+        LocalState { cluster: Some(OWN), initialised: true, membership, leads: false }
     }
 
     fn vote(voted_for: MemberId) -> VoteRecord {
@@ -242,8 +264,8 @@ mod tests {
         Call::Append(Append { vote: vote(from), previous: None, committed: None, entries: vec![] })
     }
 
-    fn asked(standing: Standing, request: &Request) -> Result<(), Denial> {
-        admit(&here(), CALLER, standing, request)
+    fn asked(caller_status: MemberStatus, request: &Request) -> Result<(), Denial> {
+        admit(&here(), CALLER, caller_status, request)
     }
 
     /// Other versions send this exact text, and a removed node must recognise it.
@@ -251,31 +273,31 @@ mod tests {
     fn what_a_stranger_is_told_keeps_its_words() {
         let words = "the caller's storage is not in the membership: add it as a learner first";
         assert_eq!(Denial::Stranger.to_string(), words);
-        assert!(Denial::Stranger.is_said_in(words));
+        assert!(Denial::Stranger.matches_text(words));
         for other in Denial::ALL.into_iter().filter(|denial| *denial != Denial::Stranger) {
-            assert!(!Denial::Stranger.is_said_in(&other.to_string()));
+            assert!(!Denial::Stranger.matches_text(&other.to_string()));
         }
     }
 
     #[test]
     fn a_voter_may_stand_and_lead() {
-        assert_eq!(asked(Standing::Voter, &raft(OWN, ballot(10))), Ok(()));
-        assert_eq!(asked(Standing::Voter, &raft(OWN, append(CALLER))), Ok(()));
+        assert_eq!(asked(MemberStatus::Voter, &raft(OWN, ballot(10))), Ok(()));
+        assert_eq!(asked(MemberStatus::Voter, &raft(OWN, append(CALLER))), Ok(()));
     }
 
     #[test]
     fn another_cluster_is_refused_whoever_speaks() {
-        for standing in [Standing::Voter, Standing::Learner, Standing::Stranger] {
-            assert_eq!(asked(standing, &raft(OTHER, append(CALLER))), Err(Denial::OtherCluster));
-            assert_eq!(asked(standing, &raft(OTHER, ballot(99))), Err(Denial::OtherCluster));
+        for caller_status in [MemberStatus::Voter, MemberStatus::Learner, MemberStatus::Stranger] {
+            assert_eq!(asked(caller_status, &raft(OTHER, append(CALLER))), Err(Denial::OtherCluster));
+            assert_eq!(asked(caller_status, &raft(OTHER, ballot(99))), Err(Denial::OtherCluster));
         }
     }
 
     #[test]
     fn nobody_speaks_for_another_member() {
-        assert_eq!(asked(Standing::Voter, &raft(OWN, append(MemberId(8)))), Err(Denial::Impostor));
+        assert_eq!(asked(MemberStatus::Voter, &raft(OWN, append(MemberId(8)))), Err(Denial::Impostor));
         let condition = Condition { member: MemberId(8), ..Condition::default() };
-        assert_eq!(asked(Standing::Voter, &Request::Condition(condition)), Err(Denial::Impostor));
+        assert_eq!(asked(MemberStatus::Voter, &Request::Condition(condition)), Err(Denial::Impostor));
     }
 
     #[test]
@@ -291,40 +313,40 @@ mod tests {
 
     #[test]
     fn a_learner_gets_no_vote() {
-        assert_eq!(asked(Standing::Learner, &raft(OWN, ballot(10))), Err(Denial::NotVoter));
+        assert_eq!(asked(MemberStatus::Learner, &raft(OWN, ballot(10))), Err(Denial::NotVoter));
     }
 
     #[test]
     fn a_removed_member_gets_no_vote_and_a_newer_membership_does() {
-        assert_eq!(asked(Standing::Stranger, &raft(OWN, ballot(9))), Err(Denial::Stranger));
-        assert_eq!(asked(Standing::Stranger, &raft(OWN, ballot(10))), Err(Denial::Stranger));
-        assert_eq!(asked(Standing::Stranger, &raft(OWN, ballot(11))), Ok(()));
-        assert_eq!(asked(Standing::Learner, &raft(OWN, ballot(11))), Ok(()));
+        assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, ballot(9))), Err(Denial::Stranger));
+        assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, ballot(10))), Err(Denial::Stranger));
+        assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, ballot(11))), Ok(()));
+        assert_eq!(asked(MemberStatus::Learner, &raft(OWN, ballot(11))), Ok(()));
     }
 
     #[test]
     fn a_member_that_was_away_hears_leaders_it_does_not_know_yet() {
-        assert_eq!(asked(Standing::Stranger, &raft(OWN, append(CALLER))), Ok(()));
-        let legacy = Here { cluster: None, ..here() };
-        let refused = admit(&legacy, CALLER, Standing::Stranger, &raft(OWN, append(CALLER)));
+        assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, append(CALLER))), Ok(()));
+        let legacy = LocalState { cluster: None, ..here() };
+        let refused = admit(&legacy, CALLER, MemberStatus::Stranger, &raft(OWN, append(CALLER)));
         assert_eq!(refused, Err(Denial::Stranger));
     }
 
     #[test]
     fn an_empty_node_takes_its_first_calls_from_anybody() {
-        let empty = Here::default();
+        let empty = LocalState::default();
         for call in [ballot(10), append(CALLER)] {
-            assert_eq!(admit(&empty, CALLER, Standing::Stranger, &raft(OTHER, call)), Ok(()));
+            assert_eq!(admit(&empty, CALLER, MemberStatus::Stranger, &raft(OTHER, call)), Ok(()));
         }
-        let promised = Here { cluster: Some(OWN), ..Here::default() };
-        let refused = admit(&promised, CALLER, Standing::Stranger, &raft(OTHER, append(CALLER)));
+        let promised = LocalState { cluster: Some(OWN), ..LocalState::default() };
+        let refused = admit(&promised, CALLER, MemberStatus::Stranger, &raft(OTHER, append(CALLER)));
         assert_eq!(refused, Err(Denial::OtherCluster));
     }
 
     #[test]
     fn strangers_ask_who_is_there_and_to_join_and_nothing_else() {
-        assert_eq!(asked(Standing::Stranger, &Request::Identify), Ok(()));
-        assert_eq!(asked(Standing::Stranger, &Request::Join { member: Member::default() }), Ok(()));
+        assert_eq!(asked(MemberStatus::Stranger, &Request::Identify), Ok(()));
+        assert_eq!(asked(MemberStatus::Stranger, &Request::Join { member: Member::default() }), Ok(()));
         let condition = Condition { member: CALLER, ..Condition::default() };
         let fetch =
             Request::Fetch { from: Height(1), hash: Hash::default(), max_bytes: 1, down_to: Height(1) };
@@ -333,8 +355,8 @@ mod tests {
         let peer = Request::Peer { address: String::new() };
         let others = [fetch, forward, pause, peer, Request::DaHead, Request::Settings];
         for request in [Request::Condition(condition)].into_iter().chain(others) {
-            assert_eq!(asked(Standing::Stranger, &request), Err(Denial::Stranger));
-            assert_eq!(asked(Standing::Learner, &request), Ok(()));
+            assert_eq!(asked(MemberStatus::Stranger, &request), Err(Denial::Stranger));
+            assert_eq!(asked(MemberStatus::Learner, &request), Ok(()));
         }
     }
 }

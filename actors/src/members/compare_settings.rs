@@ -11,7 +11,7 @@ use baton_messages::cluster::{CompareSettings, MemberSettings};
 use baton_messages::types::Member;
 use futures::future::join_all;
 
-use super::shared::Shared;
+use super::shared::ClusterState;
 use super::transport::Class;
 use super::wire::{Answer, Request};
 use crate::raft::Raft;
@@ -28,7 +28,7 @@ impl Handler<CompareSettings> for Raft {
     }
 }
 
-async fn settings(shared: &Shared) -> BTreeMap<String, MemberSettings> {
+async fn settings(shared: &ClusterState) -> BTreeMap<String, MemberSettings> {
     let own = (shared.own.name.clone(), shared.settings.clone());
     let Some(view) = shared.view() else { return BTreeMap::from([own]) };
     let members = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
@@ -36,7 +36,12 @@ async fn settings(shared: &Shared) -> BTreeMap<String, MemberSettings> {
     let pending = members.into_iter().map(|member| async move {
         let name = member.name.clone();
         match shared
-            .send_request(member, Class::Bulk, &Request::Settings, REQUEST_TIMEOUT.min(shared.times.question))
+            .send_request(
+                member,
+                Class::Bulk,
+                &Request::Settings,
+                REQUEST_TIMEOUT.min(shared.times.request_timeout),
+            )
             .await
         {
             Ok(Answer::Settings(settings)) => Some((name, settings)),

@@ -7,33 +7,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{Context, Handler, ResponseFuture};
-use baton_messages::cluster::AskDa;
+use baton_messages::cluster::CollectDaHeads;
 use baton_messages::da::GetDaHead;
 use baton_messages::types::{DaHeight, Member, MemberId};
 use futures::future::join_all;
 
-use super::shared::Shared;
+use super::shared::ClusterState;
 use super::transport::Class;
 use super::wire::{Answer, Request};
 use crate::raft::Raft;
 
-impl Handler<AskDa> for Raft {
+impl Handler<CollectDaHeads> for Raft {
     type Result = ResponseFuture<BTreeMap<MemberId, DaHeight>>;
 
-    fn handle(&mut self, _: AskDa, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, _: CollectDaHeads, _: &mut Context<Self>) -> Self::Result {
         let shared = self.shared.clone();
         Box::pin(async move { heads(&shared).await })
     }
 }
 
-async fn heads(shared: &Shared) -> BTreeMap<MemberId, DaHeight> {
+async fn heads(shared: &ClusterState) -> BTreeMap<MemberId, DaHeight> {
     let Some(view) = shared.view() else { return BTreeMap::new() };
     let membership = view.membership_config.membership();
     let others = membership.voter_ids().filter(|id| *id != shared.id());
     let others: Vec<(MemberId, Member)> =
         others.filter_map(|id| Some((id, membership.get_node(&id)?.clone()))).collect();
     let pending = others.into_iter().map(|(id, member)| async move {
-        match shared.send_request(member, Class::Bulk, &Request::DaHead, shared.times.question).await {
+        match shared.send_request(member, Class::Bulk, &Request::DaHead, shared.times.request_timeout).await {
             Ok(Answer::DaHead(head)) => Some((id, head?)),
             Ok(_) | Err(_) => None,
         }
@@ -46,17 +46,17 @@ async fn heads(shared: &Shared) -> BTreeMap<MemberId, DaHeight> {
 }
 
 /// Serves another member's request for the DA height. Returns `None` if such a request is already running.
-pub(crate) async fn answer(shared: &Shared) -> Option<DaHeight> {
+pub(crate) async fn answer(shared: &ClusterState) -> Option<DaHeight> {
     let _one = shared.da_query_permit.try_acquire().ok()?;
     own(shared, answer_within(shared)).await
 }
 
 /// Returns the timeout for the DA query, which must end before the requesting member's timeout.
-fn answer_within(shared: &Shared) -> Duration {
-    shared.times.question / 2
+fn answer_within(shared: &ClusterState) -> Duration {
+    shared.times.request_timeout / 2
 }
 
-async fn own(shared: &Shared, within: Duration) -> Option<DaHeight> {
+async fn own(shared: &ClusterState, within: Duration) -> Option<DaHeight> {
     let pending = shared.da.as_ref()?.send(GetDaHead).timeout(within).await;
     Some(pending.ok()?.ok()?.height)
 }

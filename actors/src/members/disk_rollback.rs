@@ -20,14 +20,14 @@ use baton_storage::LogIdRecord;
 
 /// A detected rollback: the member lacks log entries that it had before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lost {
+pub struct Rollback {
     /// The boot in which the loss was detected.
     pub boot: u64,
     /// The log index that the member had reached before.
     pub had: u64,
 }
 
-impl fmt::Display for Lost {
+impl fmt::Display for Rollback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -48,7 +48,7 @@ struct MemberState {
     term: u64,
     /// The highest term reported by an earlier boot, which may have voted in that term.
     before: u64,
-    lost: Option<Lost>,
+    lost: Option<Rollback>,
     /// The member's highest acknowledgement to this node as leader.
     acknowledged: Option<Acknowledged>,
 }
@@ -64,7 +64,7 @@ struct Acknowledged {
 
 /// The rollback detector for all members. Its state is kept in memory only, and is empty after a restart.
 #[derive(Debug, Default)]
-pub struct Kept(Mutex<BTreeMap<MemberId, MemberState>>);
+pub struct RollbackDetector(Mutex<BTreeMap<MemberId, MemberState>>);
 
 /// Returns a key that orders logs by term, then by index.
 fn order(at: Option<LogIdRecord>) -> Option<(u64, u64)> {
@@ -73,13 +73,13 @@ fn order(at: Option<LogIdRecord>) -> Option<(u64, u64)> {
 
 impl MemberState {
     /// Checks the log end that the member reported in the given boot against the watermark.
-    fn check_log_end(&mut self, boot: u64, end: Option<LogIdRecord>) -> Result<(), Lost> {
+    fn check_log_end(&mut self, boot: u64, end: Option<LogIdRecord>) -> Result<(), Rollback> {
         if let Some(lost) = self.lost.filter(|lost| boot >= lost.boot) {
             return Err(lost);
         }
         match self.at {
             Some(at) if boot > self.boot && order(end) < order(self.at) => {
-                let lost = Lost { boot, had: at.index };
+                let lost = Rollback { boot, had: at.index };
                 self.lost = Some(lost);
                 Err(lost)
             }
@@ -88,7 +88,7 @@ impl MemberState {
     }
 }
 
-impl Kept {
+impl RollbackDetector {
     fn known(&self) -> MutexGuard<'_, BTreeMap<MemberId, MemberState>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -101,14 +101,14 @@ impl Kept {
     /// # Errors
     ///
     /// Returns an error if the member has lost entries and has not caught up since.
-    pub fn told(
+    pub fn on_status(
         &self,
         member: MemberId,
         boot: u64,
         term: u64,
         end: Option<LogIdRecord>,
         committed: Option<LogIdRecord>,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), Rollback> {
         let mut all = self.known();
         let first = MemberState { boot, at: None, term, before: 0, lost: None, acknowledged: None };
         let known = all.entry(member).or_insert(first);
@@ -139,7 +139,7 @@ impl Kept {
     /// # Errors
     ///
     /// Returns an error if the member has lost entries.
-    pub fn shown(&self, member: MemberId, boot: u64, end: Option<LogIdRecord>) -> Result<(), Lost> {
+    pub fn on_vote(&self, member: MemberId, boot: u64, end: Option<LogIdRecord>) -> Result<(), Rollback> {
         self.known().get_mut(&member).map_or(Ok(()), |known| known.check_log_end(boot, end))
     }
 
@@ -166,13 +166,13 @@ impl Kept {
     /// # Errors
     ///
     /// Returns an error if an earlier boot had that entry, or a loss was already detected.
-    pub fn lacks(
+    pub fn on_conflict(
         &self,
         member: MemberId,
         boot: u64,
         term: u64,
         entry: Option<LogIdRecord>,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), Rollback> {
         let mut all = self.known();
         let Some(known) = all.get_mut(&member) else { return Ok(()) };
         let Some(entry) = entry else { return Ok(()) };
@@ -180,7 +180,7 @@ impl Kept {
         let acknowledged = known.acknowledged.filter(|one| boot > one.boot && term == one.term);
         let had = committed.max(acknowledged.map(|one| one.index));
         if let Some(had) = had.filter(|had| entry.index <= *had) {
-            known.lost.get_or_insert(Lost { boot, had });
+            known.lost.get_or_insert(Rollback { boot, had });
         }
         refuse(known, boot)
     }
@@ -190,7 +190,7 @@ impl Kept {
     /// # Errors
     ///
     /// Returns an error if this boot of the member is known to have lost entries.
-    pub fn check(&self, member: MemberId, boot: u64) -> Result<(), Lost> {
+    pub fn check(&self, member: MemberId, boot: u64) -> Result<(), Rollback> {
         self.known().get(&member).map_or(Ok(()), |known| refuse(known, boot))
     }
 
@@ -200,7 +200,7 @@ impl Kept {
     }
 }
 
-fn refuse(known: &MemberState, boot: u64) -> Result<(), Lost> {
+fn refuse(known: &MemberState, boot: u64) -> Result<(), Rollback> {
     known.lost.filter(|lost| boot >= lost.boot).map_or(Ok(()), Err)
 }
 
@@ -215,65 +215,65 @@ mod tests {
     }
 
     /// Returns a detector with the watermark at entry 9 of term 3, for a member in its first boot.
-    fn caught_up() -> Kept {
-        let detector = Kept::default();
-        assert_eq!(detector.told(M, 1, 3, at(3, 10), at(3, 9)), Ok(()));
+    fn caught_up() -> RollbackDetector {
+        let detector = RollbackDetector::default();
+        assert_eq!(detector.on_status(M, 1, 3, at(3, 10), at(3, 9)), Ok(()));
         detector
     }
 
     #[test]
     fn a_rolled_back_disk_is_detected_in_every_kind_of_message() {
-        let lost = Err(Lost { boot: 2, had: 9 });
-        assert_eq!(caught_up().told(M, 2, 3, at(3, 8), at(3, 9)), lost, "in what it tells");
-        assert_eq!(caught_up().told(M, 2, 2, None, at(3, 9)), lost, "with an empty log too");
-        assert_eq!(caught_up().shown(M, 2, at(3, 8)), lost, "in an election");
-        assert_eq!(caught_up().shown(M, 2, at(2, 50)), lost, "with a longer log of an older term too");
-        assert_eq!(caught_up().lacks(M, 2, 3, at(3, 9)), lost, "in an answer to entries");
+        let lost = Err(Rollback { boot: 2, had: 9 });
+        assert_eq!(caught_up().on_status(M, 2, 3, at(3, 8), at(3, 9)), lost, "in what it tells");
+        assert_eq!(caught_up().on_status(M, 2, 2, None, at(3, 9)), lost, "with an empty log too");
+        assert_eq!(caught_up().on_vote(M, 2, at(3, 8)), lost, "in an election");
+        assert_eq!(caught_up().on_vote(M, 2, at(2, 50)), lost, "with a longer log of an older term too");
+        assert_eq!(caught_up().on_conflict(M, 2, 3, at(3, 9)), lost, "in an answer to entries");
     }
 
     #[test]
     fn acknowledged_entries_cannot_be_missing_within_the_same_term() {
         let detector = caught_up();
         detector.acknowledged(M, 1, 3, 12);
-        assert_eq!(detector.lacks(M, 1, 3, at(3, 13)), Ok(()));
-        assert_eq!(detector.lacks(M, 2, 4, at(3, 12)), Ok(()), "another leader may have taken it back");
-        assert_eq!(detector.lacks(M, 2, 3, at(3, 12)), Err(Lost { boot: 2, had: 12 }));
+        assert_eq!(detector.on_conflict(M, 1, 3, at(3, 13)), Ok(()));
+        assert_eq!(detector.on_conflict(M, 2, 4, at(3, 12)), Ok(()), "another leader may have taken it back");
+        assert_eq!(detector.on_conflict(M, 2, 3, at(3, 12)), Err(Rollback { boot: 2, had: 12 }));
     }
 
     #[test]
     fn what_it_had_and_was_not_committed_may_be_gone() {
         // Entry 10 was written but not committed, so another leader may have truncated it.
         for end in [at(3, 9), at(3, 10), at(4, 10)] {
-            assert_eq!(caught_up().told(M, 2, 4, end, at(3, 9)), Ok(()));
-            assert_eq!(caught_up().shown(M, 2, end), Ok(()));
+            assert_eq!(caught_up().on_status(M, 2, 4, end, at(3, 9)), Ok(()));
+            assert_eq!(caught_up().on_vote(M, 2, end), Ok(()));
         }
-        assert_eq!(caught_up().lacks(M, 2, 4, at(3, 10)), Ok(()));
+        assert_eq!(caught_up().on_conflict(M, 2, 4, at(3, 10)), Ok(()));
         // A log that ends in an older term need not contain the current leader's committed entries.
-        let detector = Kept::default();
-        detector.told(M, 1, 3, at(2, 50), at(3, 9)).unwrap();
-        assert_eq!(detector.told(M, 2, 3, at(2, 5), at(3, 9)), Ok(()));
+        let detector = RollbackDetector::default();
+        detector.on_status(M, 1, 3, at(2, 50), at(3, 9)).unwrap();
+        assert_eq!(detector.on_status(M, 2, 3, at(2, 5), at(3, 9)), Ok(()));
     }
 
     #[test]
     fn late_reports_of_the_same_or_an_older_boot_are_no_rollback() {
         let detector = caught_up();
-        assert_eq!(detector.shown(M, 1, at(3, 4)), Ok(()), "said before, heard later");
-        assert_eq!(detector.told(M, 2, 4, at(3, 12), at(3, 11)), Ok(()));
-        assert_eq!(detector.told(M, 1, 3, at(3, 4), at(3, 11)), Ok(()));
-        assert_eq!(detector.told(M, 3, 4, at(3, 10), at(3, 11)), Err(Lost { boot: 3, had: 11 }));
+        assert_eq!(detector.on_vote(M, 1, at(3, 4)), Ok(()), "said before, heard later");
+        assert_eq!(detector.on_status(M, 2, 4, at(3, 12), at(3, 11)), Ok(()));
+        assert_eq!(detector.on_status(M, 1, 3, at(3, 4), at(3, 11)), Ok(()));
+        assert_eq!(detector.on_status(M, 3, 4, at(3, 10), at(3, 11)), Err(Rollback { boot: 3, had: 11 }));
     }
 
     #[test]
     fn a_rolled_back_member_stays_refused_until_it_has_caught_up() {
         let detector = caught_up();
-        detector.shown(M, 2, at(3, 5)).unwrap_err();
+        detector.on_vote(M, 2, at(3, 5)).unwrap_err();
         assert!(detector.check(M, 2).is_err() && detector.check(M, 3).is_err());
         assert!(detector.check(M, 1).is_ok(), "the life that had it has it");
-        assert!(detector.told(M, 3, 4, at(3, 8), at(4, 20)).is_err());
-        assert_eq!(detector.told(M, 3, 4, at(4, 20), at(4, 20)), Ok(()));
+        assert!(detector.on_status(M, 3, 4, at(3, 8), at(4, 20)).is_err());
+        assert_eq!(detector.on_status(M, 3, 4, at(4, 20), at(4, 20)), Ok(()));
         assert_eq!(detector.check(M, 3), Ok(()));
         detector.retain(|_| false);
-        assert_eq!(detector.shown(M, 4, None), Ok(()), "no member any more");
+        assert_eq!(detector.on_vote(M, 4, None), Ok(()), "no member any more");
     }
 
     #[test]
@@ -281,7 +281,7 @@ mod tests {
         let detector = caught_up();
         assert!(detector.may_vote(M, 1, 3), "the same life knows what it did");
         assert!(!detector.may_vote(M, 2, 3) && detector.may_vote(M, 2, 4));
-        detector.told(M, 2, 3, at(3, 10), at(3, 10)).unwrap();
+        detector.on_status(M, 2, 3, at(3, 10), at(3, 10)).unwrap();
         assert!(!detector.may_vote(M, 2, 3) && detector.may_vote(M, 2, 4), "also once it was heard");
         assert!(detector.may_vote(MemberId(8), 1, 1), "nothing is known of somebody else");
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use baton_messages::cluster::Condition;
-use baton_messages::supervisor::FILLS_UP;
+use baton_messages::supervisor::LOW_DISK_MARKER;
 use baton_messages::types::MemberId;
 use baton_storage::raft_types::Membership;
 
@@ -14,7 +14,7 @@ const DOWN_AFTER: Duration = Duration::from_secs(60);
 
 /// Returns whether a status report shows low disk space.
 pub(crate) fn is_full(report: &Condition) -> bool {
-    report.reasons.iter().any(|reason| reason.contains(FILLS_UP))
+    report.reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER))
 }
 
 /// Returns the names of the voters that are low on disk space, if the live voters have no quorum without

@@ -14,11 +14,11 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use super::shared::{self, Shared};
+use super::shared::{self, ClusterState};
 use super::transport::{CallError, Class};
 use super::wire::{Answer, Identity, JoinRefusal, Request};
 use crate::log_throttle::LogThrottle;
-use crate::raft::bootstrap::{self, Bootstrap, Step, Waiting};
+use crate::raft::bootstrap::{self, Bootstrap, Step, WaitReason};
 use crate::raft::{Openraft, Raft};
 
 /// Initial delay between rounds. Doubles after each round.
@@ -37,7 +37,7 @@ impl Raft {
     }
 }
 
-async fn form_or_join(shared: Arc<Shared>, raft: Openraft, bootstrap: Bootstrap, fresh: Uuid) {
+async fn form_or_join(shared: Arc<ClusterState>, raft: Openraft, bootstrap: Bootstrap, fresh: Uuid) {
     let mut pause = FIRST_PAUSE;
     let (mut last_reason, mut quiet, began) = (None, LogThrottle::default(), Instant::now());
     // The loop also ends when the openraft instance stops. The next instance starts a new loop.
@@ -55,7 +55,7 @@ async fn form_or_join(shared: Arc<Shared>, raft: Openraft, bootstrap: Bootstrap,
         let waiting = round(&shared, &raft, &bootstrap, fresh, led).await.err();
         match &waiting {
             None => {}
-            Some(reason) if began.elapsed() >= WARN_AFTER && quiet.says(reason) => {
+            Some(reason) if began.elapsed() >= WARN_AFTER && quiet.should_log(reason) => {
                 warn!("this node has no cluster yet: {reason}");
             }
             Some(reason) if waiting != last_reason => info!("{reason}"),
@@ -74,7 +74,7 @@ async fn form_or_join(shared: Arc<Shared>, raft: Openraft, bootstrap: Bootstrap,
 ///
 /// If `led` is true, a leader has already contacted this node, so it never forms a new cluster.
 async fn round(
-    shared: &Arc<Shared>,
+    shared: &Arc<ClusterState>,
     raft: &Openraft,
     bootstrap: &Bootstrap,
     fresh: Uuid,
@@ -94,8 +94,8 @@ async fn round(
     }
 }
 
-async fn identify(shared: &Shared, address: &str) -> Result<Identity, String> {
-    let within = shared.times.question.min(Duration::from_secs(1));
+async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, String> {
+    let within = shared.times.request_timeout.min(Duration::from_secs(1));
     match shared.send_request(shared::unidentified(address), Class::Bulk, &Request::Identify, within).await {
         Ok(Answer::Identity(identity)) => Ok(identity),
         Ok(other) => Err(format!("unexpected reply: {other:?}")),
@@ -109,7 +109,7 @@ async fn identify(shared: &Shared, address: &str) -> Result<Identity, String> {
 
 /// Forms a cluster, or resumes an interrupted attempt. The cluster id is stored before the first log entry.
 pub(crate) async fn initialise(
-    shared: &Shared,
+    shared: &ClusterState,
     raft: &Openraft,
     fresh: Uuid,
     members: BTreeMap<MemberId, Member>,
@@ -126,18 +126,18 @@ pub(crate) async fn initialise(
 }
 
 /// Notifies the leader of this member's new address, using a join request with the same storage id.
-pub(crate) async fn announce(shared: Arc<Shared>) -> Result<(), String> {
+pub(crate) async fn announce(shared: Arc<ClusterState>) -> Result<(), String> {
     let addresses = shared.addresses();
     request_join(&shared, addresses).await
 }
 
 /// Requests to join as a learner. Returns the reason to keep waiting, even after a successful request.
-async fn join(shared: &Shared, addresses: Vec<String>) -> Result<(), String> {
+async fn join(shared: &ClusterState, addresses: Vec<String>) -> Result<(), String> {
     request_join(shared, addresses).await?;
     Err("joined as a learner: waiting for the leader's log".to_owned())
 }
 
-async fn request_join(shared: &Shared, addresses: Vec<String>) -> Result<(), String> {
+async fn request_join(shared: &ClusterState, addresses: Vec<String>) -> Result<(), String> {
     let request = Request::Join { member: shared.own.clone() };
     let mut next: Vec<String> = addresses.into_iter().rev().collect();
     let mut tried = vec![];
@@ -149,12 +149,12 @@ async fn request_join(shared: &Shared, addresses: Vec<String>) -> Result<(), Str
             continue;
         }
         let answer = shared
-            .send_request(shared::unidentified(&address), Class::Bulk, &request, shared.times.question)
+            .send_request(shared::unidentified(&address), Class::Bulk, &request, shared.times.request_timeout)
             .await;
         match answer {
             Ok(Answer::Join(Ok(()))) => return Ok(()),
             Ok(Answer::Join(Err(JoinRefusal::NotLeader(hint)))) => {
-                reason = Waiting::NoLeader.to_string();
+                reason = WaitReason::NoLeader.to_string();
                 next.extend(hint.map(|hint| hint.address));
             }
             Ok(Answer::Join(Err(JoinRefusal::Later(later)))) => reason = later,

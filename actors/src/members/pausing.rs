@@ -12,7 +12,7 @@ use baton_messages::raft::ProposeError;
 use baton_messages::types::{LogIndex, Term};
 use tokio::time::timeout;
 
-use super::shared::Shared;
+use super::shared::ClusterState;
 use super::transport::{CallError, Class};
 use super::wire::{Answer, Request};
 use crate::raft::Raft;
@@ -39,11 +39,11 @@ impl Handler<Resume> for Raft {
 
 /// Records the command if this node is the leader, and forwards it otherwise. A `reason` of `None` means
 /// resume.
-async fn send_request(shared: &Arc<Shared>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
+async fn send_request(shared: &Arc<ClusterState>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
     let elsewhere = shared.leader().filter(|(_, hint)| hint.id != shared.id());
     let Some((leader, hint)) = elsewhere else { return record(shared, reason).await };
     // Wait longer than the leader's own timeout, so that its reply arrives first.
-    let within = shared.times.question * 2;
+    let within = shared.times.request_timeout * 2;
     match shared.send_request(leader, Class::Bulk, &Request::Pause { reason }, within).await {
         Ok(Answer::Pause(recorded)) => recorded,
         Ok(other) => Err(ChangeError::Unconfirmed(format!("{}: unexpected reply: {other:?}", hint.name))),
@@ -57,12 +57,15 @@ async fn send_request(shared: &Arc<Shared>, reason: Option<String>) -> Result<Lo
 }
 
 /// Appends a pause entry, or a resume entry if `reason` is `None`. This node must be the leader.
-pub(crate) async fn record(shared: &Arc<Shared>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
+pub(crate) async fn record(
+    shared: &Arc<ClusterState>,
+    reason: Option<String>,
+) -> Result<LogIndex, ChangeError> {
     let (raft, view) = change::leading(shared)?;
     let reader = shared.reader();
     let checked = check(reason.as_deref(), reader.command_version());
     checked.map_err(|refusal| ChangeError::Refused(refusal.to_string()))?;
-    let within = shared.times.question;
+    let within = shared.times.request_timeout;
     match timeout(within, write(raft, Term(view.current_term), Command::Pause(reason))).await {
         Ok(Ok((index, Verdict::Recorded))) => Ok(index),
         Ok(Ok((index, verdict))) => {

@@ -5,16 +5,16 @@
 //! therefore relay the leader's blocks (P7).
 
 use actix::{AsyncContext, Context, Handler, MessageResult, WrapFuture};
-use baton_messages::p2p::{MAX_ADDRESS, MeetMembers};
+use baton_messages::p2p::{ExchangePeerAddresses, MAX_ADDRESS};
 
 use super::transport::Class;
 use super::wire::Request;
 use crate::raft::Raft;
 
-impl Handler<MeetMembers> for Raft {
-    type Result = MessageResult<MeetMembers>;
+impl Handler<ExchangePeerAddresses> for Raft {
+    type Result = MessageResult<ExchangePeerAddresses>;
 
-    fn handle(&mut self, message: MeetMembers, ctx: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: ExchangePeerAddresses, ctx: &mut Context<Self>) -> Self::Result {
         let Some(view) = self.shared.view() else { return MessageResult(vec![]) };
         let membership = view.membership_config.membership();
         let own = self.shared.id();
@@ -25,7 +25,9 @@ impl Handler<MeetMembers> for Raft {
                 let sent = async move {
                     // Ignore failures, including those from older versions. The address is sent again in the
                     // next round.
-                    let _ = shared.send_request(member, Class::Bulk, &request, shared.times.question).await;
+                    let _ = shared
+                        .send_request(member, Class::Bulk, &request, shared.times.request_timeout)
+                        .await;
                 };
                 ctx.spawn(sent.into_actor(self));
             }

@@ -23,7 +23,8 @@ impl Handler<DaReport> for Raft {
             let (shared, member, request) = (self.shared.clone(), member.clone(), request.clone());
             let sent = async move {
                 let _permit = permit;
-                let _ = shared.send_request(member, Class::Bulk, &request, shared.times.question).await;
+                let _ =
+                    shared.send_request(member, Class::Bulk, &request, shared.times.request_timeout).await;
             };
             ctx.spawn(sent.into_actor(self));
         }

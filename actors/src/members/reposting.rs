@@ -9,7 +9,7 @@ use baton_messages::command::{Command, DaNote, Lane, Submitted, Verdict};
 use baton_messages::types::{Height, Term};
 use tokio::time::timeout;
 
-use super::shared::Shared;
+use super::shared::ClusterState;
 use crate::raft::proposing::write;
 use crate::raft::{Raft, change};
 
@@ -22,7 +22,10 @@ impl Handler<Repost> for Raft {
     }
 }
 
-async fn note(shared: &Arc<Shared>, Repost { from, to }: Repost) -> Result<(Height, Height), ChangeError> {
+async fn note(
+    shared: &Arc<ClusterState>,
+    Repost { from, to }: Repost,
+) -> Result<(Height, Height), ChangeError> {
     let (raft, view) = change::leading(shared)?;
     let reader = shared.reader();
     let progress = reader.da_progress();
@@ -35,7 +38,7 @@ async fn note(shared: &Arc<Shared>, Repost { from, to }: Repost) -> Result<(Heig
         let from = begins.map_err(|error| ChangeError::Refused(error.to_string()))?.unwrap_or(range.0);
         let command = Command::Submitted(Submitted::noting(lane, (from, range.1), DaNote::Lost));
         let written = write(raft.clone(), Term(view.current_term), command);
-        match timeout(shared.times.question, written).await {
+        match timeout(shared.times.request_timeout, written).await {
             Ok(Ok((_, Verdict::Recorded))) => {}
             Ok(Ok((index, verdict))) => {
                 return Err(ChangeError::Unconfirmed(format!(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use baton_messages::cluster::{
-    FetchError, FetchedBlock, ForwardError, ForwardedTxs, MemberChange, MemberTold,
+    ConditionReceived, FetchError, FetchedBlock, ForwardError, ForwardedTxs, MemberChange,
 };
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
@@ -16,10 +16,10 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-use super::admit::{self, Denial, Standing};
+use super::admit::{self, Denial, MemberStatus};
 use super::da_heads;
 use super::pausing;
-use super::shared::{Shared, View, record};
+use super::shared::{ClusterState, View, record};
 use super::snapshots;
 use super::transport::{Caller, Class, Serve};
 use super::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
@@ -32,9 +32,9 @@ const MAX_FETCH: u64 = 4 << 20;
 
 /// Returns the transport's request handler.
 ///
-/// The handler holds only a weak reference, because `Shared` owns the transport and the transport owns the
+/// The handler holds only a weak reference, because `ClusterState` owns the transport and the transport owns the
 /// handler. With a reference cycle, a node that ends without `Shutdown` would never release its store.
-pub(crate) fn serve(shared: &Arc<Shared>) -> Serve {
+pub(crate) fn serve(shared: &Arc<ClusterState>) -> Serve {
     let shared = Arc::downgrade(shared);
     Arc::new(move |caller, class, bytes| {
         let shared = shared.upgrade();
@@ -84,16 +84,16 @@ fn unreadable(error: StoreError) -> Refusal {
     Refusal { denial: Some(Denial::Stopped), reason: error.to_string() }
 }
 
-async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<Answer, Refusal> {
+async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Result<Answer, Refusal> {
     let request = wire::request(&bytes).map_err(malformed)?;
     let (here, view) = shared.here();
-    let standing = Shared::standing(view.as_ref(), caller.id);
-    admit::admit(&here, caller.id, standing, &request)?;
+    let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
+    admit::admit(&here, caller.id, caller_status, &request)?;
     let member = view.as_ref().and_then(|view| view.membership_config.membership().get_node(&caller.id));
     // Ignore the recorded name of a formerly standalone node, which has no address. See `name_of`.
     let member = member.filter(|member| !member.address.is_empty());
     admit::admit_name(member.map(|member| &*member.name), &caller.name, &request)?;
-    admit_disk(shared, caller, standing, &request, view.as_ref())?;
+    admit_disk(shared, caller, caller_status, &request, view.as_ref())?;
     shared.metrics.record_contact(&caller.name);
     match request {
         Request::Raft(call) => {
@@ -106,12 +106,12 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
         Request::Condition(_) if view.is_none() => Err(Denial::Stopped.into()),
         // A node without a membership accepts reports from any node. It does not store them, because the
         // number of non-members is unbounded.
-        Request::Condition(_) if standing == Standing::Stranger => Ok(Answer::Taken),
+        Request::Condition(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
         Request::Condition(condition) => {
-            shared.told(condition.clone());
+            shared.record_status(condition.clone());
             let leads = shared.is_active_leader(caller.id);
             // A dropped report is harmless, because the next one arrives within a heartbeat interval.
-            if shared.told.try_send(MemberTold { condition, leads }).is_err() {
+            if shared.status_link.try_send(ConditionReceived { condition, leads }).is_err() {
                 shared.metrics.conditions_dropped.inc();
             }
             Ok(Answer::Taken)
@@ -128,9 +128,9 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
             Ok(Answer::Taken)
         }
         // A node without a membership also replies to non-members, but does not query the DA layer for them.
-        Request::DaHead if standing == Standing::Stranger => Ok(Answer::DaHead(None)),
+        Request::DaHead if caller_status == MemberStatus::Stranger => Ok(Answer::DaHead(None)),
         Request::DaHead => Ok(Answer::DaHead(da_heads::answer(shared).await)),
-        Request::Report(_) if standing == Standing::Stranger => Ok(Answer::Taken),
+        Request::Report(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
         Request::Report(report) => {
             shared.reported(caller.id, report);
             Ok(Answer::Taken)
@@ -140,7 +140,7 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
             shared.hinted(caller.id, hint);
             Ok(Answer::Taken)
         }
-        Request::Settings if standing == Standing::Stranger => Err(Denial::Stranger.into()),
+        Request::Settings if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::Settings => Ok(Answer::Settings(shared.settings.clone())),
         // While Raft is stopped, this node does not know whether it has a membership. It must not be mistaken
         // for an empty node.
@@ -154,7 +154,7 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
         Request::Offers { from } => Ok(snapshots::offers(shared, from).await?),
         Request::Chunk { height, index, hash } => Ok(snapshots::chunk(shared, height, index, hash).await?),
         Request::Accepted => {
-            let count = shared.accepted.send(CountAccepted).timeout(shared.times.question);
+            let count = shared.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
         }
     }
@@ -162,19 +162,19 @@ async fn answer(shared: &Arc<Shared>, caller: &Caller, bytes: Bytes) -> Result<A
 
 /// Denies requests from a member whose disk was restored to an earlier state, until it has caught up.
 fn admit_disk(
-    shared: &Shared,
+    shared: &ClusterState,
     caller: &Caller,
-    standing: Standing,
+    caller_status: MemberStatus,
     request: &Request,
     view: Option<&View>,
 ) -> Result<(), Refusal> {
     let (rollbacks, boot) = (&shared.rollbacks, caller.boot);
     let judged = match request {
         // Non-members are not tracked, because their number is unbounded.
-        Request::Condition(_) if standing == Standing::Stranger => Ok(()),
+        Request::Condition(_) if caller_status == MemberStatus::Stranger => Ok(()),
         Request::Condition(condition) => shared.check_rollback(condition, view),
         Request::Raft(RaftCall { call: Call::Vote(ballot) | Call::PreVote(ballot), .. }) => {
-            rollbacks.shown(caller.id, boot, ballot.last)
+            rollbacks.on_vote(caller.id, boot, ballot.last)
         }
         Request::Raft(_)
         | Request::Forward { .. }
@@ -205,13 +205,13 @@ fn known(view: &View) -> Known {
 
 /// Records contact with a leader. Like openraft, this uses the arrival time of the call, because the reply
 /// may wait for the disk.
-fn record_leader_contact(shared: &Shared, vote: &VoteRecord, known: &Known) {
+fn record_leader_contact(shared: &ClusterState, vote: &VoteRecord, known: &Known) {
     if vote.term >= known.term {
         shared.led_by(vote.voted_for);
     }
 }
 
-async fn raft(shared: &Shared, call: RaftCall, known: &Known) -> Result<Answer, Refusal> {
+async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<Answer, Refusal> {
     let raft = shared.raft()?;
     match call.call {
         Call::Vote(ballot) => {
@@ -283,7 +283,7 @@ fn request_of(append: Append) -> Result<AppendEntriesRequest<TypeConfig>, Refusa
 ///
 /// On a slow disk, openraft reports success for a repeated snapshot while the first request is still
 /// installing it. The leader would then wrongly consider the snapshot durable (B13).
-async fn confirm_snapshot(shared: &Shared, covered: Option<LogId>) -> Result<(), Refusal> {
+async fn confirm_snapshot(shared: &ClusterState, covered: Option<LogId>) -> Result<(), Refusal> {
     let Some(covered) = covered else { return Ok(()) };
     if !shared.store.rests_on(covered).await.map_err(unreadable)? {
         debug!(%covered, "an earlier request is still installing this snapshot");
@@ -295,7 +295,7 @@ async fn confirm_snapshot(shared: &Shared, covered: Option<LogId>) -> Result<(),
 }
 
 /// Permanently binds an empty node to the cluster of the first leader that contacts it.
-async fn adopt(shared: &Shared, cluster: Uuid) -> Result<(), Refusal> {
+async fn adopt(shared: &ClusterState, cluster: Uuid) -> Result<(), Refusal> {
     if shared.store.cluster() == Some(cluster) {
         return Ok(());
     }
@@ -310,7 +310,7 @@ async fn adopt(shared: &Shared, cluster: Uuid) -> Result<(), Refusal> {
 }
 
 async fn forwarded(
-    shared: &Shared,
+    shared: &ClusterState,
     from: MemberId,
     leads: bool,
     txs: Vec<Tx>,
@@ -325,7 +325,7 @@ async fn forwarded(
     }
     let count = txs.len() as u64;
     let taken = shared.forwarded.send(ForwardedTxs { from, txs, checked });
-    let taken = match taken.timeout(shared.times.question).await {
+    let taken = match taken.timeout(shared.times.request_timeout).await {
         Ok(taken) => taken,
         Err(error) => Err(ForwardError::NoLeader(format!("the leader's sequencer: {error}"))),
     };
@@ -338,7 +338,7 @@ async fn forwarded(
 /// Serves a block fetch. The blocks are read on a blocking thread, so that a slow disk does not delay
 /// heartbeats.
 async fn fetch(
-    shared: &Shared,
+    shared: &ClusterState,
     from: Height,
     hash: Hash,
     max_bytes: u64,
@@ -398,7 +398,12 @@ fn read_down(
 }
 
 /// Serves a request to join as a learner. Adding a learner does not affect the quorum.
-async fn join(shared: &Arc<Shared>, caller: &Caller, member: Member, leads: bool) -> Result<(), JoinRefusal> {
+async fn join(
+    shared: &Arc<ClusterState>,
+    caller: &Caller,
+    member: Member,
+    leads: bool,
+) -> Result<(), JoinRefusal> {
     if member.storage != caller.storage || member.name != caller.name {
         return Err(JoinRefusal::Refused("the request names another node than its sender".to_owned()));
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use baton_messages::cluster::{
-    ClusterView, Condition, ForwardedTxs, LeaderHint, MemberSettings, MemberTold, MemberView,
+    ClusterView, Condition, ConditionReceived, ForwardedTxs, LeaderHint, MemberSettings, MemberView,
 };
 use baton_messages::da::GetDaHead;
 use baton_messages::hint::{BuildHint, HintShared};
@@ -23,22 +23,22 @@ use openraft::{RaftMetrics, ServerState};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::admit::{Denial, Here, Standing};
-use super::disk_rollback::{Kept, Lost};
+use super::admit::{Denial, LocalState, MemberStatus};
+use super::disk_rollback::{Rollback, RollbackDetector};
 use super::transport::{CallError, Class, Transport};
 use super::wire::{self, Answer, Request};
 use crate::raft::Openraft;
 use crate::raft::metrics::Metrics;
 
 /// The state needed to send and serve requests between members.
-pub struct Shared {
+pub struct ClusterState {
     pub(crate) own: Member,
     /// This member's settings, served to operators for comparison.
     pub(crate) settings: MemberSettings,
     pub(crate) store: Store,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) metrics: Metrics,
-    pub(crate) told: Recipient<MemberTold>,
+    pub(crate) status_link: Recipient<ConditionReceived>,
     pub(crate) forwarded: Recipient<ForwardedTxs>,
     pub(crate) accepted: Recipient<CountAccepted>,
     /// Provides the current DA height. `None` on a witness.
@@ -63,7 +63,7 @@ pub struct Shared {
     /// Size of the largest block fetched from another member, in bytes.
     pub(crate) largest_fetched: AtomicUsize,
     /// Detects members whose disk was rolled back.
-    pub(crate) rollbacks: Arc<Kept>,
+    pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
     state: Mutex<State>,
@@ -78,7 +78,7 @@ pub struct Times {
     /// Maximum election timeout.
     pub election_max: Duration,
     /// Timeout for a request on the bulk class.
-    pub question: Duration,
+    pub request_timeout: Duration,
 }
 
 #[derive(Default)]
@@ -147,9 +147,9 @@ impl Moved {
     }
 }
 
-impl std::fmt::Debug for Shared {
+impl std::fmt::Debug for ClusterState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shared").field("own", &self.own).finish_non_exhaustive()
+        f.debug_struct("ClusterState").field("own", &self.own).finish_non_exhaustive()
     }
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn record(id: Option<LogId>) -> Option<LogIdRecord> {
     id.map(Into::into)
 }
 
-impl Shared {
+impl ClusterState {
     #[allow(clippy::too_many_arguments, reason = "made in one place")]
     pub(crate) fn new(
         own: Member,
@@ -168,7 +168,7 @@ impl Shared {
         store: Store,
         transport: Arc<dyn Transport>,
         metrics: Metrics,
-        told: Recipient<MemberTold>,
+        status_link: Recipient<ConditionReceived>,
         forwarded: Recipient<ForwardedTxs>,
         accepted: Recipient<CountAccepted>,
         da: Option<Recipient<GetDaHead>>,
@@ -184,7 +184,7 @@ impl Shared {
             store,
             transport,
             metrics,
-            told,
+            status_link,
             forwarded,
             accepted,
             da,
@@ -289,7 +289,7 @@ impl Shared {
     }
 
     /// Stores a member's status report.
-    pub(crate) fn told(&self, condition: Condition) {
+    pub(crate) fn record_status(&self, condition: Condition) {
         self.state().conditions.insert(condition.member, (condition, Instant::now()));
     }
 
@@ -321,11 +321,11 @@ impl Shared {
     }
 
     /// Checks a member's status report for a disk rollback.
-    pub(crate) fn check_rollback(&self, condition: &Condition, view: Option<&View>) -> Result<(), Lost> {
+    pub(crate) fn check_rollback(&self, condition: &Condition, view: Option<&View>) -> Result<(), Rollback> {
         let end = LogIdRecord { term: condition.last_log_term.0, index: condition.last_log.0 };
         let end = (condition.last_log_term > Term(0)).then_some(end);
         let committed = view.and_then(|view| record(view.local_committed));
-        self.rollbacks.told(condition.member, condition.boot, condition.term.0, end, committed)
+        self.rollbacks.on_status(condition.member, condition.boot, condition.term.0, end, committed)
     }
 
     /// Returns the member name for a storage id. Uses the applied membership while Raft is stopped.
@@ -365,24 +365,24 @@ impl Shared {
     }
 
     /// Returns the local state for the admission rules, and the view that it was derived from.
-    pub(crate) fn here(&self) -> (Here, Option<View>) {
+    pub(crate) fn here(&self) -> (LocalState, Option<View>) {
         let view = self.view();
         let initialised = view.as_ref().is_some_and(is_initialised);
         let membership = view.as_ref().and_then(|view| record(*view.membership_config.log_id()));
         let leads = view.as_ref().is_some_and(|view| view.state == ServerState::Leader);
-        (Here { cluster: self.store.cluster(), initialised, membership, leads }, view)
+        (LocalState { cluster: self.store.cluster(), initialised, membership, leads }, view)
     }
 
     /// Returns a node's status in the membership.
-    pub(crate) fn standing(view: Option<&View>, id: MemberId) -> Standing {
-        let Some(view) = view else { return Standing::Stranger };
+    pub(crate) fn member_status(view: Option<&View>, id: MemberId) -> MemberStatus {
+        let Some(view) = view else { return MemberStatus::Stranger };
         let membership = view.membership_config.membership();
         if membership.voter_ids().any(|voter| voter == id) {
-            Standing::Voter
+            MemberStatus::Voter
         } else if membership.get_node(&id).is_some() {
-            Standing::Learner
+            MemberStatus::Learner
         } else {
-            Standing::Stranger
+            MemberStatus::Stranger
         }
     }
 
@@ -427,7 +427,7 @@ impl Shared {
     }
 
     /// Returns this node's reply to `Request::Identify`.
-    pub(crate) fn identity(&self, here: &Here) -> wire::Identity {
+    pub(crate) fn identity(&self, here: &LocalState) -> wire::Identity {
         wire::Identity {
             member: self.own.clone(),
             cluster: here.cluster,

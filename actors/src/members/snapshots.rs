@@ -12,7 +12,7 @@ use futures::future::join_all;
 use tracing::{debug, warn};
 
 use super::admit::Denial;
-use super::shared::Shared;
+use super::shared::ClusterState;
 use super::transport::Class;
 use super::wire::{Answer, Request};
 use crate::blocking::blocking;
@@ -23,7 +23,7 @@ use crate::raft::network::transfer_time;
 const MAX_OFFERS: usize = 4;
 
 /// Returns the other members in the order to try them. Each attempt starts with a different member.
-fn others(shared: &Shared, attempt: u32) -> Vec<Member> {
+fn others(shared: &ClusterState, attempt: u32) -> Vec<Member> {
     let Some(view) = shared.view() else { return vec![] };
     let leader = view.current_leader;
     let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
@@ -45,10 +45,12 @@ impl Handler<FindSnapshots> for Raft {
     }
 }
 
-async fn find(shared: &Arc<Shared>, from: Height) -> Vec<Offer> {
+async fn find(shared: &Arc<ClusterState>, from: Height) -> Vec<Offer> {
     let pending = others(shared, 0).into_iter().map(|member| async move {
         let name = member.name.clone();
-        match shared.send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.question).await
+        match shared
+            .send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.request_timeout)
+            .await
         {
             Ok(Answer::Offers(offers)) => offers,
             Ok(_) => vec![],
@@ -70,11 +72,11 @@ impl Handler<FetchChunk> for Raft {
     }
 }
 
-async fn fetch(shared: &Arc<Shared>, message: FetchChunk) -> Result<Bytes, NoChunk> {
+async fn fetch(shared: &Arc<ClusterState>, message: FetchChunk) -> Result<Bytes, NoChunk> {
     let FetchChunk { height, index, hash, attempt } = message;
     // Most chunks are about one megabyte, but a single value may be as large as a block.
     let expected = (2_usize << 20).saturating_mul(4_usize.saturating_pow(attempt.min(3)));
-    let within = shared.times.question + transfer_time(expected);
+    let within = shared.times.request_timeout + transfer_time(expected);
     for member in others(shared, attempt) {
         let name = member.name.clone();
         let request = Request::Chunk { height, index, hash };
@@ -91,7 +93,7 @@ async fn fetch(shared: &Arc<Shared>, message: FetchChunk) -> Result<Bytes, NoChu
 }
 
 /// Serves a request for the list of this node's complete snapshots.
-pub(crate) async fn offers(shared: &Shared, from: Height) -> Result<Answer, Denial> {
+pub(crate) async fn offers(shared: &ClusterState, from: Height) -> Result<Answer, Denial> {
     let Some(snapshots) = shared.snapshots.clone() else { return Ok(Answer::Offers(vec![])) };
     let permit = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
     let found = blocking(shared.store.completion(), move || {
@@ -107,7 +109,12 @@ pub(crate) async fn offers(shared: &Shared, from: Height) -> Result<Answer, Deni
 }
 
 /// Serves a request for one snapshot chunk.
-pub(crate) async fn chunk(shared: &Shared, height: Height, index: u32, hash: Hash) -> Result<Answer, Denial> {
+pub(crate) async fn chunk(
+    shared: &ClusterState,
+    height: Height,
+    index: u32,
+    hash: Hash,
+) -> Result<Answer, Denial> {
     let Some(snapshots) = shared.snapshots.clone() else { return Ok(Answer::Chunk(None)) };
     let permit = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
     let found = blocking(shared.store.completion(), move || {

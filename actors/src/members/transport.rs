@@ -135,9 +135,12 @@ pub trait Transport: Send + Sync + 'static {
 
 /// A transport without connections, for a sole voter that has no cluster address.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Nobody;
+pub struct NoTransport;
 
-impl Transport for Nobody {
+#[doc(hidden)]
+pub use self::NoTransport as Nobody;
+
+impl Transport for NoTransport {
     fn call(
         &self,
         to: Member,

@@ -13,7 +13,7 @@ use baton_messages::chain::{P2pData, P2pSignedHeader};
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_messages::wire::WireError;
 use baton_messages::wire::exchange::{HeaderResponse, Status};
-use baton_messages::wire::glance::Glance;
+use baton_messages::wire::lenient::LenientFields;
 use baton_messages::wire::validate::{Invalid, MAX_DRIFT};
 
 use super::network::MAX_ANSWER;
@@ -29,7 +29,7 @@ pub trait Carried: Sized {
 
     /// Extracts the fields that ev-node checks before it forwards an item. Returns `None` if ev-node could
     /// not decode it.
-    fn glance(bytes: &[u8]) -> Option<Glance>;
+    fn glance(bytes: &[u8]) -> Option<LenientFields>;
 
     /// Returns the item's height, or zero if it has none.
     fn height(&self) -> Height;
@@ -63,8 +63,8 @@ impl Carried for P2pSignedHeader {
         Self::decode(bytes)
     }
 
-    fn glance(bytes: &[u8]) -> Option<Glance> {
-        Glance::of_header(bytes)
+    fn glance(bytes: &[u8]) -> Option<LenientFields> {
+        LenientFields::of_header(bytes)
     }
 
     fn height(&self) -> Height {
@@ -97,8 +97,8 @@ impl Carried for P2pData {
         Self::decode_from_peer(bytes)
     }
 
-    fn glance(bytes: &[u8]) -> Option<Glance> {
-        Glance::of_data(bytes)
+    fn glance(bytes: &[u8]) -> Option<LenientFields> {
+        LenientFields::of_data(bytes)
     }
 
     fn height(&self) -> Height {

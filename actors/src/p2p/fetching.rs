@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::chain::{P2pData, P2pSignedHeader};
-use baton_messages::p2p::{FetchError, Fetched, Given, Item, MAX_FETCH, MAX_HEADS, PeerId};
+use baton_messages::p2p::{FetchError, Fetched, FromPeer, Item, MAX_FETCH, MAX_HEADS, PeerId};
 use baton_messages::types::{Height, Timestamp};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 
 use super::answers::{Carried, Expected, Wrong};
 use super::network::{AskFailure, AskId, Command};
-use super::peers::Deed;
+use super::peers::PeerBehaviour;
 use super::range::{self, Range};
 use super::{P2p, RequestIds, gauge, metrics};
 
@@ -92,7 +92,7 @@ struct OutgoingRequest {
 struct Report {
     peer: PeerId,
     service: Service,
-    deed: Deed,
+    deed: PeerBehaviour,
     items: usize,
     outcome: &'static str,
     wrong: Option<Wrong>,
@@ -281,11 +281,11 @@ fn bytes_of(responses: &[HeaderResponse]) -> usize {
 }
 
 /// Maps a request failure to its effect on the peer's score.
-const fn deed_of(failure: &AskFailure) -> Deed {
+const fn deed_of(failure: &AskFailure) -> PeerBehaviour {
     match failure {
-        AskFailure::Unsupported => Deed::HadNothing,
-        AskFailure::Closed | AskFailure::Timeout => Deed::Silent,
-        AskFailure::Malformed(_) => Deed::Lied,
+        AskFailure::Unsupported => PeerBehaviour::HadNothing,
+        AskFailure::Closed | AskFailure::Timeout => PeerBehaviour::Silent,
+        AskFailure::Malformed(_) => PeerBehaviour::Lied,
     }
 }
 
@@ -311,22 +311,22 @@ fn answered_range<T: Carried>(
     match expected.range::<T>(from, amount, responses) {
         Ok(items) if items.is_empty() => {
             range.answered(id, items, 0);
-            report(Deed::HadNothing, 0, "nothing", None)
+            report(PeerBehaviour::HadNothing, 0, "nothing", None)
         }
         Ok(items) => {
             let (count, bytes) = (items.len(), bytes_of(responses));
             let weight = items.iter().map(|item| item.weight()).sum();
             range.answered(id, items, weight);
-            report(Deed::Served { bytes, took }, count, "items", None)
+            report(PeerBehaviour::Served { bytes, took }, count, "items", None)
         }
         // The first item has a future timestamp, so treat the reply as empty.
         Err(early) if early.is_excusable() => {
             range.answered(id, vec![], 0);
-            report(Deed::HadNothing, 0, "early", Some(early))
+            report(PeerBehaviour::HadNothing, 0, "early", Some(early))
         }
         Err(wrong) => {
             range.failed(id, &wrong.to_string());
-            report(Deed::Lied, 0, "wrong", Some(wrong))
+            report(PeerBehaviour::Lied, 0, "wrong", Some(wrong))
         }
     }
 }
@@ -342,10 +342,14 @@ impl HeadJob {
         let peer = self.open.remove(&id)?;
         let service = Service::Headers;
         let (report, head) = single(peer, service, outcome, took, |responses| expected.head(responses));
-        let deed = if matches!(report.deed, Deed::Served { .. }) { Deed::Told } else { report.deed };
+        let deed = if matches!(report.deed, PeerBehaviour::Served { .. }) {
+            PeerBehaviour::Told
+        } else {
+            report.deed
+        };
         let report = Report { deed, ..report };
         let peer = report.peer.clone();
-        self.found.extend(head.map(|head| Given { peer, item: Arc::new(head) }));
+        self.found.extend(head.map(|head| FromPeer { peer, item: Arc::new(head) }));
         Some(report)
     }
 
@@ -405,12 +409,13 @@ fn single<T>(
     match outcome {
         Err(failure) => (report(deed_of(failure), 0, "failed", None), None),
         Ok(responses) => match check(responses) {
-            Ok(None) => (report(Deed::HadNothing, 0, "nothing", None), None),
-            Ok(Some(item)) => {
-                (report(Deed::Served { bytes: bytes_of(responses), took }, 1, "items", None), Some(item))
-            }
+            Ok(None) => (report(PeerBehaviour::HadNothing, 0, "nothing", None), None),
+            Ok(Some(item)) => (
+                report(PeerBehaviour::Served { bytes: bytes_of(responses), took }, 1, "items", None),
+                Some(item),
+            ),
             Err(wrong) => {
-                let deed = if wrong.is_excusable() { Deed::HadNothing } else { Deed::Lied };
+                let deed = if wrong.is_excusable() { PeerBehaviour::HadNothing } else { PeerBehaviour::Lied };
                 (report(deed, 0, "wrong", Some(wrong)), None)
             }
         },
@@ -481,13 +486,13 @@ impl P2p {
         // Ignore the reply to an abandoned request.
         let Some(Report { peer, service, deed, items, outcome: name, wrong }) = report else { return };
         self.metrics.asked(service, name);
-        let of = metrics::Of { service: metrics::name(service) };
+        let of = metrics::ServiceLabel { service: metrics::name(service) };
         self.metrics.fetched.get_or_create(&of).inc_by(items as u64);
         if outcome == Err(AskFailure::Unsupported) {
             self.peers.does_not_serve(&peer);
         }
         match wrong {
-            Some(wrong) if deed == Deed::Lied => {
+            Some(wrong) if deed == PeerBehaviour::Lied => {
                 warn!(%peer, reason = %wrong, "a peer sent a wrong response")
             }
             Some(wrong) => debug!(%peer, reason = %wrong, "ignoring a useless response"),
@@ -501,7 +506,7 @@ impl P2p {
             // The request keeps its slot at the peer until the network adapter reports an outcome.
             debug!(%peer, "a peer has not responded in time");
             self.metrics.asked(service, "failed");
-            self.score_peer(&peer, Deed::Silent);
+            self.score_peer(&peer, PeerBehaviour::Silent);
         }
     }
 }

@@ -16,7 +16,7 @@ use tracing::{debug, info, warn};
 
 use super::network::Command;
 use super::notify::{Announcer, Messages};
-use super::peers::Deed;
+use super::peers::PeerBehaviour;
 use super::{P2p, gauge};
 
 impl P2p {
@@ -158,11 +158,11 @@ impl Handler<ReportPeer> for P2p {
         let deed = match offence {
             Offence::Lie => {
                 warn!(%peer, reason, "a peer sent invalid data");
-                Deed::Lied
+                PeerBehaviour::Lied
             }
             Offence::Useless => {
                 debug!(%peer, reason, "a peer sent useless data");
-                Deed::HadNothing
+                PeerBehaviour::HadNothing
             }
         };
         self.score_peer(&peer, deed);

@@ -11,7 +11,7 @@ use baton_messages::chain::{P2pData, P2pSignedHeader};
 use baton_messages::p2p::{Item, Verdict};
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_messages::wire::WireError;
-use baton_messages::wire::glance::Glance;
+use baton_messages::wire::lenient::LenientFields;
 use baton_messages::wire::p2p::Service;
 use baton_messages::wire::validate::{Invalid, MAX_P2P_DRIFT};
 use lru::LruCache;
@@ -120,7 +120,7 @@ impl Intake {
 
     /// Returns whether ev-node peers would forward a message that this node cannot decode. `glance` holds the
     /// fields that ev-node would read from it.
-    fn is_forwarded(&self, glance: Option<Glance>) -> bool {
+    fn is_forwarded(&self, glance: Option<LenientFields>) -> bool {
         glance.is_some_and(|glance| {
             glance.chain_id.eq_ignore_ascii_case(&self.chain_id)
                 && glance.height >= self.initial.0

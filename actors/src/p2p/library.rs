@@ -29,7 +29,7 @@ const MAX_READS_PER_HASH: usize = 4;
 
 /// The blocks that this node can serve.
 #[derive(Debug)]
-pub struct Library {
+pub struct ServedBlocks {
     reader: Reader,
     /// The chain's signer. Its public key is empty until it is known.
     signer: Signer,
@@ -37,6 +37,9 @@ pub struct Library {
     executed: Height,
     hashes: Hashes,
 }
+
+#[doc(hidden)]
+pub use self::ServedBlocks as Library;
 
 /// Index from data hash to height for a range of recent blocks.
 ///
@@ -80,7 +83,7 @@ impl Hashes {
     }
 }
 
-impl Library {
+impl ServedBlocks {
     /// Creates a library over a store. The signer's public key may still be unknown.
     #[must_use]
     pub fn new(reader: Reader, signer: Signer) -> Self {

@@ -20,10 +20,13 @@ pub struct Gossip {
 
 /// Label for the service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Of {
+pub struct ServiceLabel {
     /// `headers`, `data` or `snapshots`.
     pub service: &'static str,
 }
+
+#[doc(hidden)]
+pub use self::ServiceLabel as Of;
 
 /// Labels for requests to peers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -47,10 +50,10 @@ crate::metrics! {
             pub published: Counter => "published_blocks", "Gossiped blocks";
             pub too_large: Counter => "too_large", "Messages too large for gossip";
             pub published_height: Gauge => "published_height", "Last gossiped height";
-            pub served: Family<Of, Counter> => "served_items", "Headers and data sent to peers on request";
-            pub refused: Family<Of, Counter> => "refused_questions", "Refused requests from peers";
+            pub served: Family<ServiceLabel, Counter> => "served_items", "Headers and data sent to peers on request";
+            pub refused: Family<ServiceLabel, Counter> => "refused_questions", "Refused requests from peers";
             pub asked: Family<Question, Counter> => "questions", "Requests to peers, by outcome";
-            pub fetched: Family<Of, Counter>
+            pub fetched: Family<ServiceLabel, Counter>
                 => "fetched_items", "Headers and data received from peers on request";
             pub fetches: Gauge => "fetches", "Requests for ranges, heads and hashes in progress";
             pub overloaded: Counter => "overloaded", "Commands dropped because the network was overloaded";

@@ -8,7 +8,7 @@ use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, Service};
 use baton_storage::{Reader, StoreError};
 use bytes::Bytes;
 
-use super::library::Library;
+use super::library::ServedBlocks;
 
 /// Upper bound on the bytes that a pubsub message adds to its payload.
 pub(super) const ENVELOPE: usize = 1024;
@@ -84,7 +84,7 @@ impl Announcer {
     /// Encodes the newest servable blocks below the given height. Also returns the height of the newest one.
     pub(super) fn tail(
         &self,
-        library: &Library,
+        library: &ServedBlocks,
         below: Option<Height>,
     ) -> Result<(Messages, Height), StoreError> {
         let mut messages = Messages::default();

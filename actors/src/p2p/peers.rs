@@ -58,7 +58,7 @@ impl Default for Config {
 
 /// A peer behaviour that affects its score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum PeerBehaviour {
     /// The peer gossiped a message, which received this verdict.
     Gossiped(Verdict),
     /// The peer exceeded the rate limit for gossip or requests.
@@ -80,6 +80,9 @@ pub enum Deed {
     /// The peer sent data that no honest peer sends.
     Lied,
 }
+
+#[doc(hidden)]
+pub use self::PeerBehaviour as Deed;
 
 /// A token bucket for rate limiting.
 #[derive(Clone, Debug)]
@@ -272,33 +275,33 @@ impl Peers {
     ///
     /// Has no effect on a banned peer. Messages sent before the ban may be validated after it, and they must
     /// not extend the ban.
-    pub fn did(&mut self, peer: &PeerId, deed: Deed, now: Instant) -> Consequence {
+    pub fn did(&mut self, peer: &PeerId, deed: PeerBehaviour, now: Instant) -> Consequence {
         if self.is_banned(peer, now) {
             return Consequence::None;
         }
         let Some(known) = self.connected.get_mut(peer) else {
             // Ban a dishonest peer even if it has already disconnected.
-            return if deed == Deed::Lied { self.ban(peer, now) } else { Consequence::None };
+            return if deed == PeerBehaviour::Lied { self.ban(peer, now) } else { Consequence::None };
         };
         // Behaviour that may be innocent lowers a peer's rank but never leads to a ban.
         let harmless = |change: i32, score: i32| (score + change).max(score.min(WORST / 2));
         known.score = match deed {
-            Deed::Gossiped(Verdict::Accept) => known.score + 1,
-            Deed::Gossiped(Verdict::Ignore) | Deed::Told => known.score,
-            Deed::Gossiped(Verdict::Reject) => known.score - 25,
-            Deed::TooMuch => harmless(-1, known.score),
-            Deed::Served { bytes, took } => {
+            PeerBehaviour::Gossiped(Verdict::Accept) => known.score + 1,
+            PeerBehaviour::Gossiped(Verdict::Ignore) | PeerBehaviour::Told => known.score,
+            PeerBehaviour::Gossiped(Verdict::Reject) => known.score - 25,
+            PeerBehaviour::TooMuch => harmless(-1, known.score),
+            PeerBehaviour::Served { bytes, took } => {
                 let millis = (took.as_secs_f64() * 1000.0).max(0.1);
                 let speed = bytes as f64 / millis;
                 known.speed = Some(known.speed.map_or(speed, |before| before * 0.75 + speed * 0.25));
                 known.score + 2
             }
-            Deed::HadNothing => harmless(-2, known.score),
-            Deed::Silent => {
+            PeerBehaviour::HadNothing => harmless(-2, known.score),
+            PeerBehaviour::Silent => {
                 known.speed = known.speed.map(|speed| speed / 2.0);
                 harmless(-5, known.score)
             }
-            Deed::Lied => WORST,
+            PeerBehaviour::Lied => WORST,
         }
         .clamp(WORST, BEST);
         if known.score == WORST { self.ban(peer, now) } else { Consequence::None }
@@ -477,9 +480,12 @@ mod tests {
         let now = Instant::now();
         let mut peers = Peers::new(Config { max_bans: 1, ..Config::default() });
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
-        peers.did(&a, Deed::Lied, now);
+        peers.did(&a, PeerBehaviour::Lied, now);
         let length = Duration::from_secs(600);
-        assert_eq!(peers.did(&b, Deed::Lied, now), Consequence::Banned { length, freed: Some(a.clone()) });
+        assert_eq!(
+            peers.did(&b, PeerBehaviour::Lied, now),
+            Consequence::Banned { length, freed: Some(a.clone()) }
+        );
         assert!(!peers.is_banned(&a, now) && peers.is_banned(&b, now));
     }
 
@@ -500,14 +506,14 @@ mod tests {
         let (mut peers, now) = table(&["a"]);
         let a = PeerId::from("a");
         let first = Duration::from_secs(600);
-        assert_eq!(peers.did(&a, Deed::Lied, now), banned(first));
+        assert_eq!(peers.did(&a, PeerBehaviour::Lied, now), banned(first));
         assert!(peers.is_banned(&a, now + first / 2));
         assert_eq!(peers.age(now + first / 2), []);
         assert_eq!(peers.age(now + first), std::slice::from_ref(&a));
         assert_eq!(peers.age(now + first), [], "it is let in once");
         peers.disconnected(&a);
         let later = now + first;
-        assert_eq!(peers.did(&a, Deed::Lied, later), banned(first * 2));
+        assert_eq!(peers.did(&a, PeerBehaviour::Lied, later), banned(first * 2));
     }
 
     #[test]
@@ -535,22 +541,22 @@ mod tests {
         let (mut peers, now) = table(&["a"]);
         let a = PeerId::from("a");
         let first = Duration::from_secs(600);
-        assert_eq!(peers.did(&a, Deed::Lied, now), banned(first));
+        assert_eq!(peers.did(&a, PeerBehaviour::Lied, now), banned(first));
         for _ in 0..100 {
-            assert_eq!(peers.did(&a, Deed::Gossiped(Verdict::Reject), now), Consequence::None);
-            assert_eq!(peers.did(&a, Deed::Lied, now), Consequence::None);
+            assert_eq!(peers.did(&a, PeerBehaviour::Gossiped(Verdict::Reject), now), Consequence::None);
+            assert_eq!(peers.did(&a, PeerBehaviour::Lied, now), Consequence::None);
         }
         peers.disconnected(&a);
-        assert_eq!(peers.did(&a, Deed::Lied, now), Consequence::None);
+        assert_eq!(peers.did(&a, PeerBehaviour::Lied, now), Consequence::None);
         assert!(!peers.is_banned(&a, now + first));
-        assert_eq!(peers.did(&a, Deed::Lied, now + first), banned(first * 2));
+        assert_eq!(peers.did(&a, PeerBehaviour::Lied, now + first), banned(first * 2));
     }
 
     #[test]
     fn a_few_rejected_messages_ban_and_time_forgives_fewer() {
         let (mut peers, now) = table(&["a", "b"]);
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
-        let rejected = Deed::Gossiped(Verdict::Reject);
+        let rejected = PeerBehaviour::Gossiped(Verdict::Reject);
         for _ in 0..3 {
             assert_eq!(peers.did(&a, rejected, now), Consequence::None);
         }
@@ -569,9 +575,9 @@ mod tests {
         let (mut peers, now) = table(&["a", "b"]);
         let a = PeerId::from("a");
         for _ in 0..1000 {
-            assert_eq!(peers.did(&a, Deed::Silent, now), Consequence::None);
-            assert_eq!(peers.did(&a, Deed::HadNothing, now), Consequence::None);
-            assert_eq!(peers.did(&a, Deed::TooMuch, now), Consequence::None);
+            assert_eq!(peers.did(&a, PeerBehaviour::Silent, now), Consequence::None);
+            assert_eq!(peers.did(&a, PeerBehaviour::HadNothing, now), Consequence::None);
+            assert_eq!(peers.did(&a, PeerBehaviour::TooMuch, now), Consequence::None);
         }
         assert_eq!(order(&peers), ["b", "a"], "it is asked last");
     }
@@ -580,13 +586,13 @@ mod tests {
     fn a_peer_that_announces_blocks_it_lacks_is_asked_last() {
         let (mut peers, now) = table(&["a", "b"]);
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
-        let served = |millis| Deed::Served { bytes: 100_000, took: Duration::from_millis(millis) };
+        let served = |millis| PeerBehaviour::Served { bytes: 100_000, took: Duration::from_millis(millis) };
         peers.did(&a, served(1), now);
         peers.did(&b, served(1000), now);
         assert_eq!(order(&peers), ["a", "b"]);
         for _ in 0..20 {
-            peers.did(&a, Deed::Told, now);
-            peers.did(&a, Deed::HadNothing, now);
+            peers.did(&a, PeerBehaviour::Told, now);
+            peers.did(&a, PeerBehaviour::HadNothing, now);
         }
         assert_eq!(order(&peers), ["b", "a"]);
     }
@@ -595,7 +601,7 @@ mod tests {
     fn the_fast_are_asked_first_and_nobody_too_much() {
         let (mut peers, now) = table(&["fast", "slow"]);
         let (fast, slow) = (PeerId::from("fast"), PeerId::from("slow"));
-        let served = |millis| Deed::Served { bytes: 100_000, took: Duration::from_millis(millis) };
+        let served = |millis| PeerBehaviour::Served { bytes: 100_000, took: Duration::from_millis(millis) };
         peers.did(&fast, served(10), now);
         peers.did(&slow, served(1000), now);
         assert_eq!(order(&peers), ["fast", "slow"]);
@@ -640,7 +646,7 @@ mod tests {
         let (mut peers, now) = table(&[]);
         for number in 0..5000u32 {
             let peer = PeerId::from(&*format!("peer {number}"));
-            peers.did(&peer, Deed::Lied, now + Duration::from_millis(u64::from(number)));
+            peers.did(&peer, PeerBehaviour::Lied, now + Duration::from_millis(u64::from(number)));
         }
         assert_eq!(peers.bans.len(), Config::default().max_bans);
         let newest = PeerId::from("peer 4999");

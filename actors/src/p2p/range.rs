@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::p2p::{FetchError, Given, PeerId};
+use baton_messages::p2p::{FetchError, FromPeer, PeerId};
 use baton_messages::types::Height;
 use tokio::time::Instant;
 
@@ -71,7 +71,7 @@ struct Piece<T> {
     from: Height,
     /// Number of items still missing.
     left: u64,
-    items: Vec<Given<T>>,
+    items: Vec<FromPeer<T>>,
     /// Peers that had nothing, failed or sent invalid items since this piece last made progress.
     tried: BTreeSet<PeerId>,
     /// Whether the piece was abandoned because no peer supplied the remaining items.
@@ -240,7 +240,7 @@ impl<T> Range<T> {
             piece.ended |= piece.left > 0 && piece.tried.len() >= tries;
             return;
         }
-        let given = items.into_iter().skip(known).map(|item| Given { peer: peer.clone(), item });
+        let given = items.into_iter().skip(known).map(|item| FromPeer { peer: peer.clone(), item });
         piece.items.extend(given);
         piece.from = Height(piece.from.0 + fresh);
         piece.left -= fresh;
@@ -295,7 +295,7 @@ impl<T> Range<T> {
     ///
     /// Returns an error if the first item was not received: there were no peers, a request failed, or no peer
     /// had the item.
-    pub fn end(self) -> Result<Vec<Given<T>>, FetchError> {
+    pub fn end(self) -> Result<Vec<FromPeer<T>>, FetchError> {
         let mut run = vec![];
         for piece in self.pieces {
             run.extend(piece.items);

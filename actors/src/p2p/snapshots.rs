@@ -28,11 +28,13 @@ use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::network::{AskFailure, AskId, Command, Token};
-use super::peers::Deed;
+use super::peers::PeerBehaviour;
 use super::{P2p, RequestIds, metrics};
 use crate::blocking::blocking;
 use crate::rules;
-pub use crate::snapshot_plan::Shelf;
+pub use crate::snapshot_plan::ServedSnapshots;
+#[doc(hidden)]
+pub use crate::snapshot_plan::ServedSnapshots as Shelf;
 
 /// Settings for serving and requesting snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,7 +120,7 @@ pub(super) struct Exchange {
     config: Config,
     began: Instant,
     reader: Reader,
-    shelf: Option<Shelf>,
+    shelf: Option<ServedSnapshots>,
     budget: Budget,
     /// Number of running disk reads per peer.
     reading: BTreeMap<PeerId, usize>,
@@ -272,7 +274,7 @@ struct RecordOffers(Vec<(PeerId, Hash, Height)>);
 impl P2p {
     /// Enables serving the given snapshots to peers.
     #[must_use]
-    pub fn serving(mut self, shelf: Option<Shelf>) -> Self {
+    pub fn serving(mut self, shelf: Option<ServedSnapshots>) -> Self {
         self.snapshots.shelf = shelf;
         self
     }
@@ -284,11 +286,11 @@ impl P2p {
         request: SnapshotRequest,
         ctx: &mut Context<Self>,
     ) {
-        let of = metrics::Of { service: metrics::SNAPSHOTS };
+        let of = metrics::ServiceLabel { service: metrics::SNAPSHOTS };
         let now = Instant::now();
         let may_ask = self.peers.may_ask(&peer, now);
         if !may_ask {
-            self.score_peer(&peer, Deed::TooMuch);
+            self.score_peer(&peer, PeerBehaviour::TooMuch);
         }
         let Some(shelf) = self.snapshots.shelf.clone() else {
             let answer = match request {
@@ -324,10 +326,10 @@ impl P2p {
         self.metrics.asked.get_or_create(&question).inc();
         match &outcome {
             Err(AskFailure::Unsupported) => drop(self.snapshots.unsupported.insert(peer)),
-            Err(AskFailure::Closed | AskFailure::Timeout) => self.score_peer(&peer, Deed::Silent),
+            Err(AskFailure::Closed | AskFailure::Timeout) => self.score_peer(&peer, PeerBehaviour::Silent),
             Err(AskFailure::Malformed(reason)) => {
                 warn!(%peer, reason, "a peer has not responded to a request for a snapshot");
-                self.score_peer(&peer, Deed::Lied);
+                self.score_peer(&peer, PeerBehaviour::Lied);
             }
             Ok(_) => {}
         }
@@ -485,7 +487,7 @@ impl Handler<SnapshotRefused> for P2p {
         let Some(Offered { height, peers }) = self.snapshots.offered.remove(&message.id) else { return };
         for peer in peers {
             warn!(%peer, height = height.0, reason = message.reason, "a peer offered a wrong snapshot");
-            self.score_peer(&peer, Deed::Lied);
+            self.score_peer(&peer, PeerBehaviour::Lied);
         }
     }
 }

@@ -69,12 +69,12 @@ pub enum Step {
     /// Send a join request to the cluster members at these addresses.
     Join(Vec<String>),
     /// Wait, then query the listed nodes again.
-    Wait(Waiting),
+    Wait(WaitReason),
 }
 
 /// The reason why a node cannot form or join a cluster yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Waiting {
+pub enum WaitReason {
     /// A listed node belongs to a different cluster than this node.
     #[error("{address} belongs to cluster {cluster}, this node to another one")]
     OtherCluster {
@@ -127,6 +127,9 @@ pub enum Waiting {
     NoLeader,
 }
 
+#[doc(hidden)]
+pub use self::WaitReason as Waiting;
+
 /// Chooses the next action from the replies of the listed nodes.
 #[must_use]
 pub fn decide(
@@ -154,17 +157,17 @@ pub fn decide(
     if let Some((address, identity)) = others.first() {
         let address = (*address).clone();
         let cluster = identity.cluster.map_or_else(|| "none".to_owned(), |cluster| cluster.to_string());
-        return Step::Wait(Waiting::OtherCluster { address, cluster });
+        return Step::Wait(WaitReason::OtherCluster { address, cluster });
     }
     if !missing.is_empty() {
         if planted(Mutation::FormAlone) {
             return Step::Initialise(BTreeMap::from([(MemberId::of(own.storage), own.clone())]));
         }
-        return Step::Wait(Waiting::NoReply(missing));
+        return Step::Wait(WaitReason::NoReply(missing));
     }
     match bootstrap {
         Bootstrap::Sole => Step::Initialise(BTreeMap::from([(MemberId::of(own.storage), own.clone())])),
-        Bootstrap::Join(_) => Step::Wait(Waiting::NoCluster),
+        Bootstrap::Join(_) => Step::Wait(WaitReason::NoCluster),
         Bootstrap::Peers(peers) => form(bootstrap, peers, own, &empty),
     }
 }
@@ -176,31 +179,31 @@ fn form(bootstrap: &Bootstrap, peers: &[Peer], own: &Member, empty: &[(&String, 
         let name = &identity.member.name;
         let (address, theirs) = ((*address).clone(), identity.forming.clone());
         if theirs != names {
-            let waiting = Waiting::OtherList { address, name: name.clone(), theirs, ours: names };
+            let waiting = WaitReason::OtherList { address, name: name.clone(), theirs, ours: names };
             return Step::Wait(waiting);
         }
         // A leader has connected to this peer, so a cluster already exists.
         if let Some(cluster) = identity.cluster {
-            return Step::Wait(Waiting::Added { address, name: name.clone(), cluster });
+            return Step::Wait(WaitReason::Added { address, name: name.clone(), cluster });
         }
         let listed = peers.iter().find(|peer| peer.name == *name);
         let address = listed.map_or(address, |peer| peer.address.clone());
         let member = Member { address, ..identity.member.clone() };
         if members.insert(name.clone(), member).is_some() {
-            return Step::Wait(Waiting::SameName(name.clone()));
+            return Step::Wait(WaitReason::SameName(name.clone()));
         }
     }
     let found: Vec<String> = members.keys().cloned().collect();
     if found != names {
         let missing = names.into_iter().filter(|name| !members.contains_key(name));
-        return Step::Wait(Waiting::NotFound(missing.collect()));
+        return Step::Wait(WaitReason::NotFound(missing.collect()));
     }
     let all_storages: BTreeSet<_> = members.values().map(|member| member.storage).collect();
     if all_storages.len() < members.len() {
-        return Step::Wait(Waiting::Copy);
+        return Step::Wait(WaitReason::Copy);
     }
     match names.first() {
-        Some(first) if *first != own.name => Step::Wait(Waiting::First(first.clone())),
+        Some(first) if *first != own.name => Step::Wait(WaitReason::First(first.clone())),
         Some(_) | None => Step::Initialise(
             members.into_values().map(|member| (MemberId::of(member.storage), member)).collect(),
         ),
@@ -237,7 +240,7 @@ mod tests {
         let all = ["a", "b", "c"].map(|name| (MemberId::of(member(name).storage), member(name)));
         assert_eq!(step("a", &answers), Step::Initialise(all.into()));
         let second = step("b", &[("a", empty("a")), ("c", empty("c"))]);
-        assert_eq!(second, Step::Wait(Waiting::First("a".into())));
+        assert_eq!(second, Step::Wait(WaitReason::First("a".into())));
     }
 
     #[test]
@@ -251,7 +254,7 @@ mod tests {
     #[test]
     fn the_first_node_waits_for_every_listed_peer() {
         let missing = step("a", &[("b", empty("b")), ("c", Err("unreachable".into()))]);
-        assert_eq!(missing, Step::Wait(Waiting::NoReply(vec!["c:1 (unreachable)".into()])));
+        assert_eq!(missing, Step::Wait(WaitReason::NoReply(vec!["c:1 (unreachable)".into()])));
     }
 
     #[test]
@@ -269,20 +272,20 @@ mod tests {
         other.forming = vec!["c".into()];
         let differs = step("a", &[("b", empty("b")), ("c", Ok(other))]);
         assert!(
-            matches!(&differs, Step::Wait(Waiting::OtherList { theirs, .. }) if *theirs == ["c"]),
+            matches!(&differs, Step::Wait(WaitReason::OtherList { theirs, .. }) if *theirs == ["c"]),
             "{differs:?}"
         );
         let twice = step("a", &[("b", empty("b")), ("c", empty("b"))]);
-        assert_eq!(twice, Step::Wait(Waiting::SameName("b".into())));
+        assert_eq!(twice, Step::Wait(WaitReason::SameName("b".into())));
         let missing = step("a", &[("b", empty("b"))]);
-        assert_eq!(missing, Step::Wait(Waiting::NotFound(vec!["c".into()])));
+        assert_eq!(missing, Step::Wait(WaitReason::NotFound(vec!["c".into()])));
     }
 
     #[test]
     fn a_copied_disk_forms_nothing() {
         let mut copy = empty("c").expect("is one");
         copy.member.storage = member("b").storage;
-        assert_eq!(step("a", &[("b", empty("b")), ("c", Ok(copy))]), Step::Wait(Waiting::Copy));
+        assert_eq!(step("a", &[("b", empty("b")), ("c", Ok(copy))]), Step::Wait(WaitReason::Copy));
     }
 
     #[test]
@@ -291,7 +294,7 @@ mod tests {
         let given = Identity { cluster: Some(ours), ..empty("b").expect("is one") };
         let answers = BTreeMap::from([("b:1".to_owned(), Ok(given)), ("c:1".to_owned(), empty("c"))]);
         for own in [None, Some(ours)] {
-            let added = Waiting::Added { address: "b:1".into(), name: "b".into(), cluster: ours };
+            let added = WaitReason::Added { address: "b:1".into(), name: "b".into(), cluster: ours };
             assert_eq!(decide(&peers(&["a", "b", "c"]), &member("a"), own, &answers), Step::Wait(added));
         }
     }
@@ -303,7 +306,8 @@ mod tests {
         joined.cluster = Some(Uuid::from_u128(1));
         let answers = BTreeMap::from([("b:1".to_owned(), Ok(joined))]);
         let ours = Some(Uuid::from_u128(2));
-        let other = Waiting::OtherCluster { address: "b:1".into(), cluster: Uuid::from_u128(1).to_string() };
+        let other =
+            WaitReason::OtherCluster { address: "b:1".into(), cluster: Uuid::from_u128(1).to_string() };
         assert_eq!(decide(&peers(&["a", "b"]), &member("a"), ours, &answers), Step::Wait(other));
     }
 
@@ -311,7 +315,7 @@ mod tests {
     fn a_node_with_raft_join_never_forms_a_cluster() {
         let join = Bootstrap::Join(vec!["b:1".into()]);
         let answers = BTreeMap::from([("b:1".to_owned(), empty("b"))]);
-        assert_eq!(decide(&join, &member("a"), None, &answers), Step::Wait(Waiting::NoCluster));
+        assert_eq!(decide(&join, &member("a"), None, &answers), Step::Wait(WaitReason::NoCluster));
     }
 
     #[test]

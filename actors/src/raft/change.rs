@@ -14,8 +14,8 @@ use openraft::raft::Precondition;
 use tracing::{debug, info, warn};
 
 use super::Openraft;
-use super::membership::{self, Change, Holds, Situation, leaver, names};
-use crate::members::shared::{self, Shared, View};
+use super::membership::{self, Change, QueueLength, Situation, leaver, names};
+use crate::members::shared::{self, ClusterState, View};
 use crate::members::transport::{CallError, Class};
 use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
 
@@ -29,7 +29,7 @@ struct Prepared {
 
 /// Validates a change against the current state of the members.
 async fn prepare(
-    shared: &Arc<Shared>,
+    shared: &Arc<ClusterState>,
     change: &MemberChange,
     expected: Option<LogIndex>,
     force: bool,
@@ -63,7 +63,7 @@ async fn prepare(
 ///
 /// Returns an error if `carry_out` would refuse the change.
 pub(crate) async fn plan(
-    shared: &Arc<Shared>,
+    shared: &Arc<ClusterState>,
     message: &baton_messages::cluster::ChangeMembers,
 ) -> Result<PlannedChange, ChangeError> {
     let _lock = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
@@ -82,7 +82,7 @@ pub(crate) async fn plan(
 ///
 /// Returns an error if the change is refused or its outcome cannot be confirmed.
 pub(crate) async fn carry_out(
-    shared: &Arc<Shared>,
+    shared: &Arc<ClusterState>,
     change: &MemberChange,
     expected: Option<LogIndex>,
     force: bool,
@@ -106,26 +106,26 @@ pub(crate) async fn carry_out(
 
 /// Waits until this node's view reflects the change, so that the client can read the new membership after the
 /// reply. A timeout does not affect the change itself.
-async fn wait_until_visible(shared: &Shared, raft: &Openraft, version: LogIndex) {
-    let shown = raft.wait(Some(shared.times.question));
+async fn wait_until_visible(shared: &ClusterState, raft: &Openraft, version: LogIndex) {
+    let shown = raft.wait(Some(shared.times.request_timeout));
     let shown = shown.metrics(|view| shared::version(view) >= version, "the change is shown");
     if let Err(error) = shown.await {
         warn!(%error, version = version.0, "the membership has changed, but this node does not show it yet");
     }
 }
 
-pub(crate) fn leading(shared: &Shared) -> Result<(Openraft, View), ChangeError> {
+pub(crate) fn leading(shared: &ClusterState) -> Result<(Openraft, View), ChangeError> {
     let raft = shared.raft().map_err(|denial| ChangeError::Unconfirmed(denial.to_string()))?;
     let view = shared.view().filter(|view| view.state == ServerState::Leader);
     view.map(|view| (raft, view)).ok_or_else(|| ChangeError::NotLeader(shared.hint()))
 }
 
-async fn identify(shared: &Shared, address: &str) -> Result<Identity, ChangeError> {
+async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, ChangeError> {
     let reply = shared.send_request(
         shared::unidentified(address),
         Class::Bulk,
         &Request::Identify,
-        shared.times.question,
+        shared.times.request_timeout,
     );
     match reply.await {
         Ok(Answer::Identity(identity)) => Ok(identity),
@@ -135,7 +135,7 @@ async fn identify(shared: &Shared, address: &str) -> Result<Identity, ChangeErro
 }
 
 /// Returns this node and the members that recently acknowledged a heartbeat.
-pub(crate) fn reachable(shared: &Shared, view: &View) -> BTreeSet<MemberId> {
+pub(crate) fn reachable(shared: &ClusterState, view: &View) -> BTreeSet<MemberId> {
     let fresh = shared.times.election_max * 2;
     let answered = view
         .heartbeat
@@ -145,7 +145,7 @@ pub(crate) fn reachable(shared: &Shared, view: &View) -> BTreeSet<MemberId> {
     answered.map(|(id, _)| *id).chain([shared.id()]).collect()
 }
 
-fn situation(shared: &Shared, view: &View) -> Situation {
+fn situation(shared: &ClusterState, view: &View) -> Situation {
     let own = shared.id();
     let last_log = view.last_log_index.unwrap_or(0);
     let matched = view.replication.iter().flatten();
@@ -169,27 +169,27 @@ fn situation(shared: &Shared, view: &View) -> Situation {
 ///
 /// The request is sent even to a member that looks unreachable. A member that is reopening its store sends no
 /// status reports, but still replies to this request.
-async fn accepted(shared: &Shared, name: &str) -> Option<Holds> {
+async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
     let (id, member) = membership.nodes().find(|(_, member)| member.name == name)?;
     if *id == shared.id() {
         return None;
     }
-    let within = shared.times.question.min(Duration::from_secs(1));
+    let within = shared.times.request_timeout.min(Duration::from_secs(1));
     let reply = shared.send_request(member.clone(), Class::Bulk, &Request::Accepted, within).await;
     Some(match reply {
-        Ok(Answer::Accepted(Some(count))) => Holds::Known(count),
-        Ok(Answer::Accepted(None)) => Holds::Unknown("its queue cannot be read now".to_owned()),
-        Ok(other) => Holds::Unknown(format!("unexpected reply: {other:?}")),
-        Err(error @ CallError::Denied(_)) => Holds::Unknown(error.to_string()),
-        Err(error) if is_responsive(shared, &shared.view()?, *id) => Holds::Unknown(error.to_string()),
+        Ok(Answer::Accepted(Some(count))) => QueueLength::Known(count),
+        Ok(Answer::Accepted(None)) => QueueLength::Unknown("its queue cannot be read now".to_owned()),
+        Ok(other) => QueueLength::Unknown(format!("unexpected reply: {other:?}")),
+        Err(error @ CallError::Denied(_)) => QueueLength::Unknown(error.to_string()),
+        Err(error) if is_responsive(shared, &shared.view()?, *id) => QueueLength::Unknown(error.to_string()),
         Err(_) => return None,
     })
 }
 
 /// Returns whether a member recently sent a status report or acknowledged a heartbeat.
-fn is_responsive(shared: &Shared, view: &View, id: MemberId) -> bool {
+fn is_responsive(shared: &ClusterState, view: &View, id: MemberId) -> bool {
     let report = shared.conditions().get(&id).map(|(_, age)| *age);
     report.is_some_and(|age| age < shared.times.election_max * 2) || reachable(shared, view).contains(&id)
 }
@@ -199,7 +199,10 @@ const DEPOSED: &str = "this node just lost leadership and no new leader is known
                        nothing twice";
 
 /// Converts an openraft error. The match has no wildcard, so every variant is handled explicitly.
-fn change_error(shared: &Shared, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
+fn change_error(
+    shared: &ClusterState,
+    error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
+) -> ChangeError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => match shared.hint() {
             Some(hint) if hint.id == shared.id() => ChangeError::Unconfirmed(DEPOSED.to_owned()),
@@ -249,7 +252,7 @@ fn replaces_another(view: &View, own: MemberId) -> bool {
 ///
 /// A replaced voter leaves the cluster. Any other outgoing voter stays as a learner, because the interrupted
 /// change may have been a demotion.
-pub(crate) async fn finish(shared: Arc<Shared>) {
+pub(crate) async fn finish(shared: Arc<ClusterState>) {
     let _lock = shared.changing.lock().await;
     let Ok((raft, view)) = leading(&shared) else { return };
     if !is_joint(&view) {
@@ -267,7 +270,7 @@ pub(crate) async fn finish(shared: Arc<Shared>) {
 
 /// Updates this leader's membership entry if its configured name or address has changed. Otherwise no node
 /// could join a sole voter that was first started without an address.
-async fn update_own_entry(shared: &Shared, raft: &Openraft, view: &View) {
+async fn update_own_entry(shared: &ClusterState, raft: &Openraft, view: &View) {
     let (own, id) = (shared.own.clone(), shared.id());
     let known = view.membership_config.membership().get_node(&id);
     if !known.is_some_and(|known| known.storage == own.storage && *known != own) {

@@ -38,17 +38,20 @@ pub struct Situation {
     /// The height from which the leader has every block body up to its tip.
     pub first_body: Height,
     /// The queue length just reported by the member to be removed. `None` if that member is down.
-    pub holds: Option<Holds>,
+    pub holds: Option<QueueLength>,
 }
 
 /// The number of accepted transactions that a member has not yet seen in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Holds {
+pub enum QueueLength {
     /// The reported count.
     Known(u64),
     /// The member is running but reported no count, for this reason.
     Unknown(String),
 }
+
+#[doc(hidden)]
+pub use self::QueueLength as Holds;
 
 /// Returns the name of the member that a change removes, if any.
 #[must_use]

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tracing::error;
 
 use crate::members::admit::Denial;
-use crate::members::disk_rollback::Lost;
+use crate::members::disk_rollback::Rollback;
 use crate::members::transport::{CallError, Class};
 
 /// Minimum interval between log lines about the same member's disk rollback.
@@ -137,7 +137,7 @@ impl Metrics {
 
     /// Counts a message from a member whose disk was rolled back. Logs an error at most once a minute per
     /// member.
-    pub(crate) fn found_reverted(&self, member: &str, lost: &Lost) {
+    pub(crate) fn found_reverted(&self, member: &str, lost: &Rollback) {
         self.reverted.get_or_create(&Peer { member: member.to_owned() }).inc();
         let mut rollback_logged_at = self.rollback_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
         if rollback_logged_at.get(member).is_none_or(|at| at.elapsed() >= ROLLBACK_LOG_INTERVAL) {

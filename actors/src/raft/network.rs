@@ -27,11 +27,11 @@ use openraft::storage::RaftStateMachine;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::gathering::gathered;
+use super::coalescing::gathered;
 use super::metrics::Metrics;
 use super::opening::MAX_ENTRIES;
 use super::validate;
-use crate::members::disk_rollback::{Kept, Lost};
+use crate::members::disk_rollback::{Rollback, RollbackDetector};
 use crate::members::shared::Moved;
 use crate::members::transport::{CallError, Class, Transport};
 use crate::members::wire::{self, Answer, Append, Appended, Call, RaftCall, Request};
@@ -82,7 +82,7 @@ pub struct Network {
     pub(crate) own: MemberId,
     pub(crate) metrics: Metrics,
     /// Detects members whose disk was rolled back.
-    pub(crate) rollbacks: Arc<Kept>,
+    pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
     /// Retry interval for an unreachable member. It is short so that a returning member is found quickly.
@@ -104,10 +104,10 @@ impl std::fmt::Debug for Network {
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Line;
+    type Network = MemberClient;
 
-    async fn new_client(&mut self, _: MemberId, member: &Member) -> Line {
-        Line {
+    async fn new_client(&mut self, _: MemberId, member: &Member) -> MemberClient {
+        MemberClient {
             network: Arc::new(self.clone()),
             member: member.clone(),
             append: Class::Append,
@@ -115,8 +115,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         }
     }
 
-    async fn new_heartbeat_client(&mut self, _: MemberId, member: &Member) -> Line {
-        Line {
+    async fn new_heartbeat_client(&mut self, _: MemberId, member: &Member) -> MemberClient {
+        MemberClient {
             network: Arc::new(self.clone()),
             member: member.clone(),
             append: Class::Urgent,
@@ -127,7 +127,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 /// openraft's client for one member.
 #[derive(Debug)]
-pub struct Line {
+pub struct MemberClient {
     network: Arc<Network>,
     member: Member,
     /// Transport class for appends. Heartbeats and log entries use separate clients.
@@ -135,6 +135,9 @@ pub struct Line {
     /// Current limit on the entries per request.
     batch_limit: usize,
 }
+
+#[doc(hidden)]
+pub use self::MemberClient as Line;
 
 /// Initial and maximum number of entries per request, equal to openraft's batch size.
 const MAX_BATCH: usize = MAX_ENTRIES as usize;
@@ -151,7 +154,7 @@ fn next_batch_limit<T>(batch_limit: usize, sent: usize, appended: &Result<T, Cal
     }
 }
 
-impl Line {
+impl MemberClient {
     fn target(&self) -> MemberId {
         MemberId::of(self.member.storage)
     }
@@ -189,7 +192,7 @@ impl Line {
     }
 
     /// Converts a detected disk rollback into an error, so that the member's reply is ignored.
-    fn reject_rollback(&self, judged: Result<(), Lost>) -> Result<(), CallError> {
+    fn reject_rollback(&self, judged: Result<(), Rollback>) -> Result<(), CallError> {
         judged.map_err(|lost| {
             self.network.metrics.found_reverted(&self.member.name, &lost);
             CallError::Denied(lost.to_string())
@@ -242,7 +245,7 @@ impl Line {
             Ok((boot, Answer::Vote { vote, granted, last })) => {
                 let vote = self.plausible(vote).map_err(|error| self.failed(RPCTypes::Vote, error))?;
                 let (rollbacks, target) = (&self.network.rollbacks, self.target());
-                self.reject_rollback(rollbacks.shown(target, boot, last))
+                self.reject_rollback(rollbacks.on_vote(target, boot, last))
                     .map_err(|error| self.failed(RPCTypes::Vote, error))?;
                 let granted = granted && (!is_vote || rollbacks.may_vote(target, boot, vote.term));
                 Ok(VoteResponse::new(Vote::from(vote), last.map(Into::into), granted))
@@ -307,7 +310,7 @@ impl Line {
         let (boot, answer) = self.send(self.append, request, within).await?;
         let (rollbacks, target) = (&self.network.rollbacks, self.target());
         self.reject_rollback(match answer {
-            Answer::Append(wire::Appended::Conflict) => rollbacks.lacks(target, boot, term, previous),
+            Answer::Append(wire::Appended::Conflict) => rollbacks.on_conflict(target, boot, term, previous),
             _ => rollbacks.check(target, boot),
         })?;
         if matches!(answer, Answer::Append(Appended::Success)) {
@@ -348,7 +351,7 @@ pub(crate) fn transfer_time(bytes: usize) -> Duration {
 /// Stream of append results, one per request.
 type Appends<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-impl RaftNetworkV2<TypeConfig> for Line {
+impl RaftNetworkV2<TypeConfig> for MemberClient {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(

@@ -71,11 +71,13 @@ impl Raft {
     }
 
     fn notify_leadership(&mut self, leadership: LeadershipChanged) {
-        if self.told.as_ref() == Some(&leadership) {
+        if self.notified_leadership.as_ref() == Some(&leadership) {
             return;
         }
-        let before = self.told.replace(leadership.clone());
-        if before.as_ref().and_then(|told| told.leader) != leadership.leader && leadership.leader.is_some() {
+        let before = self.notified_leadership.replace(leadership.clone());
+        if before.as_ref().and_then(|notified| notified.leader) != leadership.leader
+            && leadership.leader.is_some()
+        {
             self.metrics.leader_changes.inc();
         }
         if leadership.role == Role::Candidate {
@@ -152,7 +154,7 @@ impl Raft {
     }
 
     pub(crate) fn notify_no_leader(&mut self) {
-        let term = self.told.as_ref().map_or(Term(0), |told| told.term);
+        let term = self.notified_leadership.as_ref().map_or(Term(0), |notified| notified.term);
         self.notify_leadership(LeadershipChanged {
             term,
             role: Role::Learner,

@@ -14,7 +14,7 @@ use tracing::debug;
 use super::network::Network;
 use super::{Bootstrap, Config, Error, Openraft};
 use crate::members::joining;
-use crate::members::shared::Shared;
+use crate::members::shared::ClusterState;
 
 /// Waits until the previous instance's state machine has been dropped. It may still be applying entries,
 /// which a second state machine would apply again.
@@ -32,7 +32,7 @@ pub(crate) async fn released(machine: &Arc<()>) {
 pub(crate) async fn open(
     config: Config,
     (applied, records): (Vec<Recipient<Applied>>, Vec<Recipient<BlocksApplied>>),
-    shared: Arc<Shared>,
+    shared: Arc<ClusterState>,
     network: Network,
     machine: Arc<()>,
 ) -> Result<Openraft, Error> {

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::{Openraft, Raft};
-use crate::members::shared::{Shared, View};
+use crate::members::shared::{ClusterState, View};
 use crate::members::transport::{Class, Gone};
 use crate::members::wire::{Answer, Ballot, Call, RaftCall, Request};
 
@@ -38,7 +38,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(2);
 pub(crate) struct MemberGone(MemberId);
 
 /// Returns the callback that the transport invokes when a member's process ends.
-pub(crate) fn watch(shared: &Arc<Shared>, ctx: &Context<Raft>) -> Gone {
+pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
     let (shared, raft) = (Arc::downgrade(shared), ctx.address().downgrade());
     Arc::new(move |storage| {
         let member = MemberId::of(storage);
@@ -103,7 +103,7 @@ impl Handler<MemberGone> for Raft {
 
 /// An early election to replace a leader whose process ended.
 struct Succession {
-    shared: Arc<Shared>,
+    shared: Arc<ClusterState>,
     raft: Openraft,
     gone: MemberId,
     /// Deadline after which the normal election timeouts apply.

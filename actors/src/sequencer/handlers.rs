@@ -1,14 +1,14 @@
 //! The sequencer's message handlers.
 
 use actix::{Actor, AsyncContext, Context, Handler, MessageResult, ResponseFuture};
-use baton_messages::cluster::{ForwardError, ForwardedTxs, StandingChanged};
+use baton_messages::cluster::{ForwardError, ForwardedTxs, MembershipDenialChanged};
 use baton_messages::engine::BlockExecuted;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, LeadershipChanged};
 use baton_messages::sequencer::{
-    AwaitError, AwaitTx, AwaitTxs, Batch, CountAccepted, DropTxs, FindTxs, Found, GetQueueView, HoldTxs,
-    Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueView, Receipt, SubmitError, SubmitTxs,
-    WhichWait,
+    AwaitError, AwaitTx, AwaitTxs, Batch, CheckQueued, CountAccepted, DropTxs, FindTxs, Found, GetQueueView,
+    HoldTxs, Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueView, Receipt, SubmitError,
+    SubmitTxs,
 };
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::syncer::ExecutionFollowed;
@@ -131,12 +131,12 @@ impl Handler<LeadershipChanged> for Sequencer {
     }
 }
 
-impl Handler<StandingChanged> for Sequencer {
+impl Handler<MembershipDenialChanged> for Sequencer {
     type Result = ();
 
     /// Rejects new transactions after removal from the cluster. Queued ones are kept and retried, because the
     /// node may be added again.
-    fn handle(&mut self, message: StandingChanged, _: &mut Context<Self>) {
+    fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             Some(_) => {
                 info!(
@@ -311,10 +311,10 @@ impl Handler<FindTxs> for Sequencer {
     }
 }
 
-impl Handler<WhichWait> for Sequencer {
-    type Result = MessageResult<WhichWait>;
+impl Handler<CheckQueued> for Sequencer {
+    type Result = MessageResult<CheckQueued>;
 
-    fn handle(&mut self, message: WhichWait, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: CheckQueued, _: &mut Context<Self>) -> Self::Result {
         MessageResult(message.0.iter().map(|hash| self.queue.contains(hash)).collect())
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
-use baton_messages::cluster::AskDa;
+use baton_messages::cluster::CollectDaHeads;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{DaHeight, Grant, MemberId};
 use tracing::{debug, info};
@@ -106,7 +106,7 @@ impl Supervisor {
             return;
         }
         self.metrics.da_questions.inc();
-        let poll = self.links.cluster.ask_da.send(AskDa).timeout(self.config.reply_within * 2);
+        let poll = self.links.cluster.ask_da.send(CollectDaHeads).timeout(self.config.reply_within * 2);
         ctx.spawn(poll.into_actor(self).map(move |heads, this, ctx| this.end_da_poll(grant, heads, ctx)));
     }
 
@@ -144,7 +144,7 @@ impl Supervisor {
                     debug!(%error, "hand-off not started");
                 }
             }
-            Err(reason) if self.da_log.says(&reason) => {
+            Err(reason) if self.da_log.should_log(&reason) => {
                 info!(
                     reason,
                     "DA accepts no blocks, and no other member has a better DA layer: this node keeps leading"

@@ -81,10 +81,15 @@ impl Gate {
     /// Call this only if Raft also receives messages from that member as leader. A status report alone is not
     /// enough: openraft takes the leader from the stored vote, even if that member has restarted and no
     /// longer leads.
-    pub fn heard(&mut self, leader: MemberId, now: Moment) {
+    pub fn on_leader_activity(&mut self, leader: MemberId, now: Moment) {
         if self.leader == Some(leader) {
             self.led_at = self.led_at.max(now);
         }
+    }
+
+    #[doc(hidden)]
+    pub fn heard(&mut self, leader: MemberId, now: Moment) {
+        self.on_leader_activity(leader, now);
     }
 
     /// Makes the next update resend the campaign setting, which Raft loses when it restarts.
@@ -197,19 +202,19 @@ mod tests {
     fn who_may_not_produce_leaves_it_to_one_who_may_and_can_win() {
         let (mut gate, mut peers) = (gate(), cluster(3));
         assert_eq!(gate.look(&view(&peers, 0)), [SHUT]);
-        peers.told(fit(2, 10), at(290));
+        peers.on_status(fit(2, 10), at(290));
         assert_eq!(gate.look(&view(&peers, 400)), []);
         // Once the eligible voter is unavailable, any voter may be a candidate.
         let mut late = Gate::new(Times::default());
         assert_eq!(late.look(&view(&peers, 400)), [SHUT]);
-        peers.told(Condition { closing: true, ..fit(2, 10) }, at(401));
+        peers.on_status(Condition { closing: true, ..fit(2, 10) }, at(401));
         assert_eq!(late.look(&view(&peers, 402)), [OPEN]);
     }
 
     #[test]
     fn an_eligible_voter_whose_log_is_behind_cannot_win() {
         let (mut gate, mut peers) = (gate(), cluster(3));
-        peers.told(fit(2, 9), at(300));
+        peers.on_status(fit(2, 9), at(300));
         assert_eq!(gate.look(&view(&peers, 300)), [OPEN], "the witness alone has the last entry");
     }
 
@@ -225,8 +230,8 @@ mod tests {
         let (mut gate, mut peers) = (gate(), cluster(3));
         gate.leader_changed(Some(MemberId(2)), at(0));
         for now in (0..2_000).step_by(30) {
-            peers.told(unfit(2, 10, "engine: away"), at(now));
-            gate.heard(MemberId(2), at(now));
+            peers.on_status(unfit(2, 10, "engine: away"), at(now));
+            gate.on_leader_activity(MemberId(2), at(now));
             let expected = if now == 0 { vec![SHUT] } else { vec![] };
             assert_eq!(gate.look(&view(&peers, now)), expected, "a caretaker leads");
         }
@@ -239,8 +244,8 @@ mod tests {
         gate.leader_changed(Some(MemberId(2)), at(300));
         let mut actions = vec![];
         for now in (300..=900).step_by(30) {
-            peers.told(fit(2, 9), at(now));
-            gate.heard(MemberId(3), at(now));
+            peers.on_status(fit(2, 9), at(now));
+            gate.on_leader_activity(MemberId(3), at(now));
             actions.extend(gate.look(&view(&peers, now)));
         }
         assert_eq!(actions, [SHUT, OPEN, Action::Stand]);
@@ -252,7 +257,7 @@ mod tests {
         let mut stood = vec![];
         for now in (0..4_000).step_by(30) {
             // An eligible voter exists but never starts an election.
-            peers.told(fit(2, 10), at(now));
+            peers.on_status(fit(2, 10), at(now));
             if gate.look(&view(&peers, now)).contains(&Action::Stand) {
                 stood.push(now);
             }

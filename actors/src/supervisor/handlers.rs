@@ -2,7 +2,8 @@
 
 use actix::{ActorFutureExt, Context, Handler, MessageResult, ResponseActFuture, ResponseFuture, WrapFuture};
 use baton_messages::cluster::{
-    HandOff, HandOffError, HandedOff, MemberTold, MembersChanged, PrepareStop, StandingChanged, StopRefused,
+    ConditionReceived, HandOff, HandOffError, HandedOff, MembersChanged, MembershipDenialChanged,
+    PrepareStop, StopRefused,
 };
 use baton_messages::da::DaStateChanged;
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
@@ -22,7 +23,7 @@ use super::metrics::ByCause;
 use super::peers::Unfit;
 use super::plan::{Halt, Part};
 use super::timeline::Cause;
-use super::{DIFFERS, NO_SAY, Supervisor};
+use super::{DIFFERS, NOT_A_VOTER, Supervisor};
 
 impl Supervisor {
     /// Determines the cause of a leader change.
@@ -265,16 +266,16 @@ impl Handler<MembersChanged> for Supervisor {
     }
 }
 
-impl Handler<MemberTold> for Supervisor {
+impl Handler<ConditionReceived> for Supervisor {
     type Result = ();
 
-    fn handle(&mut self, message: MemberTold, ctx: &mut Context<Self>) {
-        let MemberTold { condition, leads } = message;
+    fn handle(&mut self, message: ConditionReceived, ctx: &mut Context<Self>) {
+        let ConditionReceived { condition, leads } = message;
         let now = self.now();
         if self.leader == Some(condition.member) {
             if leads && !condition.silent {
                 self.timeline.sign(now);
-                self.gate.heard(condition.member, now);
+                self.gate.on_leader_activity(condition.member, now);
             }
             // A witness produces no blocks, so its settings hash is not compared.
             let has_settings = !condition.witness && !self.config.witness;
@@ -284,7 +285,7 @@ impl Handler<MemberTold> for Supervisor {
                 self.health(Part::Settings, differs, ctx);
             }
         }
-        self.peers.told(condition, now);
+        self.peers.on_status(condition, now);
         self.review(ctx);
     }
 }
@@ -343,14 +344,14 @@ impl Supervisor {
     }
 }
 
-impl Handler<StandingChanged> for Supervisor {
+impl Handler<MembershipDenialChanged> for Supervisor {
     type Result = ();
 
-    fn handle(&mut self, message: StandingChanged, _: &mut Context<Self>) {
+    fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             _ if self.closing => {}
             // After a disk rollback, the text also contains the reason.
-            Some(by) if by.contains(": ") => warn!("{NO_SAY}: stop it. {by}"),
+            Some(by) if by.contains(": ") => warn!("{NOT_A_VOTER}: stop it. {by}"),
             Some(by) => warn!(according_to = by, "removed from the cluster: stop this node"),
             None => info!("this node is a member of the cluster again"),
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
 use baton_messages::cluster::{
-    Campaign, HandOffError, HandedOff, Heartbeats, Stand, TransferError, TransferLeadership,
+    Campaign, HandOffError, HandedOff, Heartbeats, StartElection, TransferError, TransferLeadership,
 };
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::signer::GetSignerView;
@@ -49,7 +49,7 @@ impl Supervisor {
                             info!("no leader: this node is a candidate, and leads until a fit member can")
                         }
                     }
-                    cluster.stand.do_send(Stand);
+                    cluster.stand.do_send(StartElection);
                 }
             }
         }
@@ -324,7 +324,7 @@ impl Supervisor {
             None => self.obstacle_log.is_over(),
             // Other members may still be starting.
             Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
-            Some(reason) if self.obstacle_log.says(reason) => {
+            Some(reason) if self.obstacle_log.should_log(reason) => {
                 warn!("this leader cannot produce blocks, and no other member can take over: {reason}");
             }
             Some(_) => {}
@@ -343,7 +343,7 @@ impl Supervisor {
             transfer_is_vain,
             others_can: others_can_elect(&self.peers, now, times, hangs),
             misses_somebody: self.plan.grant().is_none()
-                && self.peers.misses_somebody(now, times.election_max),
+                && self.peers.has_unreachable_voter(now, times.election_max),
             tip: self.position().tip,
         };
         let Some(enabled) = self.silence.look(now, scene) else { return };

@@ -109,7 +109,7 @@ impl Metrics {
         }
     }
 
-    pub(super) fn heard(&self, ages: impl Iterator<Item = (String, Option<Duration>)>) {
+    pub(super) fn set_contact_ages(&self, ages: impl Iterator<Item = (String, Option<Duration>)>) {
         for (member, age) in ages {
             let Some(age) = age else { continue };
             let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);

@@ -121,7 +121,7 @@ impl Peers {
     }
 
     /// Stores a member's status report, unless it is from an earlier boot than the stored one.
-    pub fn told(&mut self, condition: Condition, now: Moment) {
+    pub fn on_status(&mut self, condition: Condition, now: Moment) {
         let id = condition.member;
         let is_member = self.voters.contains_key(&id) || self.learners.contains_key(&id);
         if id == self.own || !is_member {
@@ -138,6 +138,11 @@ impl Peers {
             false => before.and_then(|report| report.granted_in),
         };
         self.reports.insert(id, StatusReport { condition, at: now, granted_in });
+    }
+
+    #[doc(hidden)]
+    pub fn told(&mut self, condition: Condition, now: Moment) {
+        self.on_status(condition, now);
     }
 
     /// Returns this node's ID once the membership is known.
@@ -219,11 +224,17 @@ impl Peers {
     ///
     /// This may be a partial partition, in which the other voters can still reach the missing one.
     #[must_use]
-    pub fn misses_somebody(&self, now: Moment, within: Duration) -> bool {
+    pub fn has_unreachable_voter(&self, now: Moment, within: Duration) -> bool {
         let is_reachable = |id: &MemberId| self.recent(*id, now, within).is_some();
         let others = || self.voters.iter().filter(|(id, _)| **id != self.own);
         others().any(|(id, _)| is_reachable(id))
             && others().any(|(id, member)| !member.witness && !is_reachable(id))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn misses_somebody(&self, now: Moment, within: Duration) -> bool {
+        self.has_unreachable_voter(now, within)
     }
 
     /// Looks up a voter by name.
@@ -470,8 +481,8 @@ pub(super) mod tests {
     #[test]
     fn a_level_voter_is_better_than_one_that_is_behind() {
         let mut peers = cluster(3);
-        peers.told(fit(2, 9), at(0));
-        peers.told(fit(3, 10), at(0));
+        peers.on_status(fit(2, 9), at(0));
+        peers.on_status(fit(3, 10), at(0));
         assert_eq!(best(&peers, 10), Ok(MemberId(3)));
     }
 
@@ -486,8 +497,8 @@ pub(super) mod tests {
     #[test]
     fn nobody_fit_is_said_with_every_reason() {
         let mut peers = cluster(4);
-        peers.told(unfit(2, 10, "engine: away"), at(0));
-        peers.told(Condition { closing: true, ..fit(3, 10) }, at(0));
+        peers.on_status(unfit(2, 10, "engine: away"), at(0));
+        peers.on_status(Condition { closing: true, ..fit(3, 10) }, at(0));
         let reasons = format!("two: engine: away; three: {}; four: {}", Unfit::Closing, Unfit::Unreachable);
         assert_eq!(best(&peers, 10), Err(reasons));
         assert_eq!(best(&cluster(1), 10), Err(NO_OTHER_VOTER.to_owned()));
@@ -496,7 +507,7 @@ pub(super) mod tests {
     #[test]
     fn what_was_told_grows_old() {
         let mut peers = cluster(2);
-        peers.told(fit(2, 10), at(0));
+        peers.on_status(fit(2, 10), at(0));
         assert_eq!(best(&peers, 150), Ok(MemberId(2)));
         assert_eq!(best(&peers, 151), two_is(&Unfit::Unreachable));
     }
@@ -504,8 +515,8 @@ pub(super) mod tests {
     #[test]
     fn a_target_that_failed_is_passed_over_while_there_is_another() {
         let mut peers = cluster(3);
-        peers.told(fit(2, 10), at(0));
-        peers.told(fit(3, 10), at(0));
+        peers.on_status(fit(2, 10), at(0));
+        peers.on_status(fit(3, 10), at(0));
         assert_eq!(best(&peers, 0), Ok(MemberId(2)));
         peers.failed(MemberId(2), at(100));
         assert_eq!(best(&peers, 50), Ok(MemberId(3)));
@@ -517,8 +528,8 @@ pub(super) mod tests {
     #[test]
     fn equals_take_turns() {
         let mut peers = cluster(3);
-        peers.told(fit(2, 10), at(0));
-        peers.told(fit(3, 10), at(0));
+        peers.on_status(fit(2, 10), at(0));
+        peers.on_status(fit(3, 10), at(0));
         peers.chosen(MemberId(2));
         assert_eq!(best(&peers, 0), Ok(MemberId(3)));
         peers.chosen(MemberId(3));
@@ -537,7 +548,7 @@ pub(super) mod tests {
             (told(2, 4, true), false),
             (told(2, 4, false), false), // grant from another term
         ] {
-            peers.told(condition.clone(), at(0));
+            peers.on_status(condition.clone(), at(0));
             assert_eq!(
                 peers.has_stopped_producing(MemberId(2), Term(3), at(0), WITHIN),
                 expected,
@@ -549,9 +560,9 @@ pub(super) mod tests {
     #[test]
     fn an_earlier_life_a_stranger_and_a_witness_are_never_chosen() {
         let mut peers = cluster(2);
-        peers.told(Condition { boot: 2, closing: true, ..fit(2, 10) }, at(0));
-        peers.told(Condition { boot: 1, ..fit(2, 10) }, at(1));
-        peers.told(fit(5, 10), at(1));
+        peers.on_status(Condition { boot: 2, closing: true, ..fit(2, 10) }, at(0));
+        peers.on_status(Condition { boot: 1, ..fit(2, 10) }, at(1));
+        peers.on_status(fit(5, 10), at(1));
         assert_eq!(best(&peers, 1), two_is(&Unfit::Closing));
         let (id, witness) = member(2);
         let voters = vec![member(1), (id, Member { witness: true, ..witness })];
@@ -562,18 +573,18 @@ pub(super) mod tests {
     #[test]
     fn a_member_with_other_settings_is_never_chosen() {
         let mut peers = cluster(2);
-        peers.told(Condition { config: Hash::of(b"other"), ..fit(2, 10) }, at(0));
+        peers.on_status(Condition { config: Hash::of(b"other"), ..fit(2, 10) }, at(0));
         assert_eq!(best(&peers, 1), two_is(&Unfit::Settings));
     }
 
     #[test]
     fn a_witness_has_no_settings_that_others_differ_from() {
         let mut peers = cluster(3);
-        peers.told(Condition { config: Hash::of(b"one"), ..fit(2, 9) }, at(0));
-        peers.told(Condition { config: Hash::of(b"another"), ..fit(3, 10) }, at(0));
+        peers.on_status(Condition { config: Hash::of(b"one"), ..fit(2, 9) }, at(0));
+        peers.on_status(Condition { config: Hash::of(b"another"), ..fit(3, 10) }, at(0));
         assert_eq!(peers.best(&position(10), None, at(1), WITHIN), Ok(MemberId(3)));
         assert_eq!(peers.fitness(MemberId(2), None, at(1), WITHIN), Ok(()));
-        peers.told(unfit(2, 9, "settings: differ"), at(1));
+        peers.on_status(unfit(2, 9, "settings: differ"), at(1));
         assert!(peers.fitness(MemberId(2), None, at(1), WITHIN).is_err(), "what it says of itself counts");
     }
 
@@ -584,16 +595,16 @@ pub(super) mod tests {
     #[test]
     fn a_voter_may_stop_only_if_a_caught_up_quorum_can_produce() {
         let mut peers = cluster(3);
-        peers.told(fit(2, 100), at(0));
+        peers.on_status(fit(2, 100), at(0));
         let missing = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 };
         assert_eq!(spare(&peers, 10), Err(missing.clone()), "three is not heard");
-        peers.told(fit(3, 30), at(0));
+        peers.on_status(fit(3, 30), at(0));
         assert_eq!(spare(&peers, 10), Err(missing.clone()), "three lags");
-        peers.told(Condition { closing: true, ..fit(3, 100) }, at(0));
+        peers.on_status(Condition { closing: true, ..fit(3, 100) }, at(0));
         assert_eq!(spare(&peers, 10), Err(missing), "three is shutting down");
-        peers.told(unfit(3, 100, "engine: away"), at(0));
+        peers.on_status(unfit(3, 100, "engine: away"), at(0));
         assert_eq!(spare(&peers, 10), Ok(()), "three votes and two produces");
-        peers.told(unfit(2, 100, "engine: away"), at(0));
+        peers.on_status(unfit(2, 100, "engine: away"), at(0));
         assert!(matches!(spare(&peers, 10), Err(StopRefused::NobodyProduces(_))));
         let unfit_itself = peers.can_spare_own(&position(100), Some(Hash::default()), false, at(10), WITHIN);
         assert_eq!(unfit_itself, Ok(()), "it does not produce either");
@@ -615,18 +626,18 @@ pub(super) mod tests {
         let mut peers = cluster(3);
         let other =
             |id, index| Condition { config: Hash::of(b"new"), ..unfit(id, index, "settings: differ") };
-        peers.told(other(2, 9), at(0));
-        peers.told(other(3, 10), at(0));
+        peers.on_status(other(2, 9), at(0));
+        peers.on_status(other(3, 10), at(0));
         assert!(best(&peers, 1).is_err());
         assert_eq!(peers.best_with_other_settings(&position(10), at(1), WITHIN), Some(MemberId(3)));
-        peers.told(Condition { reasons: vec!["disk: full".to_owned()], ..other(3, 10) }, at(0));
+        peers.on_status(Condition { reasons: vec!["disk: full".to_owned()], ..other(3, 10) }, at(0));
         assert_eq!(peers.best_with_other_settings(&position(10), at(1), WITHIN), Some(MemberId(2)));
     }
 
     #[test]
     fn who_leaves_the_membership_is_forgotten() {
         let mut peers = cluster(3);
-        peers.told(fit(3, 10), at(0));
+        peers.on_status(fit(3, 10), at(0));
         let voters = (1..=2).map(member).collect();
         peers.changed(MembersChanged { own: MemberId(1), voters, ..MembersChanged::default() });
         assert_eq!(peers.recent(MemberId(3), at(0), WITHIN), None);

@@ -203,7 +203,7 @@ pub struct Scene {
 /// link between the two may be down, for example between two sites that can both reach a witness. The voter
 /// may also be dead, so the wait between these pauses doubles until a block is produced (hazard S5).
 #[derive(Debug)]
-pub struct Silence {
+pub struct HeartbeatPause {
     longest: Duration,
     on: bool,
     /// Time since which a voter has been unreachable.
@@ -214,7 +214,10 @@ pub struct Silence {
     since: Option<Moment>,
 }
 
-impl Silence {
+#[doc(hidden)]
+pub use self::HeartbeatPause as Silence;
+
+impl HeartbeatPause {
     /// Creates the state with heartbeats enabled.
     #[must_use]
     pub fn new(times: Times) -> Self {
@@ -362,7 +365,7 @@ mod tests {
 
     #[test]
     fn heartbeats_stop_as_a_last_resort_and_resume_with_health() {
-        let mut silence = Silence::new(Times::default());
+        let mut silence = HeartbeatPause::new(Times::default());
         assert_eq!(silence.look(at(0), Scene { transfer_is_vain: false, ..HANGS }), None);
         assert_eq!(silence.look(at(30), HANGS), Some(false));
         assert_eq!(
@@ -378,7 +381,7 @@ mod tests {
 
     #[test]
     fn a_leader_whom_nobody_succeeds_speaks_and_is_silent_in_turns() {
-        let mut silence = Silence::new(Times::default());
+        let mut silence = HeartbeatPause::new(Times::default());
         let mut said = |now| silence.look(at(now), HANGS);
         assert_eq!(
             [0, 1_499, 1_500, 2_999, 3_000].map(&mut said),
@@ -389,7 +392,7 @@ mod tests {
     #[test]
     fn a_leader_in_vain_that_misses_a_voter_is_silent_now_and_then() {
         let misses = Scene { hangs: false, others_can: false, misses_somebody: true, ..HANGS };
-        let mut silence = Silence::new(Times::default());
+        let mut silence = HeartbeatPause::new(Times::default());
         let mut said = |now| silence.look(at(now), misses);
         assert_eq!(
             [0, 5_999, 6_000, 7_499, 7_500, 19_499, 19_500].map(&mut said),
@@ -409,7 +412,7 @@ mod tests {
 
     #[test]
     fn when_everybody_is_in_the_same_trouble_the_leader_stays() {
-        let mut silence = Silence::new(Times::default());
+        let mut silence = HeartbeatPause::new(Times::default());
         for now in 0..10 {
             assert_eq!(silence.look(at(now * 1_000), Scene { others_can: false, ..HANGS }), None, "S5");
         }
@@ -419,16 +422,16 @@ mod tests {
     fn others_can_elect_with_a_quorum_of_disks_that_answer() {
         let (mut peers, times) = (cluster(3), Times::default());
         let can = |peers: &Peers, hangs| others_can_elect(peers, at(100), times, hangs);
-        peers.told(fit(2, 9), at(100));
+        peers.on_status(fit(2, 9), at(100));
         assert!(!can(&peers, true), "one of three is no quorum");
-        peers.told(unfit(3, 9, "storage: hangs"), at(100));
+        peers.on_status(unfit(3, 9, "storage: hangs"), at(100));
         assert!(!can(&peers, true), "that one cannot vote");
-        peers.told(unfit(3, 9, "engine: away"), at(100));
+        peers.on_status(unfit(3, 9, "engine: away"), at(100));
         assert!(can(&peers, true));
-        peers.told(unfit(2, 9, "engine: away"), at(100));
+        peers.on_status(unfit(2, 9, "engine: away"), at(100));
         assert!(can(&peers, true), "a caretaker is better than a disk that hangs");
         assert!(!can(&peers, false), "and no better than a leader without progress");
-        peers.told(unfit(2, 9, "settings: differ"), at(100));
+        peers.on_status(unfit(2, 9, "settings: differ"), at(100));
         assert!(can(&peers, false), "who only has other settings makes blocks");
     }
 }

@@ -232,7 +232,7 @@ impl Syncer {
                 let pause = pause.min(config.longest_pause);
                 // Do not warn about the first failures, because the member may just have been shutting down.
                 match self.fill.failures < FAILURES_UNTIL_WARNING
-                    || !self.fill.throttle.says(&error.to_string())
+                    || !self.fill.throttle.should_log(&error.to_string())
                 {
                     true => {
                         debug!(%error, failures = self.fill.failures, ?pause, "failed to fetch old blocks: retrying")

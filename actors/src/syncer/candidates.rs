@@ -64,7 +64,7 @@ struct DataAt {
 
 /// The result of adding a piece to the buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kept {
+pub enum InsertOutcome {
     /// The piece was buffered.
     New,
     /// The piece was already buffered.
@@ -78,6 +78,9 @@ pub enum Kept {
     /// A conflicting header is buffered at this height. Contains that header and its origin.
     Fork(Arc<SignedHeader>, Origin),
 }
+
+#[doc(hidden)]
+pub use self::InsertOutcome as Kept;
 
 /// A block whose header and data are both available.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -189,12 +192,18 @@ impl Candidates {
     }
 
     /// Adds a validated header above the tip.
-    pub fn header(&mut self, tip: Height, signed: Arc<SignedHeader>, hash: Hash, from: Origin) -> Kept {
+    pub fn header(
+        &mut self,
+        tip: Height,
+        signed: Arc<SignedHeader>,
+        hash: Hash,
+        from: Origin,
+    ) -> InsertOutcome {
         let height = signed.header.height;
         if let Some(known) = self.headers.get_mut(&height) {
             let twin = known.hash != hash;
             if twin && known.signed.signature != signed.signature {
-                return Kept::Fork(known.signed.clone(), known.from.clone());
+                return InsertOutcome::Fork(known.signed.clone(), known.from.clone());
             }
             let place = if twin { &mut known.twin_da } else { &mut known.da };
             if place.is_none()
@@ -203,7 +212,7 @@ impl Candidates {
                 *place = Some(da);
                 *self.places.entry(da).or_default() += 1;
             }
-            return if twin { Kept::Twin } else { Kept::Known };
+            return if twin { InsertOutcome::Twin } else { InsertOutcome::Known };
         }
         if height.0 > tip.0.saturating_add(self.limits.ahead) {
             return self.drop_it(height, &from);
@@ -230,7 +239,7 @@ impl Candidates {
         }
         let (may_have_a_twin, twin_da) = (false, None);
         self.headers.insert(height, HeaderAt { signed, hash, bytes, from, da, may_have_a_twin, twin_da });
-        Kept::New
+        InsertOutcome::New
     }
 
     /// Marks the buffered header at this height as signed in the legacy encoding.
@@ -277,11 +286,11 @@ impl Candidates {
         data: Arc<Data>,
         commitment: Hash,
         from: Origin,
-    ) -> Kept {
+    ) -> InsertOutcome {
         if let Some(header) = self.headers.get(&height)
             && !belongs(&header.signed.header, &data, commitment)
         {
-            return Kept::Foreign;
+            return InsertOutcome::Foreign;
         }
         let same =
             |known: &&mut DataAt| known.commitment == commitment && known.data.metadata == data.metadata;
@@ -292,7 +301,7 @@ impl Candidates {
                 known.da = Some(da);
                 *self.places.entry(da).or_default() += 1;
             }
-            return Kept::Known;
+            return InsertOutcome::Known;
         }
         if height.0 > tip.0.saturating_add(self.limits.ahead) {
             return self.drop_it(height, &from);
@@ -308,7 +317,7 @@ impl Candidates {
         self.data.entry(height).or_default().push(DataAt { data, commitment, bytes, from, da });
         self.bytes += bytes;
         self.place(da);
-        Kept::New
+        InsertOutcome::New
     }
 
     /// Returns whether another data item may be buffered at this height. Data from DA is signed by the
@@ -433,13 +442,13 @@ impl Candidates {
     }
 
     /// Records that a piece did not fit. A piece from DA is read again later.
-    pub fn drop_it(&mut self, height: Height, from: &Origin) -> Kept {
+    pub fn drop_it(&mut self, height: Height, from: &Origin) -> InsertOutcome {
         if let Some(da) = from.da() {
             let now = self.dropped.get_or_insert(Dropped { height, da });
             now.height = now.height.min(height);
             now.da = now.da.min(da);
         }
-        Kept::Dropped
+        InsertOutcome::Dropped
     }
 
     /// Records that a piece above the tip has a timestamp ahead of the local clock.

@@ -10,7 +10,10 @@ const CAUGHT_UP_LAG: u64 = 3;
 /// Number of missing blocks that starts a catch-up immediately, without waiting for the periodic update.
 const FAR_BEHIND_LAG: u64 = 100;
 /// Maximum number of unread DA blocks at which the node counts as caught up.
-pub const DA_LEVEL: u64 = 3;
+pub const CAUGHT_UP_DA_LAG: u64 = 3;
+
+#[doc(hidden)]
+pub use self::CAUGHT_UP_DA_LAG as DA_LEVEL;
 /// Approximate time window over which the rate is measured.
 const WINDOW: Duration = Duration::from_secs(10);
 
@@ -52,7 +55,7 @@ impl Change {
 
 /// The trigger of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Glance {
+pub enum Trigger {
     /// The periodic update. A node that is still behind at this point starts a catch-up.
     Now,
     /// Blocks were offered or stored. Only a large gap starts a catch-up, because a single DA block can
@@ -60,11 +63,14 @@ pub enum Glance {
     Meanwhile,
 }
 
+#[doc(hidden)]
+pub use self::Trigger as Glance;
+
 impl CatchUp {
     /// Updates the tracker with the node's current position. `now` is the time since any fixed instant.
     pub fn look(
         &mut self,
-        glance: Glance,
+        trigger: Trigger,
         now: Duration,
         (tip, highest): (Height, Height),
         read: Option<DaRead>,
@@ -72,14 +78,14 @@ impl CatchUp {
         let blocks_left = highest.0.saturating_sub(tip.0);
         let da_left = read.map_or(0, |read| read.head.0.saturating_add(1).saturating_sub(read.next.0));
         let mark = Mark { at: now, tip, da: read.map_or(0, |read| read.next.0) };
-        if blocks_left <= CAUGHT_UP_LAG && da_left <= DA_LEVEL {
+        if blocks_left <= CAUGHT_UP_LAG && da_left <= CAUGHT_UP_DA_LAG {
             self.view = None;
             self.marks = None;
             let done =
                 |began: Mark| Change::Done(tip.0.saturating_sub(began.tip.0), now.saturating_sub(began.at));
             return self.began.take().map_or(Change::None, done);
         }
-        if self.began.is_none() && glance == Glance::Meanwhile && blocks_left < FAR_BEHIND_LAG {
+        if self.began.is_none() && trigger == Trigger::Meanwhile && blocks_left < FAR_BEHIND_LAG {
             return Change::None;
         }
         let change = if self.began.is_none() { Change::Began } else { Change::None };
@@ -145,7 +151,7 @@ mod tests {
     fn the_rest_is_estimated_from_the_rate_of_late() {
         let mut catch_up = CatchUp::default();
         let mut look = |seconds, tip| {
-            let change = catch_up.look(Glance::Now, second(seconds), (Height(tip), Height(1000)), None);
+            let change = catch_up.look(Trigger::Now, second(seconds), (Height(tip), Height(1000)), None);
             (change, catch_up.view())
         };
         let (began, view) = look(0, 0);
@@ -169,7 +175,7 @@ mod tests {
         let mut catch_up = CatchUp::default();
         let mut look = |milliseconds, tip, highest| {
             let now = Duration::from_millis(milliseconds);
-            catch_up.look(Glance::Meanwhile, now, (Height(tip), Height(highest)), None)
+            catch_up.look(Trigger::Meanwhile, now, (Height(tip), Height(highest)), None)
         };
         assert_eq!(look(0, 0, 99), Change::None, "a DA block brings as many");
         assert_eq!(look(1, 0, 1_000), Change::Began);
@@ -183,12 +189,12 @@ mod tests {
         let read =
             |next, head| Some(DaRead { next: DaHeight(next), head: DaHeight(head), strict_from: None });
         let mut catch_up = CatchUp::default();
-        catch_up.look(Glance::Now, second(0), (Height(0), Height(0)), read(1, 100));
-        catch_up.look(Glance::Now, second(10), (Height(50), Height(50)), read(11, 100));
+        catch_up.look(Trigger::Now, second(0), (Height(0), Height(0)), read(1, 100));
+        catch_up.look(Trigger::Now, second(10), (Height(50), Height(50)), read(11, 100));
         let view = catch_up.view().expect("DA is unread");
         assert_eq!((view.blocks_left, view.da_left, view.seconds_left), (0, 90, Some(90)));
         assert_eq!(
-            catch_up.look(Glance::Now, second(11), (Height(50), Height(50)), read(99, 100)),
+            catch_up.look(Trigger::Now, second(11), (Height(50), Height(50)), read(99, 100)),
             Change::Done(50, second(11))
         );
     }

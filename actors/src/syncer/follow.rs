@@ -6,7 +6,7 @@
 //!
 //! The inputs are `Offer` and `GetSyncView`. The outputs are `Applied`, `ForkFound` and `ReportPeer`.
 //!
-//! A piece passes through `offers` (receipt), `judging` (validation) and `storing`, or `headers` on a light
+//! A piece passes through `offers` (receipt), `validation` and `storing`, or `headers` on a light
 //! node. The buffer is held in memory only, so `cursor` tracks the DA height from which a restarted node
 //! reads the buffered pieces again. `forks` handles conflicting headers, and `progress` reports the sync
 //! state.
@@ -14,11 +14,11 @@
 mod cursor;
 pub mod forks;
 mod headers;
-mod judging;
 mod metrics;
 mod offers;
 mod progress;
 mod storing;
+mod validation;
 
 use std::time::Duration;
 

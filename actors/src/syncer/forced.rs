@@ -16,7 +16,7 @@ use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::epoch::{Epoch, Epochs};
 use baton_messages::follow::ForcedLeftOut;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tx};
-use baton_storage::{LeftOut, MOST_EVIDENCE, Reader, StoreError};
+use baton_storage::{LeftOut, MAX_EVIDENCE, Reader, StoreError};
 use futures::StreamExt;
 use tracing::{debug, error, info, warn};
 
@@ -354,7 +354,7 @@ impl Syncer {
                 return self.end_left_out(wanted, missing, ctx);
             }
             Err(error) => {
-                match check.throttle.says(&error.to_string()) {
+                match check.throttle.should_log(&error.to_string()) {
                     true => {
                         warn!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion: retrying")
                     }
@@ -388,10 +388,10 @@ impl Syncer {
             height: wanted.height,
             da_height: wanted.da,
             count: missing.len() as u64,
-            txs: missing.into_iter().take(MOST_EVIDENCE).collect(),
+            txs: missing.into_iter().take(MAX_EVIDENCE).collect(),
             found,
         };
-        let reason = said(&left_out);
+        let reason = describe(&left_out);
         error!(%reason, "forced inclusion violated");
         let recipient = check.links.left_out.clone();
         let keep = async move || writer.keep_left_out(left_out.clone()).await;
@@ -402,7 +402,7 @@ impl Syncer {
 
 /// Returns the operator-facing description of a violation, including the recommended action.
 #[must_use]
-pub fn said(left_out: &LeftOut) -> String {
+pub fn describe(left_out: &LeftOut) -> String {
     let LeftOut { from, to, height, da_height, count, txs, found: Timestamp(_) } = left_out;
     let first = txs.first().map(Hash::to_string).unwrap_or_default();
     format!(
@@ -411,6 +411,9 @@ pub fn said(left_out: &LeftOut) -> String {
          find out why, or unset da.forced_inclusion_namespace to follow this proposer anyway"
     )
 }
+
+#[doc(hidden)]
+pub use self::describe as said;
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use actix::{Context, Handler, MessageResult};
-use baton_messages::follow::{Candidate, DaHint, Judged, Origin, Piece};
+use baton_messages::follow::{Candidate, DaHint, Origin, Piece, PieceStatus};
 use baton_messages::p2p::{Gossiped, Item, Verdict};
 use baton_messages::types::DaHeight;
 
@@ -28,10 +28,10 @@ impl Handler<Gossiped> for Syncer {
         let verdict = match judged {
             // Forward a conflicting header too, so that other nodes detect the fork. The first header has
             // already been forwarded.
-            Some(Judged::New | Judged::Fork) => Verdict::Accept,
-            Some(Judged::Invalid(_)) => Verdict::Reject,
+            Some(PieceStatus::New | PieceStatus::Fork) => Verdict::Accept,
+            Some(PieceStatus::Invalid(_)) => Verdict::Reject,
             // Do not forward data without a matching header, because any peer could have forged it.
-            Some(Judged::Unproven | Judged::Known | Judged::Ignored) | None => Verdict::Ignore,
+            Some(PieceStatus::Unproven | PieceStatus::Known | PieceStatus::Ignored) | None => Verdict::Ignore,
         };
         if verdict == Verdict::Accept
             && hint > DaHeight(0)

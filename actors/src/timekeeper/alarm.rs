@@ -9,7 +9,7 @@ const CHECKS_TO_REPEAT: u32 = 60;
 
 /// The kind and size of a clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Off {
+pub enum Skew {
     /// This node's clock jumped ahead, so its block times are held back.
     HeldBack(Duration),
     /// Block timestamps are ahead of this node's clock.
@@ -18,7 +18,7 @@ pub enum Off {
     ChainBehind(Duration),
 }
 
-impl Off {
+impl Skew {
     const fn by(self) -> Duration {
         match self {
             Self::HeldBack(by) | Self::ChainAhead(by) | Self::ChainBehind(by) => by,
@@ -28,13 +28,13 @@ impl Off {
 
 /// The message to log after a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Say {
+pub enum AlarmEvent {
     /// There is nothing to log.
     Nothing,
     /// The skew exceeds the limit.
     Off {
         /// The measured skew.
-        off: Off,
+        off: Skew,
         /// Whether this is a new alarm rather than a repeated warning.
         first: bool,
     },
@@ -59,19 +59,19 @@ impl Alarm {
 
     /// Processes one check. To avoid flapping, a raised alarm ends only when the skew falls to half the
     /// limit.
-    pub fn look(&mut self, off: Option<Off>) -> Say {
+    pub fn look(&mut self, off: Option<Skew>) -> AlarmEvent {
         let enough = if self.raised { self.limit / 2 } else { self.limit };
         let Some(off) = off.filter(|off| off.by() > enough) else {
             self.checks = 0;
-            return if std::mem::take(&mut self.raised) { Say::Over } else { Say::Nothing };
+            return if std::mem::take(&mut self.raised) { AlarmEvent::Over } else { AlarmEvent::Nothing };
         };
         self.checks += 1;
         let due = if self.raised { CHECKS_TO_REPEAT } else { CHECKS_TO_RAISE };
         if self.checks < due {
-            return Say::Nothing;
+            return AlarmEvent::Nothing;
         }
         self.checks = 0;
-        Say::Off { off, first: !std::mem::replace(&mut self.raised, true) }
+        AlarmEvent::Off { off, first: !std::mem::replace(&mut self.raised, true) }
     }
 }
 
@@ -81,17 +81,17 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(5);
 
-    fn ahead(seconds: u64) -> Option<Off> {
-        Some(Off::ChainAhead(Duration::from_secs(seconds)))
+    fn ahead(seconds: u64) -> Option<Skew> {
+        Some(Skew::ChainAhead(Duration::from_secs(seconds)))
     }
 
     #[test]
     fn what_passes_is_not_said() {
         let mut alarm = Alarm::new(LIMIT);
         for _ in 0..100 {
-            assert_eq!(alarm.look(ahead(6)), Say::Nothing);
-            assert_eq!(alarm.look(ahead(6)), Say::Nothing);
-            assert_eq!(alarm.look(ahead(5)), Say::Nothing);
+            assert_eq!(alarm.look(ahead(6)), AlarmEvent::Nothing);
+            assert_eq!(alarm.look(ahead(6)), AlarmEvent::Nothing);
+            assert_eq!(alarm.look(ahead(5)), AlarmEvent::Nothing);
         }
     }
 
@@ -99,11 +99,11 @@ mod tests {
     fn what_stays_is_said_once_and_again_after_a_minute_of_looks() {
         let mut alarm = Alarm::new(LIMIT);
         let messages: Vec<_> = (0..2 + 60 * 2 + 1).map(|_| alarm.look(ahead(6))).collect();
-        let off = Off::ChainAhead(Duration::from_secs(6));
-        assert_eq!(messages[2], Say::Off { off, first: true });
-        assert_eq!(messages[62], Say::Off { off, first: false });
-        assert_eq!(messages[122], Say::Off { off, first: false });
-        assert_eq!(messages.iter().filter(|messages| **messages != Say::Nothing).count(), 3);
+        let off = Skew::ChainAhead(Duration::from_secs(6));
+        assert_eq!(messages[2], AlarmEvent::Off { off, first: true });
+        assert_eq!(messages[62], AlarmEvent::Off { off, first: false });
+        assert_eq!(messages[122], AlarmEvent::Off { off, first: false });
+        assert_eq!(messages.iter().filter(|messages| **messages != AlarmEvent::Nothing).count(), 3);
     }
 
     #[test]
@@ -112,8 +112,8 @@ mod tests {
         for _ in 0..3 {
             alarm.look(ahead(6));
         }
-        assert_eq!(alarm.look(ahead(4)), Say::Nothing);
-        assert_eq!(alarm.look(ahead(2)), Say::Over);
-        assert_eq!(alarm.look(None), Say::Nothing);
+        assert_eq!(alarm.look(ahead(4)), AlarmEvent::Nothing);
+        assert_eq!(alarm.look(ahead(2)), AlarmEvent::Over);
+        assert_eq!(alarm.look(None), AlarmEvent::Nothing);
     }
 }

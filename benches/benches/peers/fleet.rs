@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use crate::client::{self, Connection, Stats};
 use crate::ev_node::EvNode;
-use crate::process::{self, PATIENCE, Process, baton, signal, until};
+use crate::process::{self, Process, WAIT_TIMEOUT, baton, signal, until};
 
 /// The base ports of Baton's devnet and of the ev-node cluster.
 const PORTS: (u16, u16) = (28_300, 28_400);
@@ -146,7 +146,7 @@ impl Fleet {
             state["state"]["lastBlockTime"].as_str().and_then(|time| time.parse().ok()) > Some(killed_at)
         };
         while !others.iter_mut().any(has_new_block) {
-            assert!(since.elapsed() < PATIENCE, "no member takes over");
+            assert!(since.elapsed() < WAIT_TIMEOUT, "no member takes over");
             std::thread::sleep(Duration::from_millis(1));
         }
         since.elapsed()

@@ -25,7 +25,7 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(20);
 pub struct Load {
     pub connections: usize,
     /// Transactions per request.
-    pub together: u64,
+    pub txs_per_request: u64,
     /// Number of distinct keys.
     pub keys: u64,
     /// Size of a transaction, in bytes.
@@ -33,8 +33,8 @@ pub struct Load {
 }
 
 impl Load {
-    pub const SINGLE: Self = Self { connections: 128, together: 1, keys: 1_000, bytes: 100 };
-    pub const BATCHES: Self = Self { connections: 16, together: 1_000, ..Self::SINGLE };
+    pub const SINGLE: Self = Self { connections: 128, txs_per_request: 1, keys: 1_000, bytes: 100 };
+    pub const BATCHES: Self = Self { connections: 16, txs_per_request: 1_000, ..Self::SINGLE };
 
     /// Posts to all addresses as fast as they reply. Returns the number of accepted transactions.
     pub fn flood(self, addresses: &[String], time: Duration) -> u64 {
@@ -65,7 +65,7 @@ impl Load {
         loop {
             stream.write_all(request.renewed()).await?;
             match Head::read(&mut stream, &mut reply).await?.status {
-                200..300 => *accepted += self.together,
+                200..300 => *accepted += self.txs_per_request,
                 _ => tokio::time::sleep(REFUSED_PAUSE).await,
             }
         }
@@ -91,8 +91,8 @@ impl Load {
                 executed >= wanted
             });
         };
-        for request in 1..=count.div_ceil(self.together) {
-            reach((request * self.together).saturating_sub(depth));
+        for request in 1..=count.div_ceil(self.txs_per_request) {
+            reach((request * self.txs_per_request).saturating_sub(depth));
             post();
         }
         reach(count);
@@ -122,8 +122,9 @@ struct Request {
 impl Request {
     fn new(load: Load) -> Self {
         let tx = format!("{:.<1$}", "k00000000=000000000000", load.bytes);
-        let body = vec![tx; usize::try_from(load.together).expect("a request fits into memory")].join("\n");
-        let path = if load.together == 1 { "/tx" } else { "/tx/batch" };
+        let body =
+            vec![tx; usize::try_from(load.txs_per_request).expect("a request fits into memory")].join("\n");
+        let path = if load.txs_per_request == 1 { "/tx" } else { "/tx/batch" };
         let head =
             format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", body.len());
         Self { load, body_at: head.len(), bytes: [head, body].concat().into_bytes() }
@@ -131,7 +132,7 @@ impl Request {
 
     /// Fills in the next transactions and returns the request's bytes.
     fn renewed(&mut self) -> &[u8] {
-        let first = NEXT.fetch_add(self.load.together, Ordering::Relaxed);
+        let first = NEXT.fetch_add(self.load.txs_per_request, Ordering::Relaxed);
         for (number, tx) in (first..).zip(self.bytes[self.body_at..].chunks_mut(self.load.bytes + 1)) {
             write_digits(&mut tx[1..9], number * STRIDE % self.load.keys);
             write_digits(&mut tx[10..22], number);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Timeout of every wait.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn baton() -> PathBuf {
     std::env::var_os("BATON_BIN").map(PathBuf::from).expect("`make bench-peers` sets it")
@@ -67,7 +67,7 @@ pub fn run(program: &Path, log: &Path, args: &[&str]) {
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let since = Instant::now();
     while !holds() {
-        assert!(since.elapsed() < PATIENCE, "waited {PATIENCE:?} for {what}");
+        assert!(since.elapsed() < WAIT_TIMEOUT, "waited {WAIT_TIMEOUT:?} for {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

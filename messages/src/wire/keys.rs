@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::known;
+use super::signature_cache;
 use crate::chain::Signer;
 use crate::types::Hash;
 
@@ -90,7 +90,7 @@ impl PublicKey {
             other => return Err(KeyError::Malformed(format!("key type {other} is not known"))),
         };
         let valid = match key_type {
-            KeyType::Ed25519 => known::point(&raw).is_some(),
+            KeyType::Ed25519 => signature_cache::point(&raw).is_some(),
             KeyType::Secp256k1 => is_sec1_point(&raw),
             // A PKIX key is a single DER sequence that spans the whole input.
             KeyType::Rsa | KeyType::Ecdsa => is_der_sequence(&raw),
@@ -113,14 +113,14 @@ impl PublicKey {
         if self.key_type != KeyType::Ed25519 {
             return Err(KeyError::Unsupported(self.key_type));
         }
-        known::verifies(&self.raw, payload, signature).then_some(()).ok_or(KeyError::Mismatch)
+        signature_cache::verifies(&self.raw, payload, signature).then_some(()).ok_or(KeyError::Mismatch)
     }
 }
 
 /// Caches a signature as valid on this thread without verifying it. This speeds up simulations.
 #[cfg(feature = "simulation")]
 pub fn vouch(key: &ed25519_dalek::VerifyingKey, payload: &[u8], signature: &ed25519_dalek::Signature) {
-    known::vouch(key, payload, signature);
+    signature_cache::vouch(key, payload, signature);
 }
 
 fn is_sec1_point(raw: &[u8]) -> bool {

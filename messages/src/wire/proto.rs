@@ -5,7 +5,7 @@
 //! `Some` after a conversion from a chain type.
 //!
 //! A known field with the wrong wire type is an error here, whereas Go skips it as unknown. Honest nodes
-//! never create such messages, but ev-node forwards them. See [`super::glance`].
+//! never create such messages, but ev-node forwards them. See [`super::lenient`].
 
 mod header;
 

@@ -16,7 +16,7 @@ const TRIM_THRESHOLD: libc::c_int = 256 << 10;
 /// glibc also raises its mmap threshold, up to 32 MiB, whenever a large allocation is freed. Blocks, batches
 /// and write buffers then fragment the heap between small, long-lived objects. Under overload, resident
 /// memory kept growing in every measurement (`docs/testing.md`). A fixed threshold prevents this.
-pub fn hold_little() {
+pub fn tune_allocator() {
     #[cfg(target_env = "gnu")]
     #[allow(unsafe_code)]
     // SAFETY: `mallopt` only sets a parameter of the allocator; no other thread runs yet.
@@ -27,3 +27,6 @@ pub fn hold_little() {
         let _ = libc::mallopt(libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD);
     }
 }
+
+#[doc(hidden)]
+pub use self::tune_allocator as hold_little;

@@ -18,7 +18,7 @@ use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 pub use baton_base::engines::KV;
 use baton_messages::genesis::Genesis;
-use baton_messages::sequencer::{AwaitTx, PostTxs, WhichWait};
+use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, Store};
 use bytes::Bytes;
@@ -191,7 +191,7 @@ pub struct Intake {
     /// Reports the progress of a transaction.
     pub await_tx: Recipient<AwaitTx>,
     /// Reports which transactions are still queued. `None` on nodes without a queue.
-    pub which_wait: Option<Recipient<WhichWait>>,
+    pub which_wait: Option<Recipient<CheckQueued>>,
     /// Read access to the chain.
     pub reader: Reader,
 }

@@ -19,7 +19,7 @@ use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, Product
 use baton_messages::p2p::FetchHead;
 use baton_messages::types::{Hash, Height};
 use baton_storage::Reader;
-use plan::{Guarded, Heads, Look, Plan, Seen};
+use plan::{Decision, Guarded, Heads, Observation, Plan};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
@@ -68,11 +68,11 @@ impl<G: GuardStore> CatchUp<G> {
             let seen = self.seen().await;
             let now = began.elapsed();
             let waits = match self.plan.look(now, &seen) {
-                Look::Ready => {
+                Decision::Ready => {
                     info!(height = seen.tip.height.0, hash = %seen.tip.hash, took = ?now, "caught up with the whole chain");
                     return (seen.tip.height, seen.tip.hash);
                 }
-                Look::Waits(waits) => waits.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                Decision::Waits(waits) => waits.iter().map(ToString::to_string).collect::<Vec<_>>(),
             };
             if self.plan.is_late(now) && !std::mem::replace(&mut late, true) {
                 error!(
@@ -94,7 +94,7 @@ impl<G: GuardStore> CatchUp<G> {
         }
     }
 
-    async fn seen(&mut self) -> Seen {
+    async fn seen(&mut self) -> Observation {
         let (observer, sync, peers) = futures::join!(
             self.links.observer.send(GetObserverView).timeout(REPLY_WITHIN),
             self.links.sync.send(GetSyncView).timeout(REPLY_WITHIN),
@@ -123,7 +123,7 @@ impl<G: GuardStore> CatchUp<G> {
             false
         });
         let (executed, highest) = (observer.executed, sync.highest);
-        Seen { tip, signed, executed, highest, troubles, da, peers, guarded: self.guarded() }
+        Observation { tip, signed, executed, highest, troubles, da, peers, guarded: self.guarded() }
     }
 
     /// Collects the peers' latest headers. Only headers signed by the proposer count.

@@ -32,8 +32,12 @@ pub use crate::kv_http::Queue;
 pub use crate::logging::Log;
 pub use crate::p2p::P2p;
 
-pub use crate::config::cluster::{Cluster, First, Peer};
-pub use crate::config::file::Misfit;
+#[doc(hidden)]
+pub use crate::config::cluster::BootstrapMode as First;
+pub use crate::config::cluster::{BootstrapMode, Cluster, Peer};
+pub use crate::config::file::YamlValueError;
+#[doc(hidden)]
+pub use crate::config::file::YamlValueError as Misfit;
 pub use crate::config::settings::{Env, Flags, Settings, Source};
 
 /// The validated configuration of a node, built by [`Config::load`].
@@ -282,7 +286,7 @@ impl fmt::Debug for Secret {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
     /// The setting's value and source.
-    pub said: Said,
+    pub said: SettingOrigin,
     /// The reason why the setting has no effect.
     pub text: String,
 }
@@ -295,14 +299,17 @@ impl fmt::Display for Warning {
 
 /// A setting's key, value and source, for use in error messages and warnings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct SettingOrigin {
     pub key: &'static str,
     /// The value, with secrets redacted.
     pub value: String,
     pub source: Source,
 }
 
-impl fmt::Display for Said {
+#[doc(hidden)]
+pub use self::SettingOrigin as Said;
+
+impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} = {:?} ({})", self.key, self.value, self.source)
     }
@@ -366,8 +373,8 @@ pub enum ConfigError {
     /// Two values conflict.
     #[error("{one} and {other}: {rule}")]
     Contradiction {
-        one: Box<Said>,
-        other: Box<Said>,
+        one: Box<SettingOrigin>,
+        other: Box<SettingOrigin>,
         /// The rule that the combination violates.
         rule: String,
     },

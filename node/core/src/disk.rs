@@ -18,7 +18,7 @@ use actix::{
 };
 use actix_rt::Arbiter;
 use baton_actors::log_throttle::LogThrottle;
-use baton_messages::supervisor::{DiskHealthChanged, FILLS_UP};
+use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
@@ -38,17 +38,20 @@ pub struct Config {
     /// Interval between probes.
     pub interval: Duration,
     /// A callback that removes expendable files while space is low.
-    pub relief: Option<Relief>,
+    pub relief: Option<FreeSpaceHook>,
 }
 
 /// A callback that frees disk space. It returns a description of the removed item, or `None` if nothing is
 /// left to remove.
 #[derive(Clone)]
-pub struct Relief(pub Arc<dyn Fn() -> io::Result<Option<String>> + Send + Sync>);
+pub struct FreeSpaceHook(pub Arc<dyn Fn() -> io::Result<Option<String>> + Send + Sync>);
 
-impl std::fmt::Debug for Relief {
+#[doc(hidden)]
+pub use self::FreeSpaceHook as Relief;
+
+impl std::fmt::Debug for FreeSpaceHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Relief")
+        f.write_str("FreeSpaceHook")
     }
 }
 
@@ -126,7 +129,7 @@ impl Prober {
         let free = match free_bytes(&self.config.directory) {
             Ok(free) => free,
             Err(error) => {
-                if self.quiet.says(&error.to_string()) {
+                if self.quiet.should_log(&error.to_string()) {
                     let directory = self.config.directory.display();
                     warn!(%error, %directory, "cannot read the free disk space");
                 }
@@ -135,11 +138,11 @@ impl Prober {
         };
         self.metrics.free.set(i64::try_from(free).unwrap_or(i64::MAX));
         self.room = room(free, self.config.min_free, self.room);
-        if let (Room::Low | Room::Critical, Some(Relief(relieve))) = (self.room, &self.config.relief) {
+        if let (Room::Low | Room::Critical, Some(FreeSpaceHook(relieve))) = (self.room, &self.config.relief) {
             match relieve() {
                 Ok(Some(removed)) => warn!(free, "disk space is low: removed {removed}"),
                 Ok(None) => {}
-                Err(error) if self.quiet.says(&error.to_string()) => {
+                Err(error) if self.quiet.should_log(&error.to_string()) => {
                     warn!(%error, "cannot remove snapshots to free disk space")
                 }
                 Err(_) => {}
@@ -161,7 +164,7 @@ impl Prober {
         match fs::remove_file(self.reserve_file()) {
             Ok(()) => warn!("disk space is critical: removed the reserve file"),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) if self.quiet.says(&error.to_string()) => {
+            Err(error) if self.quiet.should_log(&error.to_string()) => {
                 error!(%error, "cannot remove the reserve file")
             }
             Err(_) => {}
@@ -178,7 +181,7 @@ impl Prober {
             return;
         }
         if let Err(error) = allocate(&file, wanted) {
-            if self.quiet.says(&error.to_string()) {
+            if self.quiet.should_log(&error.to_string()) {
                 warn!(%error, "cannot create the reserve file");
             }
             let _ = fs::remove_file(&file);
@@ -293,7 +296,7 @@ impl DiskWatch {
             Room::Low | Room::Critical => {
                 error!(free, mark, "disk space is low: this node cannot produce blocks");
                 Some(format!(
-                    "{free} {FILLS_UP}; production stops below {mark} (disk.min_free) and resumes at {enough}: free disk space"
+                    "{free} {LOW_DISK_MARKER}; production stops below {mark} (disk.min_free) and resumes at {enough}: free disk space"
                 ))
             }
         }

@@ -10,20 +10,20 @@ use std::time::Duration;
 use baton_actors::da::celestia::Celestia;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
-use baton_storage::{Reader, RecoverError, Rest, Store};
+use baton_storage::{Reader, RecoverError, Store, SurvivorState};
 use clap::Args;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::config::celestia::celestia_config;
-use crate::config::cluster::First;
+use crate::config::cluster::BootstrapMode;
 use crate::config::{Config, Env};
 use crate::exit::ExitError;
 use crate::genesis;
 use crate::import::facts::{Gap, Shown, newest, shown_in};
 use crate::import::finish::read_guard;
-use crate::import::record::said_hash;
+use crate::import::record::parse_hash_flag;
 use crate::logging::{note, print};
 use crate::place::NodeArgs;
 use crate::place::{home_to_write, open_options};
@@ -159,7 +159,7 @@ impl From<Refusal> for ExitError {
 /// `headless` is a block whose data is on DA without its header. `unread` is a reason why DA may have more
 /// blocks than were found.
 fn judge(
-    rest: &Rest,
+    rest: &SurvivorState,
     shown: &[Evidence],
     headless: Option<Height>,
     unread: Option<&Gap>,
@@ -197,7 +197,7 @@ fn judge(
 /// written.
 pub fn run(args: &RecoverArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
-    let hash = said_hash(args.hash.as_deref())?;
+    let hash = parse_hash_flag(args.hash.as_deref())?;
     let (config, _) = Config::load(&root, &args.node.flags, &Env::of_process())?;
     let genesis = genesis::load(&config.files.genesis())?;
     let store = Store::open(open_options(&config.files, &genesis))?;
@@ -219,7 +219,7 @@ fn recover(
     config: &Config,
     genesis: &Genesis,
     store: &Store,
-) -> Result<Rest, ExitError> {
+) -> Result<SurvivorState, ExitError> {
     let rest = store.rest().map_err(refused)?;
     let names: Vec<&str> = rest.others.iter().map(|member| &*member.name).collect();
     let ((last, hash_of_last), (term, index), names) = (rest.last, rest.log, names.join(", "));
@@ -281,8 +281,8 @@ fn dial_addresses<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
         return vec![dialled];
     }
     let first = cluster.and_then(|cluster| match &cluster.first {
-        First::Peers(peers) => peers.iter().find(|peer| peer.name == member.name),
-        First::Alone | First::Join(_) => None,
+        BootstrapMode::Peers(peers) => peers.iter().find(|peer| peer.name == member.name),
+        BootstrapMode::Alone | BootstrapMode::Join(_) => None,
     });
     std::iter::once(&*member.address).chain(first.map(|peer| &*peer.address)).collect()
 }
@@ -332,8 +332,8 @@ mod tests {
     }
 
     /// Returns a member state in which block 9 is in the log and block 8 is known to be committed.
-    fn rest() -> Rest {
-        Rest {
+    fn rest() -> SurvivorState {
+        SurvivorState {
             last: (Height(9), hash("9")),
             committed: Height(8),
             above: vec![],
@@ -348,7 +348,7 @@ mod tests {
         Evidence { origin, height: Height(*height), theirs: of.map(hash), here }
     }
 
-    fn judged(rest: &Rest, shown: &[(&'static str, u64, Option<&str>)]) -> Result<(), Refusal> {
+    fn judged(rest: &SurvivorState, shown: &[(&'static str, u64, Option<&str>)]) -> Result<(), Refusal> {
         judge(rest, &shown.iter().map(known).collect::<Vec<_>>(), None, None)
     }
 
@@ -372,7 +372,7 @@ mod tests {
         let shown = [("--at", 9, None)];
         assert_eq!(judged(&rest(), &shown), Err(Refusal::Unsure(Height(9))));
         assert_eq!(judged(&rest(), &[("guard", 9, Some("9")), shown[0]]), Ok(()), "it was signed here");
-        assert_eq!(judged(&Rest { committed: Height(9), ..rest() }, &shown), Ok(()));
+        assert_eq!(judged(&SurvivorState { committed: Height(9), ..rest() }, &shown), Ok(()));
     }
 
     #[test]

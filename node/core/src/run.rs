@@ -5,13 +5,13 @@
 
 mod catch_up;
 mod compared;
-mod ending;
 mod execution;
 mod full;
 mod members;
-mod outside;
 mod ports;
+mod resources;
 mod settings;
+mod shutdown;
 mod snapshots;
 
 use std::mem::ManuallyDrop;
@@ -30,21 +30,21 @@ use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
-use ending::{Alarm, Signals, close, stop};
-use outside::{Resources, Running, rotation};
 use ports::Servers;
+use resources::{Resources, Running, rotation};
 use settings::settings;
+use shutdown::{Alarm, Signals, close, stop};
 use tokio::sync::Notify;
 use tracing::{error, info};
 
-use crate::admin::answer::{Desk, Patience};
+use crate::admin::answer::{AdminService, Timeouts};
 use crate::app::Intake;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::rules::TX_FRAME;
 use crate::exit::{self, ExitCode, ExitError};
-use crate::kv_http::Gather;
+use crate::kv_http::PostBatcher;
 use crate::kv_http::pool::PoolIntake;
 use crate::place::open_options;
 use crate::rpc::{self, Limits};
@@ -180,7 +180,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     };
     let stop_requested = Arc::new(Notify::new());
     let links = admin_links(&node, board, journal, stop_requested.clone());
-    let desk = Desk { node: config.raft.node_id.clone(), links, patience: Patience::default() };
+    let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default() };
     let mut servers = Servers::new();
     servers.add(|closed| socket.serve(desk, closed));
     let running = Running {
@@ -194,7 +194,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
             ..outside.about()
         },
         intake: intake(&node, config.engine.kv_pool),
-        gather: (!config.engine.kv_pool).then(|| Gather::to(node.post_each.clone())),
+        gather: (!config.engine.kv_pool).then(|| PostBatcher::to(node.post_each.clone())),
         cluster: Some(node.cluster.view.clone()),
         disk: node.disk.clone(),
         engine_metrics,

@@ -13,7 +13,7 @@ use tracing::warn;
 use crate::clock::SystemClock;
 use crate::cluster::security::Security;
 use crate::cluster::tls;
-use crate::config::{Config, Env, First};
+use crate::config::{BootstrapMode, Config, Env};
 use crate::exit::ExitError;
 use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
@@ -138,7 +138,7 @@ pub fn check_produces(store: &Store) -> Result<(), ExitError> {
 ///
 /// Returns an error if such a node belongs to no cluster and its settings would make it start a second chain.
 pub fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
-    let alone = config.raft.cluster.as_ref().is_none_or(|cluster| cluster.first == First::Alone);
+    let alone = config.raft.cluster.as_ref().is_none_or(|cluster| cluster.first == BootstrapMode::Alone);
     if !belongs && alone && config.node.catch_up.is_none() && config.files.restored_mark().exists() {
         return Err(NoProducer::Restores.into());
     }

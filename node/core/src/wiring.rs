@@ -25,20 +25,24 @@ use baton_actors::raft::transport::Transport;
 use baton_actors::supervisor::{self, Producer};
 use baton_actors::world::World;
 use baton_actors::{da_submitter, executor, inbox, p2p, raft, reaper, sequencer, signer, syncer, timekeeper};
-use baton_messages::cluster::{HandOff, MemberTold, MembersChanged, Pause, PrepareStop, Repost, Resume};
+use baton_messages::cluster::{
+    ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume,
+};
 use baton_messages::engine::Prune;
 use baton_messages::raft::BlocksApplied;
 use baton_messages::report::DaReported;
-use baton_messages::sequencer::{PostEach, WhichWait};
+use baton_messages::sequencer::{CheckQueued, PostEach};
 use baton_messages::snapshot::{ImportState, TakeSnapshot};
 use baton_messages::supervisor::{
     DiskHealthChanged, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
 };
 use baton_storage::{Reader, Store};
 
+#[doc(hidden)]
+pub use ports::Handles as Hears;
 use ports::port;
 pub use ports::{
-    Between, ClusterPorts, DaPorts, EnginePorts, Hears, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
+    Between, ClusterPorts, DaPorts, EnginePorts, Handles, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
     SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
 };
 pub use producers::{checking_producer, finishing_producer, producer};
@@ -158,7 +162,7 @@ pub struct Wiring {
     /// An interceptor between the producers and Raft.
     pub proposals: Option<Between<RaftPorts>>,
     /// A recipient of other members' status reports, in place of the supervisor.
-    pub told: Option<Recipient<MemberTold>>,
+    pub told: Option<Recipient<ConditionReceived>>,
     /// Recipients of membership changes, in addition to the supervisor.
     pub members: Vec<Recipient<MembersChanged>>,
     /// Recipients that record every applied block.
@@ -205,7 +209,7 @@ pub struct Node {
     pub cluster: ClusterPorts,
     pub sequencer: SequencerPorts,
     /// Reports which transactions are still queued.
-    pub which_wait: Recipient<WhichWait>,
+    pub which_wait: Recipient<CheckQueued>,
     /// Submits several posts to the sequencer in one message.
     pub post_each: Recipient<PostEach>,
     pub engine: EnginePorts,

@@ -27,7 +27,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::devnet::fleet::Fleet;
-use crate::devnet::plan::{Member, Role, Wish, http_url, loopback};
+use crate::devnet::plan::{Member, Options, Role, http_url, loopback};
 use crate::devnet::printer::Printer;
 use crate::devnet::probe::Probe;
 use crate::exit::{ExitCode, ExitError};
@@ -255,7 +255,7 @@ impl StopSignals {
     }
 }
 
-fn wish(args: &Args, engines: &[&str]) -> Result<Wish, Error> {
+fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
     if !(1..=7).contains(&args.nodes) {
         return Err(Error::Nodes(args.nodes));
     }
@@ -278,7 +278,7 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Wish, Error> {
     // Make the path absolute, so that printed commands work from any directory.
     let home = std::path::absolute(&home)
         .map_err(|source| Error::System { what: "cannot find the current directory", source })?;
-    Ok(Wish {
+    Ok(Options {
         nodes: args.nodes,
         home,
         base_port: args.base_port,
@@ -357,7 +357,7 @@ mod tests {
     fn a_taken_port_is_named_with_what_it_is_for() {
         let holder = TcpListener::bind(loopback(0)).unwrap();
         let port = holder.local_addr().unwrap().port();
-        let wish = Wish { base_port: port, ..wish(&parse(&[]), &ENGINES).unwrap() };
+        let wish = Options { base_port: port, ..wish(&parse(&[]), &ENGINES).unwrap() };
         let error = check_ports(&plan::members(&wish).unwrap()[..1]).unwrap_err().to_string();
         assert!(error.contains(&format!("port {port} (rpc of da)")), "{error}");
     }

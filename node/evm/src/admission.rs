@@ -5,8 +5,8 @@ use alloy_primitives::hex;
 use baton_messages::types::Tx;
 use baton_storage::Backend;
 
-use crate::execution::{self, Shared};
-use crate::pool::Waiting;
+use crate::execution::{self, EvmHandle};
+use crate::pool::PendingTx;
 use crate::rpc::error::RpcError;
 use crate::state;
 use crate::tables::Account;
@@ -17,7 +17,7 @@ use crate::tx::{self, Refusal, Sent};
 /// # Errors
 ///
 /// Returns an error if the transaction is too large, cannot be decoded or has an invalid signature.
-pub fn signed(shared: &Shared, raw: &Tx) -> Result<Sent, Refusal> {
+pub fn signed(shared: &EvmHandle, raw: &Tx) -> Result<Sent, Refusal> {
     match raw.0.len() > tx::MAX_TX_BYTES {
         true => Err(Refusal::Oversized { size: raw.0.len(), limit: tx::MAX_TX_BYTES }),
         false => shared.senders.read(&raw.0),
@@ -30,7 +30,7 @@ pub fn signed(shared: &Shared, raw: &Tx) -> Result<Sent, Refusal> {
 ///
 /// Returns an error if geth would reject the transaction, the chain is not initialised, or the store cannot
 /// be read.
-pub fn admit(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<Waiting, RpcError> {
+pub fn admit(shared: &EvmHandle, backend: &dyn Backend, raw: &Tx) -> Result<PendingTx, RpcError> {
     let sent = signed(shared, raw)?;
     if sent.chain_id().is_none() {
         return Err(Refusal::Unprotected.into());
@@ -46,7 +46,7 @@ pub fn admit(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<Waiting
             return Err(Refusal::Contract { sender: sent.signer(), code: account.code_hash }.into());
         }
     }
-    let waiting = Waiting { tx: sent.into(), id: raw.hash(), since: newest.timestamp };
+    let waiting = PendingTx { tx: sent.into(), id: raw.hash(), since: newest.timestamp };
     shared.pool.admit(waiting.clone(), &account)?;
     Ok(waiting)
 }
@@ -58,7 +58,7 @@ pub fn admit(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<Waiting
 /// # Errors
 ///
 /// Returns an error if `admit` rejects the transaction and it is neither pending nor executed.
-pub fn admit_again(shared: &Shared, backend: &dyn Backend, raw: &Tx) -> Result<(), RpcError> {
+pub fn admit_again(shared: &EvmHandle, backend: &dyn Backend, raw: &Tx) -> Result<(), RpcError> {
     let is_known = |hash| Ok::<_, RpcError>(execution::place(backend, hash)?.is_some());
     match admit(shared, backend, raw) {
         Ok(_) => Ok(()),

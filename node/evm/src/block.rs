@@ -35,7 +35,7 @@ use crate::tx::{Refusal, Sent};
 
 /// Result of executing a block's transactions, before the state root is computed.
 #[derive(Debug)]
-pub struct Ran {
+pub struct ExecutionOutput {
     /// One entry per transaction, in order: the reason it was skipped, or `None` if it was executed.
     pub skipped: Vec<Option<Refusal>>,
     /// Receipts of the executed transactions.
@@ -49,6 +49,9 @@ pub struct Ran {
     env: EvmEnv,
     context: Context,
 }
+
+#[doc(hidden)]
+pub use self::ExecutionOutput as Ran;
 
 /// Block data outside the EVM environment, such as the parent hash, ommers and withdrawals.
 pub type Context = EthBlockExecutionCtx<'static>;
@@ -78,7 +81,7 @@ pub fn run(
     env: EvmEnv,
     context: Context,
     txs: &[Result<Sent, Refusal>],
-) -> Result<Ran, StoreError> {
+) -> Result<ExecutionOutput, StoreError> {
     let database = StateAt::now(backend);
     let failure = database.failure();
     let context = Context { tx_count_hint: Some(txs.len()), ..context };
@@ -118,7 +121,7 @@ pub fn run(
     let bundle = state.take_bundle();
     let (changes, codes) = changes(bundle);
     let (receipts, gas_used, requests) = (result.receipts, result.gas_used, result.requests);
-    Ok(Ran { skipped, receipts, changes, codes, gas_used, requests, env, context })
+    Ok(ExecutionOutput { skipped, receipts, changes, codes, gas_used, requests, env, context })
 }
 
 /// Converts an execution error into the reason for skipping a transaction.
@@ -160,7 +163,7 @@ pub(crate) fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>,
     (changes, codes)
 }
 
-impl Ran {
+impl ExecutionOutput {
     /// Returns the indices of the transactions that were not skipped.
     pub fn included(&self) -> impl Iterator<Item = usize> + '_ {
         self.skipped.iter().enumerate().filter(|(_, skipped)| skipped.is_none()).map(|(index, _)| index)

@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
 
-use crate::block::{self, Context, Ran};
+use crate::block::{self, Context, ExecutionOutput};
 use crate::chain::Chain;
 use crate::state::State;
 use crate::tables::{self, BlockRecord, Key, PlaceRecord, ReceiptRecord};
@@ -60,7 +60,7 @@ impl Builder<'_> {
         context: Context,
         chain_hash: B256,
         txs: &[Result<Sent, Refusal>],
-    ) -> Result<(Ran, BlockRecord), StoreError> {
+    ) -> Result<(ExecutionOutput, BlockRecord), StoreError> {
         let number = env.block_env.number.saturating_to();
         let ran = block::run(self.chain, self.backend, env, context, txs)?;
         let state_root = self.state.change(self.backend, self.batch, number, &ran.changes)?;

@@ -23,7 +23,7 @@ use baton_storage::{Backend, Batch, Family, StateExport, StoreError};
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use crate::block::{self, Ran};
+use crate::block::{self, ExecutionOutput};
 use crate::build::Builder;
 use crate::chain::Chain;
 use crate::filter::Filter;
@@ -57,7 +57,7 @@ impl Default for Config {
 
 /// State shared by the engine and the JSON-RPC server.
 #[derive(Clone, Debug)]
-pub struct Shared {
+pub struct EvmHandle {
     pub chain: Arc<Chain>,
     /// Cache of recovered senders.
     pub senders: Senders,
@@ -69,7 +69,10 @@ pub struct Shared {
     newest: Arc<Mutex<Option<Arc<Header>>>>,
 }
 
-impl Shared {
+#[doc(hidden)]
+pub use self::EvmHandle as Shared;
+
+impl EvmHandle {
     /// Creates the shared state with an empty pool and no head block.
     #[must_use]
     pub fn new(chain: Arc<Chain>) -> Self {
@@ -101,7 +104,7 @@ impl Shared {
 pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
     config: Config,
-    pub(crate) shared: Shared,
+    pub(crate) shared: EvmHandle,
     /// `None` before `init_chain`.
     at: Option<LoadedState>,
     /// Whether `at` may differ from the store after a failed write, and must be reloaded before use.
@@ -212,7 +215,7 @@ impl Evm {
     ///
     /// Returns an error if the store cannot be read, belongs to a different engine or genesis, or has blocks
     /// that were executed under different fork rules.
-    pub fn open(backend: Arc<dyn Backend>, shared: Shared, config: Config) -> Result<Self, OpenError> {
+    pub fn open(backend: Arc<dyn Backend>, shared: EvmHandle, config: Config) -> Result<Self, OpenError> {
         let generation = backend.generation();
         if backend.get(Family::KvMeta, KV_APP_HEAD)?.is_some() {
             return Err(OpenError::OtherChain(
@@ -329,7 +332,7 @@ impl Evm {
         hash: Hash,
         time: u64,
         txs: &[Result<Sent, Refusal>],
-    ) -> Result<(Ran, Batch, Head, BlockRecord), StoreError> {
+    ) -> Result<(ExecutionOutput, Batch, Head, BlockRecord), StoreError> {
         let backend = self.backend.as_ref();
         let chain = &self.shared.chain;
         let at = self.at.as_mut().expect("the caller has read it");
@@ -473,7 +476,7 @@ impl Execution for Evm {
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let shared = self.shared.clone();
         let backend = Arc::clone(&self.backend);
-        let Shared { chain, senders, pool, .. } = &shared;
+        let EvmHandle { chain, senders, pool, .. } = &shared;
         let head = &self.at()?.block.header;
         let base_fee = Chain::next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders, pool };

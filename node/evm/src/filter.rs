@@ -9,7 +9,7 @@ use baton_messages::engine::{FilterStatus, FilterTxs};
 use baton_messages::types::Tx;
 
 use crate::chain::Chain;
-use crate::pool::{self, Pool, Waiting};
+use crate::pool::{self, PendingTx, Pool};
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Senders};
 
@@ -33,7 +33,7 @@ pub struct Filter<'a> {
 /// A queued transaction that passed the stateless checks.
 struct Candidate {
     index: usize,
-    waiting: Waiting,
+    waiting: PendingTx,
 }
 
 impl Filter<'_> {
@@ -129,14 +129,14 @@ impl Filter<'_> {
 
     /// Decodes and checks queued transactions. Those already in the pool are reused, and new valid ones are
     /// added to it.
-    fn read(&self, queued: &[Tx]) -> Vec<Result<Waiting, Refusal>> {
-        let known: Vec<Option<Waiting>> = queued.iter().map(|raw| self.pool.by_id(&raw.hash())).collect();
+    fn read(&self, queued: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
+        let known: Vec<Option<PendingTx>> = queued.iter().map(|raw| self.pool.by_id(&raw.hash())).collect();
         let unknown: Vec<&Tx> =
             queued.iter().zip(&known).filter(|(_, known)| known.is_none()).map(|(raw, _)| raw).collect();
         let mut new = self.senders.read_all(&unknown).into_iter().zip(&unknown).map(|(tx, raw)| {
             let tx = tx?;
             tx::check(self.chain, self.head, &tx)?;
-            let waiting = Waiting { tx: tx.into(), id: raw.hash(), since: self.head.timestamp };
+            let waiting = PendingTx { tx: tx.into(), id: raw.hash(), since: self.head.timestamp };
             self.pool.note(waiting.clone());
             Ok(waiting)
         });

@@ -25,7 +25,9 @@ pub mod trie;
 pub mod tx;
 
 pub use chain::{Chain, GenesisError};
-pub use execution::{Config, Evm, OpenError, Shared};
+#[doc(hidden)]
+pub use execution::EvmHandle as Shared;
+pub use execution::{Config, Evm, EvmHandle, OpenError};
 
 #[cfg(test)]
 mod tests;

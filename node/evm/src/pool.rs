@@ -32,7 +32,7 @@ const FEED_CAPACITY: usize = 4096;
 
 /// A pending transaction.
 #[derive(Clone, Debug)]
-pub struct Waiting {
+pub struct PendingTx {
     pub tx: Arc<Sent>,
     /// The transaction's id in the sequencer's queue.
     pub id: Hash,
@@ -40,7 +40,10 @@ pub struct Waiting {
     pub since: u64,
 }
 
-impl Waiting {
+#[doc(hidden)]
+pub use self::PendingTx as Waiting;
+
+impl PendingTx {
     fn bytes(&self) -> usize {
         self.tx.encode_2718_len()
     }
@@ -55,7 +58,7 @@ pub struct Pool {
 
 #[derive(Debug, Default)]
 struct Inner {
-    by_sender: HashMap<Address, BTreeMap<u64, Waiting>>,
+    by_sender: HashMap<Address, BTreeMap<u64, PendingTx>>,
     by_hash: HashMap<B256, (Address, u64)>,
     by_id: HashMap<Hash, B256>,
     /// Total encoded size of all transactions.
@@ -78,7 +81,7 @@ impl Pool {
     /// # Errors
     ///
     /// Returns an error if geth's pool would reject the transaction.
-    pub fn admit(&self, waiting: Waiting, account: &Account) -> Result<(), Refusal> {
+    pub fn admit(&self, waiting: PendingTx, account: &Account) -> Result<(), Refusal> {
         let mut inner = self.lock();
         inner.judge(&waiting, account)?;
         inner.insert(waiting.clone());
@@ -91,7 +94,7 @@ impl Pool {
     ///
     /// If the pool has a transaction with the same sender and nonce, the new one must pay enough to replace
     /// it.
-    pub fn note(&self, waiting: Waiting) {
+    pub fn note(&self, waiting: PendingTx) {
         let mut inner = self.lock();
         let same_nonce =
             inner.by_sender.get(&waiting.tx.signer()).and_then(|all| all.get(&waiting.tx.nonce()));
@@ -117,7 +120,7 @@ impl Pool {
 
     /// Looks up a transaction by its Ethereum hash.
     #[must_use]
-    pub fn get(&self, hash: &B256) -> Option<Waiting> {
+    pub fn get(&self, hash: &B256) -> Option<PendingTx> {
         let inner = self.lock();
         let (sender, nonce) = inner.by_hash.get(hash)?;
         inner.by_sender.get(sender)?.get(nonce).cloned()
@@ -125,7 +128,7 @@ impl Pool {
 
     /// Looks up a transaction by its id in the sequencer's queue.
     #[must_use]
-    pub fn by_id(&self, id: &Hash) -> Option<Waiting> {
+    pub fn by_id(&self, id: &Hash) -> Option<PendingTx> {
         let hash = *self.lock().by_id.get(id)?;
         self.get(&hash)
     }
@@ -143,7 +146,7 @@ impl Pool {
 
     /// Returns all pending transactions, grouped by sender and sorted by nonce.
     #[must_use]
-    pub fn all(&self) -> BTreeMap<Address, Vec<Waiting>> {
+    pub fn all(&self) -> BTreeMap<Address, Vec<PendingTx>> {
         let inner = self.lock();
         let each = inner.by_sender.iter();
         each.map(|(sender, waiting)| (*sender, waiting.values().cloned().collect())).collect()
@@ -184,7 +187,7 @@ pub fn replaces(new: &Sent, old: &Sent) -> bool {
 }
 
 impl Inner {
-    fn judge(&self, new: &Waiting, account: &Account) -> Result<(), Refusal> {
+    fn judge(&self, new: &PendingTx, account: &Account) -> Result<(), Refusal> {
         let (tx, balance) = (&new.tx, account.balance);
         if self.by_hash.contains_key(tx.tx_hash()) {
             return Err(Refusal::Known);
@@ -227,7 +230,7 @@ impl Inner {
         Ok(())
     }
 
-    fn insert(&mut self, waiting: Waiting) {
+    fn insert(&mut self, waiting: PendingTx) {
         let (sender, nonce, hash) = (waiting.tx.signer(), waiting.tx.nonce(), *waiting.tx.tx_hash());
         self.by_hash.insert(hash, (sender, nonce));
         self.by_id.insert(waiting.id, hash);
@@ -263,11 +266,11 @@ mod tests {
     use crate::dev::Key;
 
     /// Returns a pending transaction attributed to `sender`, regardless of its signature.
-    fn waiting(sender: u64, nonce: u64) -> Waiting {
+    fn waiting(sender: u64, nonce: u64) -> PendingTx {
         let raw = Key::of(1).transfer(1, nonce, Address::ZERO, U256::from(sender), 1);
         let tx = tx::decode(&raw).unwrap();
         let tx = Arc::new(Recovered::new_unchecked(tx, Address::left_padding_from(&sender.to_be_bytes())));
-        Waiting { tx, id: Hash::of(&raw), since: 0 }
+        PendingTx { tx, id: Hash::of(&raw), since: 0 }
     }
 
     #[test]

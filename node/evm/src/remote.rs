@@ -8,6 +8,7 @@
 //! that the client has lost, and detects a client that is on a different chain.
 
 pub mod accounts;
+mod building;
 pub mod client;
 pub mod driver;
 pub mod execution;
@@ -15,13 +16,12 @@ pub mod feed;
 mod filtering;
 pub mod gateway;
 pub mod hint;
-mod making;
 pub mod payload;
+mod position;
 pub mod record;
 pub mod rules;
 pub mod search;
 pub mod server;
-mod standing;
 #[cfg(test)]
 mod tests;
 pub mod token;
@@ -33,7 +33,9 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 
-pub use execution::{Remote, Shared};
+#[doc(hidden)]
+pub use execution::RemoteHandle as Shared;
+pub use execution::{Remote, RemoteHandle};
 
 use self::client::Seconds;
 use self::token::Secret;

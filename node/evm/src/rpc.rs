@@ -46,7 +46,7 @@ use self::error::RpcError;
 use self::forward::Forward;
 use self::methods::Number;
 use self::params::Params;
-use crate::execution::Shared;
+use crate::execution::EvmHandle;
 
 /// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]
@@ -114,7 +114,7 @@ enum Needs {
 #[derive(Clone)]
 pub struct Api {
     config: Arc<Config>,
-    shared: Shared,
+    shared: EvmHandle,
     backend: Arc<dyn Backend>,
     reader: Reader,
     submission: Arc<Submission>,
@@ -138,7 +138,7 @@ impl Api {
     #[must_use]
     pub fn new(
         config: Config,
-        shared: Shared,
+        shared: EvmHandle,
         backend: Arc<dyn Backend>,
         reader: Reader,
         submission: Submission,

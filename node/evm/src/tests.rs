@@ -24,7 +24,7 @@ use crate::dev::blocks::{CALLER, WRITER, creation};
 use crate::dev::{Key, evnode};
 use crate::genesis::{self, Fund};
 use crate::tx::Refusal;
-use crate::{Chain, Config, Evm, Shared, execution, state};
+use crate::{Chain, Config, Evm, EvmHandle, execution, state};
 
 mod ethereum;
 
@@ -35,7 +35,7 @@ const ETHER: u128 = 1_000_000_000_000_000_000;
 /// An engine whose genesis funds ten accounts with 100 ether each.
 struct Rig {
     disk: Disk,
-    shared: Shared,
+    shared: EvmHandle,
     engine: Evm,
     blocks: Vec<Arc<Block>>,
 }
@@ -47,8 +47,8 @@ fn chain() -> Arc<Chain> {
     Arc::new(Chain::read(&genesis::new(CHAIN, &funds)).unwrap())
 }
 
-fn open(disk: &Disk, config: Config) -> (Shared, Evm) {
-    let shared = Shared::new(chain());
+fn open(disk: &Disk, config: Config) -> (EvmHandle, Evm) {
+    let shared = EvmHandle::new(chain());
     let engine = Evm::open(Arc::new(disk.attach()), shared.clone(), config).unwrap();
     (shared, engine)
 }
@@ -177,7 +177,7 @@ fn an_event_that_is_no_deposit_does_not_stop_the_chain() {
     genesis["config"]["depositContractAddress"] = contract.to_string().into();
     genesis["alloc"][contract.to_string()] =
         serde_json::json!({ "balance": "0x0", "nonce": "0x1", "code": hex::encode_prefixed(code) });
-    let (disk, shared) = (Disk::new(), Shared::new(Arc::new(Chain::read(&genesis.to_string()).unwrap())));
+    let (disk, shared) = (Disk::new(), EvmHandle::new(Arc::new(Chain::read(&genesis.to_string()).unwrap())));
     let engine = Evm::open(Arc::new(disk.attach()), shared.clone(), Config::default()).unwrap();
     let mut rig = Rig { disk, shared, engine, blocks: vec![] };
     rig.begin();
@@ -318,7 +318,8 @@ fn of_two_transactions_with_one_nonce_the_better_paid_stays() {
 #[test]
 fn a_store_is_opened_by_the_chain_that_began_in_it() {
     let rig = Rig::new();
-    let other = Shared::new(Arc::new(Chain::read(&genesis::new(CHAIN, &genesis::dev_accounts())).unwrap()));
+    let other =
+        EvmHandle::new(Arc::new(Chain::read(&genesis::new(CHAIN, &genesis::dev_accounts())).unwrap()));
     let refused = Evm::open(Arc::new(rig.disk.attach()), other, Config::default());
     assert!(matches!(refused, Err(crate::OpenError::OtherChain(_))));
 }
@@ -356,7 +357,7 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
 /// `ev_nodes_genesis_makes_the_block_0_that_geth_makes` checks the same genesis against a running geth.
 #[test]
 fn a_chain_begins_with_ev_nodes_own_genesis() {
-    let shared = Shared::new(Arc::new(Chain::read(&evnode::genesis()).unwrap()));
+    let shared = EvmHandle::new(Arc::new(Chain::read(&evnode::genesis()).unwrap()));
     let disk = Disk::new();
     let mut engine = Evm::open(Arc::new(disk.attach()), shared, Config::default()).unwrap();
     let (time, initial_height) = (Timestamp(0), Height(1));
@@ -374,7 +375,7 @@ fn a_chain_begins_with_ev_nodes_own_genesis() {
 #[test]
 fn blocks_have_the_hashes_that_geth_gives_them() {
     let genesis = genesis::new(crate::dev::blocks::CHAIN_ID, &crate::dev::blocks::funds());
-    let shared = Shared::new(Arc::new(Chain::read(&genesis).unwrap()));
+    let shared = EvmHandle::new(Arc::new(Chain::read(&genesis).unwrap()));
     let disk = Disk::new();
     let mut engine = Evm::open(Arc::new(disk.attach()), shared, Config::default()).unwrap();
     let (time, initial_height) = (Timestamp(0), Height(1));
@@ -402,7 +403,7 @@ fn from_snapshot(source: &mut Evm, disk: &Disk) -> (Manifest, Result<(Store, Evm
     let manifest = snapshots.kept(height).unwrap().unwrap().manifest;
 
     let store = Store::create_in_memory(&Disk::new(), options, uuid::Uuid::nil()).unwrap();
-    let mut engine = Evm::open(store.backend(), Shared::new(chain()), Config::default()).unwrap();
+    let mut engine = Evm::open(store.backend(), EvmHandle::new(chain()), Config::default()).unwrap();
     let genesis = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "test".to_owned() };
     now(engine.init_chain(genesis)).unwrap();
     let taken = now(async {

@@ -12,7 +12,7 @@ use crate::cli::da::DaCommand;
 use crate::cli::force::ForceArgs;
 use crate::cli::net_info::NetInfoArgs;
 pub use crate::cli::place::NodeArgs;
-use crate::cli::running::Running;
+use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::dev_da::DevDaConfig;
 use crate::import::ImportArgs;
@@ -55,7 +55,7 @@ pub enum Command {
     /// Pause block production in the whole cluster until `resume`.
     Pause(PauseArgs),
     /// Resume block production.
-    Resume(Running),
+    Resume(RunningNodeArgs),
     /// Show or change what a running node logs, without a restart.
     LogLevel(LogLevelArgs),
     /// Show the peers of a running node.

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::show;
 use crate::admin::status::differences;
-use crate::cli::running::{Running, ask, reply, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, ask, reply, unexpected_reply};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
@@ -23,7 +23,7 @@ pub struct HandOffArgs {
 
     /// Where.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Arguments of `pause`.
@@ -35,7 +35,7 @@ pub struct PauseArgs {
 
     /// Where.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Arguments of `stop`.
@@ -47,7 +47,7 @@ pub struct StopArgs {
 
     /// Where.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Arguments of `cluster`.
@@ -68,7 +68,7 @@ pub enum ClusterCommand {
         json: bool,
         /// Where.
         #[command(flatten)]
-        node: Running,
+        node: RunningNodeArgs,
     },
     /// For rolling restarts: wait until this node has caught up, or can be stopped.
     Wait(WaitArgs),
@@ -79,7 +79,7 @@ pub enum ClusterCommand {
         member: String,
         /// How.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Promote learners to voters, all in one step.
     Promote {
@@ -88,7 +88,7 @@ pub enum ClusterCommand {
         names: Vec<String>,
         /// How.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Demote a voter to a learner.
     Demote {
@@ -97,7 +97,7 @@ pub enum ClusterCommand {
         name: String,
         /// How.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Remove a member for good.
     Remove {
@@ -106,7 +106,7 @@ pub enum ClusterCommand {
         name: String,
         /// How.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Replace a voter by a learner, and remove the voter, in one step.
     Replace {
@@ -118,13 +118,13 @@ pub enum ClusterCommand {
         new: String,
         /// How.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
 }
 
 /// How the membership is changed, and where.
 #[derive(Clone, Debug, Default, Args)]
-pub struct How {
+pub struct ChangeOptions {
     /// Change nothing unless this is the current config version (see `cluster status`).
     #[arg(long, value_name = "N")]
     pub version: Option<u64>,
@@ -139,8 +139,11 @@ pub struct How {
 
     /// Where.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
+
+#[doc(hidden)]
+pub use self::ChangeOptions as How;
 
 impl ClusterCommand {
     /// Uses the `--home` given before the subcommand, unless the subcommand has its own.
@@ -200,7 +203,7 @@ pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the node is unreachable or cannot confirm that the command was committed.
-pub async fn resume(node: Running) -> Result<(), ExitError> {
+pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
     match ask(&node, Command::Resume).await? {
         Answer::Resumed => print("resumed\n"),
         other => Err(unexpected_reply(&other)),
@@ -217,7 +220,7 @@ pub struct LogLevelArgs {
 
     /// Where.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Runs `baton log-level`.
@@ -248,7 +251,7 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::Remove { name, how } => (Change::Remove { name }, how),
         ClusterCommand::Replace { old, new, how } => (Change::Replace { old, new }, how),
     };
-    let How { version, force, dry_run, node } = how;
+    let ChangeOptions { version, force, dry_run, node } = how;
     let notice = match &change {
         Change::Remove { name } => not_a_member_message(&node, name).await,
         _ => None,
@@ -299,14 +302,14 @@ fn planned_page(planned: &PlannedChange) -> String {
 
 /// Returns the message to print if the node to remove is not a member. It was either removed earlier or its
 /// name is misspelt.
-async fn not_a_member_message(node: &Running, name: &str) -> Option<String> {
+async fn not_a_member_message(node: &RunningNodeArgs, name: &str) -> Option<String> {
     let Ok(Answer::Status(status)) = ask(node, Command::Status).await else { return None };
     let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
     let is_unknown = !members.is_empty() && !members.contains(&name);
     is_unknown.then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
 }
 
-async fn status(node: &Running, json: bool) -> Result<(), ExitError> {
+async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };

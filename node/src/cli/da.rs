@@ -7,7 +7,7 @@ use futures::executor::block_on;
 use crate::admin::protocol::{Answer, Command};
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
-use crate::cli::running::{Running, ask, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::namespaces::configured;
@@ -22,7 +22,7 @@ pub enum DaCommand {
         blocks: (u64, u64),
         /// Where.
         #[command(flatten)]
-        node: Running,
+        node: RunningNodeArgs,
     },
     /// Continue a stopped node's chain in the namespaces of its settings.
     Move {
@@ -49,7 +49,7 @@ fn heights(text: &str) -> Result<(u64, u64), String> {
 /// # Errors
 ///
 /// Returns an error if the node is not the leader, or if the blocks have not been included on DA yet.
-pub async fn repost((from, to): (u64, u64), node: Running) -> Result<(), ExitError> {
+pub async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(), ExitError> {
     match ask(&node, Command::Repost { from, to }).await? {
         Answer::Reposting { from, to } => {
             print(&format!("posting blocks {from} to {to} to DA again, before later ones\n"))

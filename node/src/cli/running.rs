@@ -12,14 +12,14 @@ use crate::home::Home;
 
 /// Where the running node is.
 #[derive(Clone, Debug, Default, Args)]
-pub struct Running {
+pub struct RunningNodeArgs {
     /// The home directory of the running node [env: BATON_HOME] [default: ~/.baton].
     #[arg(long, value_name = "DIR")]
     pub home: Option<PathBuf>,
 }
 
 /// Sends a command, and converts a refusal into an error with the matching exit code.
-pub(super) async fn ask(node: &Running, command: Command) -> Result<Answer, ExitError> {
+pub(super) async fn ask(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
     match reply(node, command).await? {
         Answer::Refused(refusal) => Err(refused(&refusal)),
         answer => Ok(answer),
@@ -27,7 +27,7 @@ pub(super) async fn ask(node: &Running, command: Command) -> Result<Answer, Exit
 }
 
 /// Sends a command, and returns a refusal as a normal `Answer`.
-pub(super) async fn reply(node: &Running, command: Command) -> Result<Answer, ExitError> {
+pub(super) async fn reply(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
     let root = home(node.home.as_deref())?;
     let socket = Home::new(&root).admin_socket();
     let is_read_only = !command.is_mutating();

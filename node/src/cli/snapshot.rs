@@ -10,7 +10,7 @@ use baton_messages::engine::{EnginePosition, InitChain};
 use baton_messages::genesis::Genesis;
 use baton_messages::snapshot::{ImportError, Manifest, Offer};
 use baton_messages::types::{Height, Timestamp};
-use baton_storage::snapshots::{Directory, Folder, Kept};
+use baton_storage::snapshots::{Directory, Folder, StoredSnapshot};
 use baton_storage::{Base, Snapshots, Store};
 use clap::{Args, Subcommand};
 use futures::executor::block_on;
@@ -20,7 +20,7 @@ use crate::admin::protocol::{Answer, Command};
 use crate::app;
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
-use crate::cli::running::{Running, ask, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::config::table;
 use crate::exit::ExitError;
 use crate::logging::{note, print};
@@ -82,7 +82,7 @@ pub fn run(command: &SnapshotCommand) -> Result<(), ExitError> {
         SnapshotCommand::Create { .. } => Err(ExitError::usage("this command is for a running node")),
         SnapshotCommand::List(args) => {
             let place = StoppedNode::of(args)?;
-            for Kept { manifest, is_complete } in open(&place)?.list().map_err(ExitError::other)? {
+            for StoredSnapshot { manifest, is_complete } in open(&place)?.list().map_err(ExitError::other)? {
                 let state = if is_complete { "complete" } else { "waiting until its block is final" };
                 let (height, root) = (manifest.height, &manifest.root);
                 print(&format!("{height}\t{} bytes\troot {root}\t{state}\n", manifest.bytes))?;
@@ -105,7 +105,7 @@ fn open(place: &StoppedNode) -> Result<Snapshots, ExitError> {
 /// Returns an error if the node cannot take a snapshot now, or deletes the snapshot before it is complete.
 pub async fn create(no_wait: bool, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(args)?;
-    let running = Running { home: args.home.clone() };
+    let running = RunningNodeArgs { home: args.home.clone() };
     let height = match ask(&running, Command::TakeSnapshot).await? {
         Answer::SnapshotBegun { height } => Height(height),
         other => return Err(unexpected_reply(&other)),

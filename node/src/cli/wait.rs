@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::admin::status::behind;
-use crate::cli::running::{Running, reply, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, reply, unexpected_reply};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::print;
 
@@ -32,7 +32,7 @@ pub struct WaitArgs {
 
     /// Where.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Waits until all requested conditions hold.
@@ -76,7 +76,7 @@ async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
 
 /// Checks one condition and returns the reason if it is unmet. An unreachable node counts as unmet, because
 /// it may be restarting.
-async fn check(node: &Running, command: Command) -> Result<Option<String>, ExitError> {
+async fn check(node: &RunningNodeArgs, command: Command) -> Result<Option<String>, ExitError> {
     match reply(node, command).await {
         Ok(Answer::Status(status)) => Ok(behind(&status).map(|behind| behind.to_string())),
         Ok(Answer::CanStop) => Ok(None),

@@ -12,9 +12,10 @@
 //! from the `World`, so a simulation only has to replace the [`Net`].
 
 mod backoff;
+pub mod boots;
 pub mod certificates;
+mod connection;
 mod contacts;
-mod conversation;
 mod dialler;
 pub mod frame;
 mod gate;
@@ -24,15 +25,17 @@ mod inbound;
 pub mod issuing;
 pub mod limits;
 mod link;
-pub mod lives;
 pub mod metrics;
 pub mod net;
-mod places;
 pub mod refusals;
 pub mod security;
+mod slots;
 #[cfg(test)]
 mod tests;
 pub mod tls;
+
+#[doc(hidden)]
+pub use self::boots as lives;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -52,18 +55,20 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::cluster::boots::BootStore;
 use crate::cluster::contacts::Contacts;
 use crate::cluster::gate::Gate;
 use crate::cluster::hello::{Cause, Hello, Refusal};
 use crate::cluster::link::Link;
-use crate::cluster::lives::Lives;
 use crate::cluster::net::Listen;
 use crate::cluster::refusals::Refusals;
 use crate::cluster::tls::{Tls, TlsError};
 use crate::exit::{ExitCode, ExitError};
 
+pub use crate::cluster::boots::{FileBootStore, MemoryBootStore};
+#[doc(hidden)]
+pub use crate::cluster::boots::{FileBootStore as FileLives, MemoryBootStore as MemoryLives};
 pub use crate::cluster::limits::{ClassLimits, Limits};
-pub use crate::cluster::lives::{FileLives, MemoryLives};
 pub use crate::cluster::metrics::Metrics;
 pub use crate::cluster::net::{Net, Tcp};
 pub use crate::cluster::refusals::{Audit, Refused};
@@ -107,7 +112,7 @@ pub struct Parts {
     /// The clock for certificate validation, and the randomness for the run id and for backoff jitter.
     pub world: World,
     /// Persistent record of the latest boot of each peer's storage.
-    pub lives: Arc<dyn Lives>,
+    pub lives: Arc<dyn BootStore>,
     /// The initial lookup from storage UUID to member name. `know` replaces it.
     pub names: Option<Names>,
     /// The callback for refused handshakes.

@@ -5,16 +5,16 @@
 //! GossipSub, such as ev-node since v1.1.1. All chain logic is in the p2p actor, which uses this adapter
 //! through [`baton_actors::p2p::network::Network`].
 
-mod answering;
 mod behaviour;
 mod codec;
+mod gossip_budget;
 mod host;
 #[cfg(test)]
 mod recorder;
+mod reply_budget;
 mod snapshots;
 #[cfg(test)]
 mod tests;
-mod waiting;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use actix::Recipient;
 use baton_messages::chain::Block;
 use baton_messages::engine::GetPosition;
-use baton_messages::sequencer::{AwaitTx, WhichWait};
+use baton_messages::sequencer::{AwaitTx, CheckQueued};
 use baton_messages::types::{Height, Timestamp, Tx};
 use baton_storage::Reader;
 use futures::FutureExt;
@@ -71,7 +71,7 @@ pub struct Source {
 #[derive(Clone, Debug)]
 pub struct Queue {
     /// Reports which transactions are in the queue.
-    pub which_wait: Recipient<WhichWait>,
+    pub which_wait: Recipient<CheckQueued>,
     /// Reports a transaction's position and result if it is in a recent block.
     pub await_tx: Recipient<AwaitTx>,
 }

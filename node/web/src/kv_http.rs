@@ -35,7 +35,7 @@ use tokio::sync::Semaphore;
 use tracing::{debug, error};
 
 mod answer;
-mod gather;
+mod batcher;
 pub mod pool;
 #[cfg(test)]
 mod socket_tests;
@@ -44,7 +44,9 @@ mod tests;
 
 use crate::body::{Budget, Unread};
 use answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
-pub use gather::Gather;
+pub use batcher::PostBatcher;
+#[doc(hidden)]
+pub use batcher::PostBatcher as Gather;
 
 /// Limits of the sequencer's queue.
 #[derive(Clone, Debug)]
@@ -138,7 +140,7 @@ pub struct KvHttp {
     /// The recipient of new transactions, normally the sequencer.
     pub post: Recipient<PostTxs>,
     /// Batches single-transaction posts. If set, these posts bypass `post`.
-    pub gather: Option<Arc<Gather>>,
+    pub gather: Option<Arc<PostBatcher>>,
     /// Reports when a transaction is committed or executed.
     pub await_tx: Recipient<AwaitTx>,
     /// Interval at which the reaper polls the engine's in-memory pool, if new transactions go there first.

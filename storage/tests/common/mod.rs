@@ -33,7 +33,7 @@ pub fn options(completion: Completion) -> OpenOptions {
     OpenOptions { path: "memory".into(), chain_id: CHAIN.into(), genesis: genesis(), completion }
 }
 
-pub fn nobody() -> Notify {
+pub fn no_notify() -> Notify {
     Box::new(|_| {})
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use baton_messages::types::{Height, MemberId};
 
-use super::{Holds, Refusal, Situation};
+use super::{QueueLength, Refusal, Situation};
 
 /// Maximum number of log entries that a learner may lag and still be promoted.
 pub(super) const MAX_LOG_LAG: u64 = 256;
@@ -59,9 +59,9 @@ impl Situation {
     pub(super) fn check_queue_empty(&self, name: &str, force: bool) -> Result<(), Refusal> {
         match &self.holds {
             _ if force => Ok(()),
-            None | Some(Holds::Known(0)) => Ok(()),
-            Some(Holds::Known(count)) => Err(Refusal::HasTxs { name: name.to_owned(), count: *count }),
-            Some(Holds::Unknown(reason)) => {
+            None | Some(QueueLength::Known(0)) => Ok(()),
+            Some(QueueLength::Known(count)) => Err(Refusal::HasTxs { name: name.to_owned(), count: *count }),
+            Some(QueueLength::Unknown(reason)) => {
                 Err(Refusal::TxsUnknown { name: name.to_owned(), reason: reason.clone() })
             }
         }

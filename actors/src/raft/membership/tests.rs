@@ -243,21 +243,21 @@ fn removing_a_member_with_accepted_txs_requires_force() {
     let replace = MemberChange::Replace { old: "n3".into(), new: "n5".into() };
     for change in [&remove, &learner, &replace] {
         let mut now = situation(4, 1);
-        now.holds = Some(Holds::Known(7));
+        now.holds = Some(QueueLength::Known(7));
         let name = leaver(change).expect("a member leaves").to_owned();
         assert_eq!(planned(&now, change), Err(Refusal::HasTxs { name: name.clone(), count: 7 }));
         assert!(now.plan(change, true, None).is_ok(), "forced");
         let reason = "an older version".to_owned();
-        now.holds = Some(Holds::Unknown(reason.clone()));
+        now.holds = Some(QueueLength::Unknown(reason.clone()));
         assert_eq!(planned(&now, change), Err(Refusal::TxsUnknown { name, reason }));
-        for nothing in [Some(Holds::Known(0)), None] {
+        for nothing in [Some(QueueLength::Known(0)), None] {
             now.holds = nothing;
             assert!(planned(&now, change).is_ok());
         }
     }
     let demote = MemberChange::Demote("n3".into());
     let mut now = situation(4, 0);
-    now.holds = Some(Holds::Known(7));
+    now.holds = Some(QueueLength::Known(7));
     assert!(leaver(&demote).is_none() && planned(&now, &demote).is_ok(), "learners hand on what they hold");
 }
 

@@ -43,13 +43,13 @@ fn header(height: u64, text: &str) -> Arc<SignedHeader> {
     Arc::new(SignedHeader { header, signature, ..SignedHeader::default() })
 }
 
-fn put_header(all: &mut Candidates, height: u64, text: &str, from: Origin) -> Kept {
+fn put_header(all: &mut Candidates, height: u64, text: &str, from: Origin) -> InsertOutcome {
     let header = header(height, text);
     let hash = header.header.hash();
     all.header(Height(0), header, hash, from)
 }
 
-fn put_data(all: &mut Candidates, height: u64, text: &str, from: Origin) -> Kept {
+fn put_data(all: &mut Candidates, height: u64, text: &str, from: Origin) -> InsertOutcome {
     let data = data(height, text);
     let commitment = data.commitment();
     all.data(Height(0), Height(height), data, commitment, from)
@@ -62,12 +62,12 @@ fn last() -> Bytes {
 #[test]
 fn halves_come_in_any_order_and_from_different_sides() {
     let mut all = Candidates::new(limits());
-    assert_eq!(put_data(&mut all, 1, "a=1", peer()), Kept::New);
+    assert_eq!(put_data(&mut all, 1, "a=1", peer()), InsertOutcome::New);
     assert_eq!(all.ready(Height(1), &last()), None);
-    assert_eq!(put_header(&mut all, 1, "a=1", da(5)), Kept::New);
+    assert_eq!(put_header(&mut all, 1, "a=1", da(5)), InsertOutcome::New);
     let ready = all.ready(Height(1), &last()).expect("both are here");
     assert_eq!((ready.header_da, ready.data_da), (Some(DaHeight(5)), None));
-    assert_eq!(put_data(&mut all, 1, "a=1", da(6)), Kept::Known, "it is seen on DA now");
+    assert_eq!(put_data(&mut all, 1, "a=1", da(6)), InsertOutcome::Known, "it is seen on DA now");
     assert_eq!(all.ready(Height(1), &last()).expect("both are here").data_da, Some(DaHeight(6)));
     assert_eq!(all.lowest_da(), Some(DaHeight(5)));
     all.passed(Height(1));
@@ -86,14 +86,18 @@ fn a_block_without_transactions_needs_its_header_only() {
 #[test]
 fn wrong_data_block_no_height() {
     let mut all = Candidates::new(limits());
-    assert_eq!(put_data(&mut all, 1, "x=1", peer()), Kept::New);
-    assert_eq!(put_data(&mut all, 1, "x=2", peer()), Kept::Dropped, "one of each peer");
-    assert_eq!(put_data(&mut all, 1, "x=2", another("q")), Kept::New);
-    assert_eq!(put_data(&mut all, 1, "a=1", another("r")), Kept::Dropped, "nobody knows yet which is right");
+    assert_eq!(put_data(&mut all, 1, "x=1", peer()), InsertOutcome::New);
+    assert_eq!(put_data(&mut all, 1, "x=2", peer()), InsertOutcome::Dropped, "one of each peer");
+    assert_eq!(put_data(&mut all, 1, "x=2", another("q")), InsertOutcome::New);
+    assert_eq!(
+        put_data(&mut all, 1, "a=1", another("r")),
+        InsertOutcome::Dropped,
+        "nobody knows yet which is right"
+    );
     put_header(&mut all, 1, "a=1", da(5));
     assert_eq!(all.bytes(), header(1, "a=1").weight(), "the header says that both are wrong");
-    assert_eq!(put_data(&mut all, 1, "x=1", peer()), Kept::Foreign);
-    assert_eq!(put_data(&mut all, 1, "a=1", peer()), Kept::New);
+    assert_eq!(put_data(&mut all, 1, "x=1", peer()), InsertOutcome::Foreign);
+    assert_eq!(put_data(&mut all, 1, "a=1", peer()), InsertOutcome::New);
     assert!(all.ready(Height(1), &last()).is_some());
 }
 
@@ -109,11 +113,11 @@ fn the_right_transactions_at_another_time_are_foreign() {
         all.data(Height(0), Height(1), data, commitment, peer())
     };
     let mut all = Candidates::new(limits());
-    assert_eq!(put(&mut all, late("a=1")), Kept::New);
+    assert_eq!(put(&mut all, late("a=1")), InsertOutcome::New);
     put_header(&mut all, 1, "a=1", da(5));
     assert_eq!(all.len(), 1, "the header says that they are another's");
-    assert_eq!(put(&mut all, late("a=1")), Kept::Foreign);
-    assert_eq!(put(&mut all, data(1, "a=1")), Kept::New);
+    assert_eq!(put(&mut all, late("a=1")), InsertOutcome::Foreign);
+    assert_eq!(put(&mut all, data(1, "a=1")), InsertOutcome::New);
 }
 
 #[test]
@@ -139,12 +143,12 @@ fn unlinked_data_from_peers_is_dropped_once_the_parent_is_known() {
         let commitment = data.commitment();
         all.data(Height(0), Height(2), data, commitment, from)
     };
-    assert_eq!(put(&mut all, unlinked("a=1"), another("liar")), Kept::New);
-    assert_eq!(put(&mut all, unlinked(""), another("q")), Kept::New);
-    assert_eq!(put_data(&mut all, 2, "a=1", another("honest")), Kept::Dropped, "there is no place");
-    assert_eq!(put_data(&mut all, 2, "b=2", da(7)), Kept::New, "what is signed has one");
-    assert_eq!(put_data(&mut all, 2, "c=3", da(7)), Kept::New);
-    assert_eq!(put_data(&mut all, 2, "d=4", da(8)), Kept::Dropped, "for as much as is signed");
+    assert_eq!(put(&mut all, unlinked("a=1"), another("liar")), InsertOutcome::New);
+    assert_eq!(put(&mut all, unlinked(""), another("q")), InsertOutcome::New);
+    assert_eq!(put_data(&mut all, 2, "a=1", another("honest")), InsertOutcome::Dropped, "there is no place");
+    assert_eq!(put_data(&mut all, 2, "b=2", da(7)), InsertOutcome::New, "what is signed has one");
+    assert_eq!(put_data(&mut all, 2, "c=3", da(7)), InsertOutcome::New);
+    assert_eq!(put_data(&mut all, 2, "d=4", da(8)), InsertOutcome::Dropped, "for as much as is signed");
     all.passed(Height(2));
     assert_eq!((all.bytes(), all.len()), (0, 0));
     all.reread(Height(2));
@@ -154,7 +158,7 @@ fn unlinked_data_from_peers_is_dropped_once_the_parent_is_known() {
     all.passed(Height(1));
     assert_eq!(all.drop_unlinked(Height(2), &last()), [another("liar")], "the other may be honest");
     assert!(all.is_empty());
-    assert_eq!(put_data(&mut all, 2, "a=1", another("honest")), Kept::New);
+    assert_eq!(put_data(&mut all, 2, "a=1", another("honest")), InsertOutcome::New);
     assert_eq!(all.drop_unlinked(Height(2), &last()), []);
     put_header(&mut all, 2, "a=1", peer());
     assert!(all.ready(Height(2), &last()).is_some());
@@ -164,9 +168,9 @@ fn unlinked_data_from_peers_is_dropped_once_the_parent_is_known() {
 fn another_header_of_one_height_is_a_fork() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 1, "a=1", da(5));
-    assert_eq!(put_header(&mut all, 1, "a=1", peer()), Kept::Known);
+    assert_eq!(put_header(&mut all, 1, "a=1", peer()), InsertOutcome::Known);
     let fork = put_header(&mut all, 1, "b=2", peer());
-    assert_eq!(fork, Kept::Fork(header(1, "a=1"), da(5)));
+    assert_eq!(fork, InsertOutcome::Fork(header(1, "a=1"), da(5)));
 }
 
 #[test]
@@ -179,7 +183,7 @@ fn a_header_that_may_have_a_twin_waits_for_its_child() {
     all.may_have_a_twin(Height(1));
     assert!(!all.settle(Height(1)));
     let other = Arc::new(SignedHeader { header: twin.clone(), ..SignedHeader::clone(&known) });
-    assert_eq!(all.header(Height(0), other.clone(), twin.hash(), da(3)), Kept::Twin);
+    assert_eq!(all.header(Height(0), other.clone(), twin.hash(), da(3)), InsertOutcome::Twin);
     put_header(&mut all, 1, "", da(2));
     assert_eq!(all.lowest_da(), Some(DaHeight(2)), "either may be the chain's");
     let mut above = SignedHeader::clone(&header(2, ""));
@@ -196,13 +200,13 @@ fn a_header_that_may_have_a_twin_waits_for_its_child() {
 #[test]
 fn what_is_too_far_ahead_is_read_again_when_its_turn_comes() {
     let mut all = Candidates::new(limits());
-    assert_eq!(put_header(&mut all, 11, "", da(7)), Kept::Dropped);
-    assert_eq!(put_header(&mut all, 12, "", da(8)), Kept::Dropped);
+    assert_eq!(put_header(&mut all, 11, "", da(7)), InsertOutcome::Dropped);
+    assert_eq!(put_header(&mut all, 12, "", da(8)), InsertOutcome::Dropped);
     assert_eq!(all.lowest_da(), Some(DaHeight(7)), "a restart would find it");
     assert_eq!(all.reread(Height(9)), None);
     assert_eq!(all.reread(Height(10)), Some(DaHeight(7)));
     assert_eq!(all.reread(Height(10)), None, "once");
-    assert_eq!(put_header(&mut all, 11, "", peer()), Kept::Dropped);
+    assert_eq!(put_header(&mut all, 11, "", peer()), InsertOutcome::Dropped);
     assert_eq!(all.reread(Height(10)), None, "a peer is asked again, not DA");
 }
 
@@ -226,7 +230,7 @@ fn headers_from_the_future_are_reread_once_their_time_has_come() {
 fn a_dropped_child_is_reread_for_a_header_waiting_for_it() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 10, "", peer());
-    assert_eq!(put_header(&mut all, 11, "", da(7)), Kept::Dropped, "too far ahead");
+    assert_eq!(put_header(&mut all, 11, "", da(7)), InsertOutcome::Dropped, "too far ahead");
     assert_eq!(all.reread(Height(9)), None);
     all.may_have_a_twin(Height(10));
     assert_eq!(all.reread(Height(8)), None, "the next one is another");
@@ -239,20 +243,20 @@ fn the_header_above_the_next_finds_room_whatever_waits() {
     let mut all = Candidates::new(limits);
     let big = "k=".to_owned() + &"v".repeat(400);
     put_data(&mut all, 1, &big, peer());
-    assert_eq!(put_header(&mut all, 1, &big, peer()), Kept::New);
-    assert_eq!(put_header(&mut all, 2, "", peer()), Kept::New, "the one below may wait for it");
-    assert_eq!(put_header(&mut all, 3, "", peer()), Kept::Dropped);
+    assert_eq!(put_header(&mut all, 1, &big, peer()), InsertOutcome::New);
+    assert_eq!(put_header(&mut all, 2, "", peer()), InsertOutcome::New, "the one below may wait for it");
+    assert_eq!(put_header(&mut all, 3, "", peer()), InsertOutcome::Dropped);
 }
 
 #[test]
 fn data_of_the_next_block_evicts_the_highest_first() {
     let mut all = Candidates::new(limits());
     let big = "k=".to_owned() + &"v".repeat(400);
-    assert_eq!(put_data(&mut all, 5, &big, da(5)), Kept::New);
-    assert_eq!(put_data(&mut all, 6, &big, da(6)), Kept::New);
-    assert_eq!(put_data(&mut all, 7, &big, da(7)), Kept::Dropped, "it is the highest itself");
-    assert_eq!(put_data(&mut all, 4, &big, da(4)), Kept::New, "six made room for it");
-    assert_eq!(put_data(&mut all, 1, &big, da(1)), Kept::New, "the next block always has room");
+    assert_eq!(put_data(&mut all, 5, &big, da(5)), InsertOutcome::New);
+    assert_eq!(put_data(&mut all, 6, &big, da(6)), InsertOutcome::New);
+    assert_eq!(put_data(&mut all, 7, &big, da(7)), InsertOutcome::Dropped, "it is the highest itself");
+    assert_eq!(put_data(&mut all, 4, &big, da(4)), InsertOutcome::New, "six made room for it");
+    assert_eq!(put_data(&mut all, 1, &big, da(1)), InsertOutcome::New, "the next block always has room");
     assert!(all.bytes() <= 3_000, "{}", all.bytes());
     put_header(&mut all, 6, &big, da(6));
     assert_eq!(all.reread(Height(5)), Some(DaHeight(6)), "what was dropped is read again");
@@ -263,7 +267,7 @@ fn a_rejected_half_makes_room_for_the_right_one() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 1, "a=1", peer());
     all.reject(Height(1));
-    assert_eq!(put_header(&mut all, 1, "b=2", da(5)), Kept::New);
+    assert_eq!(put_header(&mut all, 1, "b=2", da(5)), InsertOutcome::New);
     put_data(&mut all, 1, "b=2", da(6));
     all.reject_data(Height(1), &da(6));
     assert_eq!((all.bytes(), all.lowest_da()), (header(1, "b=2").weight(), Some(DaHeight(5))));
@@ -279,11 +283,12 @@ fn what_waits_is_counted_as_it_is_in_memory() {
     let kept = (2..100).filter(|height| {
         let data = empty(*height);
         let commitment = data.commitment();
-        all.data(Height(0), Height(*height), data, commitment, peer()) == Kept::New
+        all.data(Height(0), Height(*height), data, commitment, peer()) == InsertOutcome::New
     });
     assert_eq!(kept.count(), 3, "ten thousand empty transactions take 320 kB");
     let mut all = Candidates::new(Limits { ahead: 10_000, bytes: 1 << 20, per_height: 2 });
-    let kept = (2..10_000).filter(|height| put_header(&mut all, *height, "", peer()) == Kept::New).count();
+    let kept =
+        (2..10_000).filter(|height| put_header(&mut all, *height, "", peer()) == InsertOutcome::New).count();
     assert!((100..3_000).contains(&kept), "{kept} headers in a megabyte");
     assert!(all.bytes() <= 1 << 20);
     all.passed(Height(10_000));

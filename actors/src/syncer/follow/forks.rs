@@ -17,7 +17,7 @@ use crate::log_throttle::LogThrottle;
 
 /// Returns the operator-facing description of a fork, including the recommended action.
 #[must_use]
-pub fn said(evidence: &Evidence, headers_only: bool) -> String {
+pub fn describe(evidence: &Evidence, headers_only: bool) -> String {
     let height = evidence.height;
     let consequence = match headers_only {
         false => format!("on this node, no block from height {height} on becomes final"),
@@ -35,6 +35,9 @@ pub fn said(evidence: &Evidence, headers_only: bool) -> String {
     )
 }
 
+#[doc(hidden)]
+pub use self::describe as said;
+
 /// Stores evidence against the proposer and sends the notification.
 ///
 /// Retries until the evidence is durable, because this node may hold the only copy. The syncer reopens a
@@ -49,7 +52,7 @@ pub(in crate::syncer) async fn persist_evidence(
     notify();
     let mut throttle = LogThrottle::default();
     while let Err(error) = kept {
-        if throttle.says(&error.to_string()) {
+        if throttle.should_log(&error.to_string()) {
             warn!(%error, "failed to store the evidence of a fork: retrying");
         }
         tokio::time::sleep(pause).await;
@@ -92,7 +95,7 @@ impl Syncer {
         let Some(follow) = &mut self.follow else { return };
         let height = evidence.height;
         follow.forked_at = Some(follow.forked_at.map_or(height, |known| known.min(height)));
-        let reason = said(&evidence, follow.is_headers_only());
+        let reason = describe(&evidence, follow.is_headers_only());
         error!(%reason, "fork found");
         let (writer, reader, metrics) = (follow.writer.clone(), self.reader.clone(), follow.metrics.clone());
         let (forks, event) = (follow.links.forks.clone(), ForkFound { height, reason });

@@ -9,7 +9,7 @@ use baton_messages::types::{DaHeight, Height};
 use tokio::sync::oneshot;
 
 use super::super::Syncer;
-use super::super::catch_up::Glance;
+use super::super::catch_up::Trigger;
 use super::Following;
 
 /// An offer whose reply is delayed until the buffer has room.
@@ -64,7 +64,7 @@ impl Handler<Offer> for Syncer {
         if let Some(follow) = &mut self.follow {
             // Update the catch-up state before storing anything. The whole offer may be stored before the
             // next periodic update.
-            follow.update_catch_up(Glance::Meanwhile);
+            follow.update_catch_up(Trigger::Meanwhile);
         }
         self.write_progress(ctx);
         let (reply, released) = oneshot::channel();

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::super::Syncer;
-use super::super::catch_up::{Change, Glance};
+use super::super::catch_up::{Change, Trigger};
 use super::Following;
 
 /// Number of blocks per notification during a catch-up. Each notification wakes another thread.
@@ -24,7 +24,7 @@ impl Following {
     /// Updates the catch-up state after a block or header was stored, and optionally notifies subscribers.
     pub(super) fn entered(&mut self, tip: Tip, notify: bool) {
         if self.catch_up.is_on() && tip.height >= self.highest {
-            self.update_catch_up(Glance::Meanwhile);
+            self.update_catch_up(Trigger::Meanwhile);
         }
         if notify {
             self.notify(tip);
@@ -62,11 +62,11 @@ impl Following {
     }
 
     /// Updates the catch-up state, and reports it in the log and the metrics.
-    pub(super) fn update_catch_up(&mut self, glance: Glance) {
+    pub(super) fn update_catch_up(&mut self, trigger: Trigger) {
         let now = Instant::now();
         let tip = self.tip().height;
         let since = now.duration_since(self.began);
-        match self.catch_up.look(glance, since, (tip, self.highest), self.read) {
+        match self.catch_up.look(trigger, since, (tip, self.highest), self.read) {
             Change::None => {}
             Change::Began => {
                 self.logged = now;
@@ -100,7 +100,7 @@ impl Syncer {
     /// second.
     pub(in crate::syncer) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
-        follow.update_catch_up(Glance::Now);
+        follow.update_catch_up(Trigger::Now);
         let proven = std::mem::take(&mut follow.links_proven).then(|| follow.writer());
         if follow.flush_notifications() {
             self.flush_notifications();

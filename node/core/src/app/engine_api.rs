@@ -9,7 +9,7 @@ use baton_actors::world::Clock;
 use baton_evm::remote::client::Client;
 use baton_evm::remote::gateway::{Gateway, Limits};
 use baton_evm::remote::token::Secret;
-use baton_evm::remote::{self, Dialect, Remote, Shared};
+use baton_evm::remote::{self, Dialect, Remote, RemoteHandle};
 use baton_evm::tx::Senders;
 use baton_messages::types::Tx;
 
@@ -118,7 +118,7 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
 }
 
 /// Builds the JSON-RPC gateway for wallets.
-fn serve(config: &remote::Config, settings: &Settings, shared: Shared, queued: Vec<Tx>) -> Serve {
+fn serve(config: &remote::Config, settings: &Settings, shared: RemoteHandle, queued: Vec<Tx>) -> Serve {
     let limits = Limits { origins: settings.value(table::ETH_ORIGINS), ..Limits::default() };
     let client = Client::new(&config.eth_url, None, limits.within);
     let clock = Arc::clone(&config.clock);
@@ -155,7 +155,7 @@ impl App for EngineApi {
         let rising_seconds = config.dialect.needs_rising_seconds();
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let senders = Senders::default().on_threads(threads);
-        let shared = Shared { senders, ..Default::default() };
+        let shared = RemoteHandle { senders, ..Default::default() };
         let server =
             server.map(|address| (address, serve(&config, settings, shared.clone(), queued.clone())));
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;

@@ -13,7 +13,7 @@ use baton_evm::genesis::{self, Fund};
 use baton_evm::rpc::forward::{Forward, Member};
 use baton_evm::rpc::{self, Api, Submission, pending};
 use baton_evm::tx::Senders;
-use baton_evm::{Chain, Config, Evm, OpenError, Shared, admission};
+use baton_evm::{Chain, Config, Evm, EvmHandle, OpenError, admission};
 use baton_messages::types::{Hash, Tx};
 use baton_storage::Backend;
 
@@ -78,7 +78,7 @@ impl App for EvmApp {
         }
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let senders = Senders::default().on_threads(threads);
-        let mut shared = Shared::new(Arc::clone(&chain));
+        let mut shared = EvmHandle::new(Arc::clone(&chain));
         shared.senders = senders;
         let config = Config { keep_states: settings.value(table::ETH_KEEP_STATES) };
         let engine = Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| match error {

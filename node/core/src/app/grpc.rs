@@ -5,8 +5,8 @@
 
 pub mod connection;
 pub mod execution;
+mod position;
 mod record;
-mod standing;
 #[cfg(test)]
 mod tests;
 

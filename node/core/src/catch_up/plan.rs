@@ -1,6 +1,6 @@
 //! The conditions that must hold before a restored sequencer produces blocks.
 //!
-//! This module does no I/O. It takes an observation (`Seen`) and returns a decision (`Look`).
+//! This module does no I/O. It takes an observation (`Observation`) and returns a decision (`Decision`).
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub struct Heads {
 
 /// An observation of the node and its sources at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct Observation {
     /// The last stored block.
     pub tip: Tip,
     /// Whether the tip's signature is stored.
@@ -39,6 +39,9 @@ pub struct Seen {
     pub guarded: Result<Option<Guarded>, String>,
 }
 
+#[doc(hidden)]
+pub use self::Observation as Seen;
+
 /// The double-sign guard, compared with the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guarded {
@@ -52,12 +55,15 @@ pub struct Guarded {
 
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum Decision {
     /// The node may continue the chain.
     Ready,
     /// The node must keep waiting, for all of these reasons.
     Waits(Vec<Wait>),
 }
+
+#[doc(hidden)]
+pub use self::Decision as Look;
 
 /// A reason why a restored sequencer does not produce yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -198,7 +204,7 @@ impl Plan {
     }
 
     /// Checks all conditions. `now` is the time since catching up began.
-    pub fn look(&mut self, now: Duration, seen: &Seen) -> Look {
+    pub fn look(&mut self, now: Duration, seen: &Observation) -> Decision {
         let end = seen.tip.height.max(seen.highest);
         let mut waits = source_waits(seen);
         // Time during which a source is unavailable does not count as idle.
@@ -221,11 +227,11 @@ impl Plan {
         if waits.is_empty() && missing > 0 {
             waits.push(Wait::DaStandsStill { head, missing });
         }
-        if waits.is_empty() { Look::Ready } else { Look::Waits(waits) }
+        if waits.is_empty() { Decision::Ready } else { Decision::Waits(waits) }
     }
 }
 
-fn source_waits(seen: &Seen) -> Vec<Wait> {
+fn source_waits(seen: &Observation) -> Vec<Wait> {
     let mut waits: Vec<_> = seen.troubles.iter().cloned().map(Wait::Trouble).collect();
     match &seen.da {
         Err(why) => waits.push(Wait::NoDa(why.clone())),
@@ -246,7 +252,7 @@ fn source_waits(seen: &Seen) -> Vec<Wait> {
     waits
 }
 
-fn chain_waits(seen: &Seen) -> Vec<Wait> {
+fn chain_waits(seen: &Observation) -> Vec<Wait> {
     let (tip, mut waits) = (seen.tip.height, vec![]);
     if tip == Height(0) {
         return vec![Wait::NoBlock];
@@ -263,7 +269,7 @@ fn chain_waits(seen: &Seen) -> Vec<Wait> {
     waits
 }
 
-fn guard_wait(seen: &Seen) -> Option<Wait> {
+fn guard_wait(seen: &Observation) -> Option<Wait> {
     match &seen.guarded {
         Err(why) => Some(Wait::Guard(why.clone())),
         Ok(Some(Guarded { height, here: None, .. })) => Some(Wait::SignedBlockMissing(*height)),
@@ -289,8 +295,8 @@ mod tests {
     }
 
     /// Returns the observation of a node that is caught up at `height`.
-    fn caught_up(height: u64) -> Seen {
-        Seen {
+    fn caught_up(height: u64) -> Observation {
+        Observation {
             tip: Tip { height: Height(height), ..Tip::default() },
             signed: true,
             executed: Height(height),
@@ -303,7 +309,7 @@ mod tests {
     }
 
     /// Runs a check at second `at`. The DA layer grows by one block per second.
-    fn look(plan: &mut Plan, at: u64, seen: &Seen) -> Look {
+    fn look(plan: &mut Plan, at: u64, seen: &Observation) -> Decision {
         let mut seen = seen.clone();
         if let Ok(read) = &mut seen.da
             && read.next > read.head
@@ -314,12 +320,12 @@ mod tests {
     }
 
     /// Returns the conditions that are still unmet after a long idle period.
-    fn waits(seen: &Seen) -> Vec<Wait> {
+    fn waits(seen: &Observation) -> Vec<Wait> {
         let mut plan = Plan::new(QUIET, second(60));
         look(&mut plan, 0, seen);
         match look(&mut plan, 3600, seen) {
-            Look::Ready => vec![],
-            Look::Waits(waits) => waits,
+            Decision::Ready => vec![],
+            Decision::Waits(waits) => waits,
         }
     }
 
@@ -327,23 +333,26 @@ mod tests {
     fn a_caught_up_node_starts_producing_once_the_chain_is_idle() {
         let mut plan = Plan::new(QUIET, second(60));
         let idle = Wait::NotIdle { idle: 0, quiet: 10 };
-        assert_eq!(look(&mut plan, 1, &caught_up(7)), Look::Waits(vec![idle]));
-        assert!(matches!(look(&mut plan, 9, &caught_up(7)), Look::Waits(_)));
-        assert!(matches!(look(&mut plan, 10, &caught_up(8)), Look::Waits(_)), "somebody still makes blocks");
-        assert!(matches!(look(&mut plan, 19, &caught_up(8)), Look::Waits(_)));
-        assert_eq!(look(&mut plan, 20, &caught_up(8)), Look::Ready);
+        assert_eq!(look(&mut plan, 1, &caught_up(7)), Decision::Waits(vec![idle]));
+        assert!(matches!(look(&mut plan, 9, &caught_up(7)), Decision::Waits(_)));
+        assert!(
+            matches!(look(&mut plan, 10, &caught_up(8)), Decision::Waits(_)),
+            "somebody still makes blocks"
+        );
+        assert!(matches!(look(&mut plan, 19, &caught_up(8)), Decision::Waits(_)));
+        assert_eq!(look(&mut plan, 20, &caught_up(8)), Decision::Ready);
     }
 
     #[test]
     fn time_with_an_unreachable_source_does_not_count_as_idle() {
         let mut plan = Plan::new(QUIET, second(60));
-        let no_peers = Seen { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
-        let no_da = Seen { da: Err("away".to_owned()), ..caught_up(7) };
+        let no_peers = Observation { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
+        let no_da = Observation { da: Err("away".to_owned()), ..caught_up(7) };
         look(&mut plan, 0, &caught_up(7));
         for (blind, at) in [(no_peers, 100), (no_da, 200)] {
             look(&mut plan, at, &blind);
-            assert!(matches!(look(&mut plan, at + 9, &caught_up(7)), Look::Waits(_)));
-            assert_eq!(look(&mut plan, at + 11, &caught_up(7)), Look::Ready);
+            assert!(matches!(look(&mut plan, at + 9, &caught_up(7)), Decision::Waits(_)));
+            assert_eq!(look(&mut plan, at + 11, &caught_up(7)), Decision::Ready);
         }
     }
 
@@ -352,37 +361,46 @@ mod tests {
     fn a_stalled_da_layer_does_not_prove_the_chain_is_idle() {
         let mut plan = Plan::new(QUIET, second(60));
         for at in [0, 100, 3600] {
-            assert!(matches!(plan.look(second(at), &caught_up(7)), Look::Waits(_)), "P2");
+            assert!(matches!(plan.look(second(at), &caught_up(7)), Decision::Waits(_)), "P2");
             // The DA node restarts, and is still cut off.
-            plan.look(second(at + 1), &Seen { da: Err("away".to_owned()), ..caught_up(7) });
+            plan.look(second(at + 1), &Observation { da: Err("away".to_owned()), ..caught_up(7) });
         }
-        assert!(matches!(plan.look(second(3620), &caught_up(7)), Look::Waits(_)), "P2");
+        assert!(matches!(plan.look(second(3620), &caught_up(7)), Decision::Waits(_)), "P2");
         let why = Wait::DaStandsStill { head: DaHeight(8), missing: 1 };
-        let seen = Seen { da: read(9, 8), ..caught_up(7) };
-        assert_eq!(plan.look(second(3621), &seen), Look::Waits(vec![why]), "P2");
-        assert_eq!(plan.look(second(3622), &Seen { da: read(10, 9), ..caught_up(7) }), Look::Ready);
+        let seen = Observation { da: read(9, 8), ..caught_up(7) };
+        assert_eq!(plan.look(second(3621), &seen), Decision::Waits(vec![why]), "P2");
+        assert_eq!(
+            plan.look(second(3622), &Observation { da: read(10, 9), ..caught_up(7) }),
+            Decision::Ready
+        );
     }
 
     #[test]
     fn what_any_source_shows_and_this_node_lacks_is_waited_for() {
-        let behind = Seen { highest: Height(9), ..caught_up(7) };
+        let behind = Observation { highest: Height(9), ..caught_up(7) };
         assert_eq!(waits(&behind), [Wait::Behind { highest: Height(9), tip: Height(7) }]);
         let peers = Ok(Heads { answered: 2, highest: Height(8), differs: None });
         let ahead = Wait::PeerAhead { highest: Height(8), tip: Height(7) };
-        assert_eq!(waits(&Seen { peers, ..caught_up(7) }), [ahead]);
+        assert_eq!(waits(&Observation { peers, ..caught_up(7) }), [ahead]);
         let reading = Wait::ReadingDa { read: 6, head: DaHeight(7) };
-        assert_eq!(waits(&Seen { da: read(7, 7), ..caught_up(7) }), [reading]);
-        assert_eq!(waits(&Seen { executed: Height(6), ..caught_up(7) }), [Wait::NotExecuted(Height(7))]);
-        assert_eq!(waits(&Seen { signed: false, ..caught_up(7) }), [Wait::Unsigned(Height(7))]);
+        assert_eq!(waits(&Observation { da: read(7, 7), ..caught_up(7) }), [reading]);
+        assert_eq!(
+            waits(&Observation { executed: Height(6), ..caught_up(7) }),
+            [Wait::NotExecuted(Height(7))]
+        );
+        assert_eq!(waits(&Observation { signed: false, ..caught_up(7) }), [Wait::Unsigned(Height(7))]);
     }
 
     #[test]
     fn silence_of_a_source_is_no_word_that_there_is_nothing() {
-        let silent =
-            Seen { da: Err("away".to_owned()), peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
+        let silent = Observation {
+            da: Err("away".to_owned()),
+            peers: Err("no peer to ask".to_owned()),
+            ..caught_up(7)
+        };
         let reasons = [Wait::NoDa("away".to_owned()), Wait::NoPeers("no peer to ask".to_owned())];
         assert_eq!(waits(&silent), reasons);
-        let no_peers = Seen { peers: Ok(Heads::default()), ..caught_up(7) };
+        let no_peers = Observation { peers: Ok(Heads::default()), ..caught_up(7) };
         assert_eq!(waits(&no_peers), [Wait::NoHeader]);
         assert_eq!(waits(&caught_up(0)), [Wait::NoBlock], "there is no chain to continue");
     }
@@ -390,10 +408,10 @@ mod tests {
     #[test]
     fn patience_that_is_over_makes_no_block() {
         let mut plan = Plan::new(QUIET, second(60));
-        let silent = Seen { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
+        let silent = Observation { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
         assert!(!plan.is_late(second(59)) && plan.is_late(second(60)));
         for at in [0, 60, 3600, 1_000_000] {
-            assert!(matches!(look(&mut plan, at, &silent), Look::Waits(_)));
+            assert!(matches!(look(&mut plan, at, &silent), Decision::Waits(_)));
         }
     }
 
@@ -401,7 +419,7 @@ mod tests {
     fn what_the_key_has_signed_must_stand_in_the_chain() {
         let guarded = |height, here: Option<u8>| {
             let here = here.map(|byte| Hash([byte; 32]));
-            Seen {
+            Observation {
                 guarded: Ok(Some(Guarded { height: Height(height), hash: Hash([1; 32]), here })),
                 ..caught_up(7)
             }
@@ -410,15 +428,15 @@ mod tests {
         assert_eq!(waits(&guarded(9, None)), [Wait::SignedBlockMissing(Height(9))], "P2");
         let differs = Wait::GuardDiffers { height: Height(5), guarded: Hash([1; 32]), here: Hash([2; 32]) };
         assert_eq!(waits(&guarded(5, Some(2))), [differs], "P2");
-        let damaged = Seen { guarded: Err("damaged".to_owned()), ..caught_up(7) };
+        let damaged = Observation { guarded: Err("damaged".to_owned()), ..caught_up(7) };
         assert_eq!(waits(&damaged), [Wait::Guard("damaged".to_owned())]);
     }
 
     #[test]
     fn a_fork_and_any_trouble_of_the_node_keep_it_from_producing() {
-        let fork = Seen { troubles: vec!["a fork".to_owned()], ..caught_up(7) };
+        let fork = Observation { troubles: vec!["a fork".to_owned()], ..caught_up(7) };
         assert_eq!(waits(&fork), [Wait::Trouble("a fork".to_owned())]);
         let peers = Ok(Heads { answered: 1, highest: Height(7), differs: Some(Height(6)) });
-        assert_eq!(waits(&Seen { peers, ..caught_up(7) }), [Wait::PeerDiffers(Height(6))]);
+        assert_eq!(waits(&Observation { peers, ..caught_up(7) }), [Wait::PeerDiffers(Height(6))]);
     }
 }

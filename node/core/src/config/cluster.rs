@@ -15,7 +15,7 @@ pub struct Cluster {
     /// `host:port` that the other members dial.
     pub advertise: String,
     /// The bootstrap mode, used while the node belongs to no cluster.
-    pub first: First,
+    pub first: BootstrapMode,
     /// Dial addresses by member name. They override the addresses in the Raft membership.
     pub dial: BTreeMap<String, String>,
 }
@@ -24,9 +24,9 @@ impl Cluster {
     /// Returns all addresses that are bound or dialled.
     pub fn addresses(&self) -> impl Iterator<Item = &str> {
         let others: Vec<&str> = match &self.first {
-            First::Alone => vec![],
-            First::Peers(peers) => peers.iter().map(|peer| peer.address.as_str()).collect(),
-            First::Join(addresses) => addresses.iter().map(String::as_str).collect(),
+            BootstrapMode::Alone => vec![],
+            BootstrapMode::Peers(peers) => peers.iter().map(|peer| peer.address.as_str()).collect(),
+            BootstrapMode::Join(addresses) => addresses.iter().map(String::as_str).collect(),
         };
         let dialled = self.dial.values().map(String::as_str);
         [self.listen.as_str(), self.advertise.as_str()].into_iter().chain(others).chain(dialled)
@@ -35,7 +35,7 @@ impl Cluster {
 
 /// The bootstrap mode of a node that belongs to no cluster yet. It is ignored once the node is a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum First {
+pub enum BootstrapMode {
     /// Form a single-node cluster. Other members can be added later.
     Alone,
     /// Form a cluster with these peers, which include this node. If a peer already has a cluster, join that
@@ -44,6 +44,9 @@ pub enum First {
     /// Join the cluster of any member that replies at one of these addresses.
     Join(Vec<String>),
 }
+
+#[doc(hidden)]
+pub use self::BootstrapMode as First;
 
 /// An initial member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,16 +87,16 @@ pub(super) fn typed(s: &Settings) -> Option<Cluster> {
     let advertise = advertise(s);
     let join = s.value(table::RAFT_JOIN);
     let first = match peers(s) {
-        Ok(_) if !join.is_empty() => First::Join(join),
+        Ok(_) if !join.is_empty() => BootstrapMode::Join(join),
         Ok(mut peers) if !peers.is_empty() => {
             let own = Peer { name: s.node_id(), address: advertise.clone() };
             if !peers.iter().any(|peer| peer.name == own.name) {
                 peers.push(own);
             }
             peers.sort();
-            First::Peers(peers)
+            BootstrapMode::Peers(peers)
         }
-        Ok(_) | Err(_) => First::Alone,
+        Ok(_) | Err(_) => BootstrapMode::Alone,
     };
     let dial = entries(s, table::RAFT_DIAL).unwrap_or_default();
     let dial = dial.into_iter().map(|Peer { name, address }| (name, address)).collect();
@@ -375,12 +378,12 @@ mod tests {
         assert_eq!(without, cluster(&with(&[("raft.peers", all)])));
         let peers =
             ["a", "b", "c"].into_iter().zip(1..).map(|(name, i)| peer(name, &format!("10.0.0.{i}:5001")));
-        assert_eq!(without.first, First::Peers(peers.collect()));
+        assert_eq!(without.first, BootstrapMode::Peers(peers.collect()));
     }
 
     #[test]
     fn a_member_without_others_is_a_cluster_of_one_that_can_grow() {
-        assert_eq!(cluster(&MEMBER).first, First::Alone);
+        assert_eq!(cluster(&MEMBER).first, BootstrapMode::Alone);
         assert_eq!(load(&[("raft.enable", "true")]).unwrap().raft.cluster, None);
         assert_eq!(load(&MEMBER[1..]).unwrap().raft.cluster, None, "it is not enabled");
     }
@@ -410,7 +413,7 @@ mod tests {
     fn a_joining_node_needs_only_its_name_and_address() {
         let given = with(&[("raft.join", "10.0.0.2:5001,10.0.0.3:5001")]);
         assert_eq!(cluster(&given[1..]), cluster(&given));
-        let First::Join(addresses) = cluster(&given).first else { panic!("{given:?}") };
+        let BootstrapMode::Join(addresses) = cluster(&given).first else { panic!("{given:?}") };
         assert_eq!(addresses, ["10.0.0.2:5001", "10.0.0.3:5001"]);
     }
 

@@ -13,11 +13,11 @@ use crate::config::old::{self, Now, Old};
 use crate::config::settings::{Settings, Source, redacted};
 use crate::config::table::{find, is_section};
 use crate::config::value::{Kind, Rule};
-use crate::config::{ConfigError, Said, Warning, text};
+use crate::config::{ConfigError, SettingOrigin, Warning, text};
 
 /// The reason why a YAML entry cannot be used as the value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Misfit {
+pub enum YamlValueError {
     /// A section was expected, but a value was found.
     #[error("must hold keys and values")]
     NoSection,
@@ -71,7 +71,7 @@ impl Settings {
         let entries = match yaml {
             Yaml::Null => return Ok(()),
             Yaml::Mapping(entries) => entries,
-            _ => return Err(file.bad(at, &shown_yaml(yaml), &Misfit::NoSection)),
+            _ => return Err(file.bad(at, &shown_yaml(yaml), &YamlValueError::NoSection)),
         };
         for (name, value) in entries {
             let Yaml::String(name) = name else {
@@ -82,7 +82,7 @@ impl Settings {
             let path = written.to_lowercase();
             match (find(&path), old::find(&path)) {
                 (Some(key), _) if matches!(self.get(key.name).source, Source::File { .. }) => {
-                    return Err(file.bad(&path, &redacted(key, &shown_yaml(value)), &Misfit::Twice));
+                    return Err(file.bad(&path, &redacted(key, &shown_yaml(value)), &YamlValueError::Twice));
                 }
                 (Some(key), _) => self.add_yaml_value(file, key.name, key, value)?,
                 (None, Some(old)) => match old.now {
@@ -133,7 +133,7 @@ impl Settings {
         let is_default =
             value == old.default || is_number(&value).is_some_and(|it| Some(it) == is_number(old.default));
         if !value.is_empty() && !is_default {
-            let said = Said { key: old.name, value, source: file.source(old.name) };
+            let said = SettingOrigin { key: old.name, value, source: file.source(old.name) };
             self.warnings.push(Warning { said, text: why.to_owned() });
         }
     }
@@ -206,22 +206,22 @@ fn suspect(text: &str) -> String {
 }
 
 /// Converts a YAML value to the string that the equivalent flag would take.
-fn scalar(key: &Key, value: &Yaml) -> Result<String, Misfit> {
+fn scalar(key: &Key, value: &Yaml) -> Result<String, YamlValueError> {
     match value {
         Yaml::Bool(value) => Ok(value.to_string()),
         // Parsing as a float may already have lost digits. Quoting the value preserves them.
-        Yaml::Number(value) if value.is_f64() && key.kind != Kind::Fraction => Err(Misfit::Unquoted),
+        Yaml::Number(value) if value.is_f64() && key.kind != Kind::Fraction => Err(YamlValueError::Unquoted),
         Yaml::Number(value) => Ok(value.to_string()),
         Yaml::String(text) => Ok(text.clone()),
         Yaml::Sequence(items) if key.kind == Kind::List => {
             let items: Result<Vec<_>, _> = items.iter().map(|item| scalar(key, item)).collect();
             let items = items?;
             if items.iter().any(|item| item.contains(',')) {
-                return Err(Misfit::Comma);
+                return Err(YamlValueError::Comma);
             }
             Ok(items.join(","))
         }
-        Yaml::Null | Yaml::Sequence(_) | Yaml::Mapping(_) | Yaml::Tagged(_) => Err(Misfit::Several),
+        Yaml::Null | Yaml::Sequence(_) | Yaml::Mapping(_) | Yaml::Tagged(_) => Err(YamlValueError::Several),
     }
 }
 

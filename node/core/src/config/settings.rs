@@ -10,7 +10,7 @@ use baton_actors::da::credentials;
 use crate::config::key::{Key, TypedKey};
 use crate::config::table::{self, KEYS, find, is_section};
 use crate::config::value::{FromValue, Rule, Value};
-use crate::config::{ConfigError, Log, Said, Warning, text};
+use crate::config::{ConfigError, Log, SettingOrigin, Warning, text};
 use crate::home::Home;
 
 /// Values from command-line flags, by key name.
@@ -78,8 +78,8 @@ impl Setting {
 
     /// Returns the key, the redacted value and the source, for use in messages.
     #[must_use]
-    pub fn said(&self) -> Said {
-        Said { key: self.key.name, value: self.shown(), source: self.source.clone() }
+    pub fn said(&self) -> SettingOrigin {
+        SettingOrigin { key: self.key.name, value: self.shown(), source: self.source.clone() }
     }
 
     /// Returns whether a flag, the environment or the file sets this key.

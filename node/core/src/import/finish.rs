@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use super::facts::{self, Old};
 use super::judge::{Facts, Seen, Waived, judge};
-use super::record::{Finished, Record, said_hash};
+use super::record::{Finished, Record, parse_hash_flag};
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::is_loopback;
 use crate::config::template::template;
@@ -42,7 +42,7 @@ use crate::this_thread;
 
 /// Takes over the chain at height `at`.
 pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitError> {
-    let hash = said_hash(args.hash.as_deref())?;
+    let hash = parse_hash_flag(args.hash.as_deref())?;
     let (config, _) = Config::load(root, &args.node.flags, &Env::of_process())?;
     let files = &config.files;
     let genesis = genesis::load(&files.genesis())?;

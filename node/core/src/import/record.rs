@@ -149,12 +149,15 @@ pub fn parse_hash(text: &str) -> Option<Hash> {
 /// # Errors
 ///
 /// Returns an error if the value is not 64 hex digits.
-pub fn said_hash(text: Option<&str>) -> Result<Option<Hash>, ExitError> {
+pub fn parse_hash_flag(text: Option<&str>) -> Result<Option<Hash>, ExitError> {
     let parse = |text| {
         parse_hash(text).ok_or_else(|| ExitError::usage(format!("--hash {text} must be 64 hex digits")))
     };
     text.map(parse).transpose()
 }
+
+#[doc(hidden)]
+pub use self::parse_hash_flag as said_hash;
 
 #[cfg(test)]
 mod tests {

@@ -18,17 +18,17 @@ use baton_storage::{FollowError, Store};
 use tokio::sync::Notify;
 use tracing::info;
 
-use super::ending::{Alarm, Signals, close, stop};
-use super::outside::{Resources, Running};
 use super::ports::Servers;
+use super::resources::{Resources, Running};
 use super::settings::largest_forced;
+use super::shutdown::{Alarm, Signals, close, stop};
 use super::{catch_up, seed};
 use crate::app::Intake;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::exit::ExitError;
-use crate::following::{self, Following, NoIntake};
+use crate::following::{self, ChainClock, NoIntake};
 use crate::namespaces::{self, Role};
 use crate::place::open_options;
 use crate::rpc::{self, Limits};
@@ -65,7 +65,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let (config, genesis) = (outside.config.clone(), outside.genesis.clone());
     let (alarm, alarmed) = Alarm::new();
     let world = World::bounded(clock, seed(), config.node.max_clock_drift);
-    let following = Following {
+    let following = ChainClock {
         settings: following::Settings { p2p: for_actors.network_config, ..settings(&config, &genesis) },
         metrics: following::Metrics::default(),
         parts: following::Parts {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Nobody, Serve, Transport};
+use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, NoTransport, Serve, Transport};
 use baton_actors::raft::{self, Bootstrap};
 use baton_actors::world::World;
 use baton_messages::cluster::HandshakeRefused;
@@ -17,8 +17,8 @@ use futures::future::BoxFuture;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use crate::cluster::{self, Audit, FileLives, Refused};
-use crate::config::{Config, First};
+use crate::cluster::{self, Audit, FileBootStore, Refused};
+use crate::config::{BootstrapMode, Config};
 use crate::exit::ExitError;
 
 /// Returns this node's entry for the Raft membership.
@@ -34,9 +34,9 @@ pub(super) fn own(config: &Config, store: &Store) -> Member {
 /// Returns how this node forms or joins a cluster if it belongs to none.
 pub(super) fn bootstrap(config: &Config) -> Bootstrap {
     match config.raft.cluster.as_ref().map(|cluster| &cluster.first) {
-        None | Some(First::Alone) => Bootstrap::Sole,
-        Some(First::Join(addresses)) => Bootstrap::Join(addresses.clone()),
-        Some(First::Peers(peers)) => {
+        None | Some(BootstrapMode::Alone) => Bootstrap::Sole,
+        Some(BootstrapMode::Join(addresses)) => Bootstrap::Join(addresses.clone()),
+        Some(BootstrapMode::Peers(peers)) => {
             let peer = |peer: &crate::config::Peer| raft::Peer {
                 name: peer.name.clone(),
                 address: peer.address.clone(),
@@ -60,7 +60,7 @@ pub(super) async fn listen(
     metrics: cluster::Metrics,
     journal: Recipient<HandshakeRefused>,
 ) -> Result<Arc<dyn Transport>, ExitError> {
-    let Some(settings) = &config.raft.cluster else { return Ok(Arc::new(Nobody)) };
+    let Some(settings) = &config.raft.cluster else { return Ok(Arc::new(NoTransport)) };
     let identity = store.identity();
     let transport_config = cluster::Config {
         identity: cluster::Identity {
@@ -79,7 +79,7 @@ pub(super) async fn listen(
     let reader = store.reader();
     let parts = cluster::Parts {
         world: world.clone(),
-        lives: Arc::new(FileLives::new(config.files.lives())),
+        lives: Arc::new(FileBootStore::new(config.files.lives())),
         // Resolve names from the store, so that a copied disk cannot pass as the original member before Raft
         // is running.
         names: Some(Arc::new(move |storage| {
@@ -92,8 +92,10 @@ pub(super) async fn listen(
     let transport = cluster::Cluster::listen(transport_config, cluster::Tcp::default(), parts).await?;
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
-        First::Peers(peers) => peers.iter().map(|peer| (peer.name.clone(), peer.address.clone())).collect(),
-        First::Alone | First::Join(_) => BTreeMap::new(),
+        BootstrapMode::Peers(peers) => {
+            peers.iter().map(|peer| (peer.name.clone(), peer.address.clone())).collect()
+        }
+        BootstrapMode::Alone | BootstrapMode::Join(_) => BTreeMap::new(),
     };
     if settings.dial.is_empty() && peers.is_empty() {
         return Ok(transport);

@@ -11,7 +11,7 @@ use baton_storage::snapshots::Directory;
 use baton_storage::{Snapshots, Store};
 
 use crate::config::Config;
-use crate::disk::Relief;
+use crate::disk::FreeSpaceHook;
 use crate::exit::ExitError;
 
 /// Opens the snapshot directory and returns the snapshot schedule.
@@ -34,10 +34,10 @@ pub(super) fn plan(
 }
 
 /// Returns a callback that removes snapshots, oldest first, when disk space is low.
-pub(super) fn relief(snapshot_files: Snapshots) -> Relief {
+pub(super) fn relief(snapshot_files: Snapshots) -> FreeSpaceHook {
     let removed =
         move || Ok(snapshot_files.make_room()?.map(|height| format!("the snapshot of height {height}")));
-    Relief(Arc::new(removed))
+    FreeSpaceHook(Arc::new(removed))
 }
 
 /// Returns the conditions for downloading a snapshot from another node, or `None` if downloads are disabled.

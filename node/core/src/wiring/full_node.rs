@@ -18,7 +18,7 @@ use baton_storage::{FollowError, Reader, StoreError};
 
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
 use super::{EnginePorts, PeerPorts, port};
-use crate::following::{Following, FullNode};
+use crate::following::{ChainClock, FullNode};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
@@ -33,7 +33,7 @@ struct Actors {
     hint: Option<Recipient<DaHint>>,
 }
 
-impl Following {
+impl ChainClock {
     /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
     ///
     /// # Errors
@@ -64,7 +64,7 @@ impl Following {
         let reader = builder.store.reader();
         let mut left_out = None;
         if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
-            left_out = reader.held_by().map(|left_out| forced::said(&left_out));
+            left_out = reader.held_by().map(|left_out| forced::describe(&left_out));
             following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
         }
 
@@ -121,7 +121,8 @@ impl Following {
         let evidence = self.parts.store.reader().evidence();
         // Report the lowest fork, because no block becomes final from that height on.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
-        let fork = lowest.map(|evidence| follow::forks::said(evidence, self.settings.follow.headers_only));
+        let fork =
+            lowest.map(|evidence| follow::forks::describe(evidence, self.settings.follow.headers_only));
         Observer::new(observer::Links { integrity_stop: self.integrity_stop.clone() }, fork, left_out)
     }
 

@@ -6,9 +6,9 @@ use std::fmt;
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
 use baton_messages::cluster::{
-    Campaign, ChangeMembers, CompareSettings, FetchBlocks, ForwardTxs, ForwardedTxs, GetCluster, HandOff,
-    Heartbeats, MemberTold, MembersChanged, Pause, PlanChange, PrepareStop, Resume, Stand, StandingChanged,
-    TellCondition, TransferLeadership,
+    BroadcastCondition, Campaign, ChangeMembers, CompareSettings, ConditionReceived, FetchBlocks, ForwardTxs,
+    ForwardedTxs, GetCluster, HandOff, Heartbeats, MembersChanged, MembershipDenialChanged, Pause,
+    PlanChange, PrepareStop, Resume, StartElection, TransferLeadership,
 };
 use baton_messages::da::{DaStateChanged, GetBlobs, GetDaHead, SubmitBlobs};
 use baton_messages::engine::{
@@ -24,8 +24,8 @@ use baton_messages::raft::{
     TermApplied,
 };
 use baton_messages::sequencer::{
-    AwaitTx, AwaitTxs, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch, PostEach, PostTxs,
-    SubmitTxs, WhichWait,
+    AwaitTx, AwaitTxs, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch,
+    PostEach, PostTxs, SubmitTxs,
 };
 use baton_messages::signer::{
     CheckGuard, GetSignerView, NoteSigned, SignAgain, SignData, SignEnvelope, SignHeader,
@@ -47,7 +47,7 @@ macro_rules! ports {
             /// Returns the ports of an actor that handles all of these messages.
             pub fn of<A>(actor: &Addr<A>) -> Self
             where
-                A: $(Hears<$message> +)*
+                A: $(Handles<$message> +)*
             {
                 Self { $($port: port(actor),)* $($other: Default::default(),)? }
             }
@@ -93,12 +93,12 @@ ports! {
         executed: BlockExecuted,
         followed: ExecutionFollowed,
         leadership: LeadershipChanged,
-        standing: StandingChanged,
+        standing: MembershipDenialChanged,
         disk: DiskHealthChanged,
         hold_txs: HoldTxs,
         count_accepted: CountAccepted,
         post_each: PostEach,
-        which_wait: WhichWait,
+        which_wait: CheckQueued,
         shutdown: Shutdown,
     }
 }
@@ -121,9 +121,9 @@ ports! {
         pause: Pause,
         resume: Resume,
         transfer: TransferLeadership,
-        tell: TellCondition,
+        tell: BroadcastCondition,
         campaign: Campaign,
-        stand: Stand,
+        stand: StartElection,
         heartbeats: Heartbeats,
         forward: ForwardTxs,
         fetch: FetchBlocks,
@@ -176,7 +176,7 @@ ports! {
         lease: LeaseChanged,
         applied: Applied,
         raft_health: RaftHealthChanged,
-        told: MemberTold,
+        told: ConditionReceived,
         members: MembersChanged,
         executed: BlockExecuted,
         engine_health: EngineHealthChanged,
@@ -188,7 +188,7 @@ ports! {
         view: GetSupervisorView,
         hand_off: HandOff,
         prepare_stop: PrepareStop,
-        standing: StandingChanged,
+        standing: MembershipDenialChanged,
         shutdown: Shutdown,
     }
 }
@@ -212,14 +212,14 @@ ports! {
 }
 
 /// An actor that handles the message `M`, regardless of its context type.
-pub trait Hears<M>: Actor<Context: ToEnvelope<Self, M>> + Handler<M>
+pub trait Handles<M>: Actor<Context: ToEnvelope<Self, M>> + Handler<M>
 where
     M: Message + Send + 'static,
     M::Result: Send,
 {
 }
 
-impl<A, M> Hears<M> for A
+impl<A, M> Handles<M> for A
 where
     A: Actor<Context: ToEnvelope<A, M>> + Handler<M>,
     M: Message + Send + 'static,
@@ -229,7 +229,7 @@ where
 
 pub(super) fn port<A, M>(actor: &Addr<A>) -> Recipient<M>
 where
-    A: Hears<M>,
+    A: Handles<M>,
     M: Message + Send + 'static,
     M::Result: Send,
 {

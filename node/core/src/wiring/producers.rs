@@ -15,7 +15,7 @@ use baton_messages::types::Grant;
 use baton_storage::Reader;
 
 use super::{
-    DaPorts, EnginePorts, Hears, Metrics, P2pPorts, RaftPorts, SequencerPorts, Settings, SignerPorts,
+    DaPorts, EnginePorts, Handles, Metrics, P2pPorts, RaftPorts, SequencerPorts, Settings, SignerPorts,
     SupervisorPorts,
 };
 
@@ -147,7 +147,7 @@ where
 /// waiting for changes.
 pub fn checking_producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
-    A: Hears<StopProducing> + Hears<CheckAgain> + Actor<Context = Context<A>>,
+    A: Handles<StopProducing> + Handles<CheckAgain> + Actor<Context = Context<A>>,
 {
     Producer::new(name, move |StartProducing { grant }| {
         let (actor, child) = child::spawn(name, |_| make(grant));
@@ -158,7 +158,7 @@ where
 /// Like [`producer`], but the actor also receives `StopProducing`, so that it can finish its last block.
 pub fn finishing_producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
-    A: Hears<StopProducing> + Actor<Context = Context<A>>,
+    A: Handles<StopProducing> + Actor<Context = Context<A>>,
 {
     Producer::new(name, move |StartProducing { grant }| {
         let (actor, child) = child::spawn(name, |_| make(grant));

@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 
 /// The faults injected into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fate {
+pub struct InjectedFaults {
     /// The delay before the request is executed.
     pub delay: Duration,
     /// The failure to report after the delay, if any.
@@ -49,7 +49,7 @@ impl Faults {
     }
 
     /// Draws the faults for the next request. `submits` selects the errors of a submission instead of a read.
-    pub fn draw(&self, submits: bool) -> Fate {
+    pub fn draw(&self, submits: bool) -> InjectedFaults {
         // A panic cannot leave the generator inconsistent, so lock poisoning is ignored.
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
         let delay = self.latency.mul_f64(random.random_range(0.5..1.5));
@@ -61,7 +61,7 @@ impl Faults {
             (true, true) => Some(Failure { message, carried_out: uncertain && carried_out }),
             (true, false) => Some(Failure { message: READ_FAILURE, carried_out: false }),
         };
-        Fate { delay, failure }
+        InjectedFaults { delay, failure }
     }
 }
 
@@ -69,7 +69,7 @@ impl Faults {
 mod tests {
     use super::*;
 
-    fn fates(seed: u64, error_rate: f64) -> Vec<Fate> {
+    fn fates(seed: u64, error_rate: f64) -> Vec<InjectedFaults> {
         let faults = Faults::new(Duration::from_secs(1), error_rate, seed);
         (0..200).map(|_| faults.draw(true)).collect()
     }

@@ -102,7 +102,7 @@ impl Member {
 
 /// The validated options of a devnet.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct Options {
     /// Number of nodes.
     pub nodes: u16,
     /// The devnet's root directory. It is absolute, so that printed commands work from any directory.
@@ -122,6 +122,9 @@ pub struct Wish {
     /// Extra flags that are passed unchanged to every node.
     pub node_flags: Vec<String>,
 }
+
+#[doc(hidden)]
+pub use self::Options as Wish;
 
 /// The `engine.kind` of an Ethereum chain.
 const EVM: &str = "evm";
@@ -156,7 +159,7 @@ pub fn ports(base: u16, nodes: u16, engine: &str) -> Result<(Ports, Vec<Ports>),
 }
 
 /// Returns the processes of a devnet in start order, with the DA server first.
-pub fn members(wish: &Wish) -> Result<Vec<Member>, NoRoom> {
+pub fn members(wish: &Options) -> Result<Vec<Member>, NoRoom> {
     let (da_ports, node_ports) = ports(wish.base_port, wish.nodes, &wish.engine)?;
     let da = da_member(wish, da_ports);
     let peers =
@@ -169,7 +172,7 @@ pub fn members(wish: &Wish) -> Result<Vec<Member>, NoRoom> {
 
 /// The settings common to all nodes.
 struct CommonSettings<'a> {
-    wish: &'a Wish,
+    wish: &'a Options,
     da_url: String,
     peers: String,
 }
@@ -182,7 +185,7 @@ fn raft(ports: Ports) -> SocketAddr {
     loopback(ports.raft.expect("a node has a port for the cluster"))
 }
 
-fn da_member(wish: &Wish, ports: Ports) -> Member {
+fn da_member(wish: &Options, ports: Ports) -> Member {
     let home = wish.home.join("da");
     let args = vec![
         "da".to_owned(),
@@ -332,8 +335,8 @@ fn duration(duration: Duration) -> String {
 mod tests {
     use super::*;
 
-    fn wish() -> Wish {
-        Wish {
+    fn wish() -> Options {
+        Options {
             nodes: 1,
             home: PathBuf::from("/tmp/it's a net"),
             base_port: 27000,
@@ -379,7 +382,7 @@ mod tests {
 
     #[test]
     fn several_nodes_name_each_other_and_one_can_grow() {
-        let members = members(&Wish { nodes: 3, ..wish() }).unwrap();
+        let members = members(&Options { nodes: 3, ..wish() }).unwrap();
         let peers = "node1@127.0.0.1:27013,node2@127.0.0.1:27023,node3@127.0.0.1:27033";
         for (member, number) in members[1..].iter().zip(1..) {
             assert_eq!(value(member, "--evnode.raft.peers"), Some(peers));
@@ -392,7 +395,7 @@ mod tests {
 
     #[test]
     fn an_ethereum_chain_has_one_genesis_and_a_port_for_wallets() {
-        let members = members(&Wish { nodes: 2, engine: EVM.to_owned(), ..wish() }).unwrap();
+        let members = members(&Options { nodes: 2, engine: EVM.to_owned(), ..wish() }).unwrap();
         assert_eq!(value(&members[2], "--eth.address"), Some("127.0.0.1:27024"));
         assert!(members[1].init.contains(&"--fund-dev-accounts".to_owned()));
         assert!(!members[2].init.contains(&"--fund-dev-accounts".to_owned()), "it copies the first one's");
@@ -400,7 +403,7 @@ mod tests {
 
     #[test]
     fn only_the_first_node_creates_a_chain_and_no_guard_is_copied() {
-        let members = members(&Wish { nodes: 2, ..wish() }).unwrap();
+        let members = members(&Options { nodes: 2, ..wish() }).unwrap();
         assert!(members[1].init.contains(&CHAIN_ID.to_owned()) && members[1].key_of.is_none());
         assert!(members[2].init.contains(&"--member".to_owned()));
         assert_eq!(members[2].key_of.as_deref(), Some(&*members[1].home));
@@ -409,7 +412,7 @@ mod tests {
 
     #[test]
     fn with_certificates_nothing_is_said_in_plaintext() {
-        let members = members(&Wish { nodes: 2, tls: true, ..wish() }).unwrap();
+        let members = members(&Options { nodes: 2, tls: true, ..wish() }).unwrap();
         for member in &members[1..] {
             assert!(!member.args.contains(&"--raft.tls.insecure_loopback".to_owned()));
             let own = format!("/{}/tls/node.pem", member.name);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tracing::{debug, warn};
 
 use super::client::{CallError, Client, code};
-use super::payload::{Payload, Seen, Wanted};
+use super::payload::{BlockAttributes, ClientBlock, Payload};
 use super::{Config, Dialect};
 
 /// Versions of `engine_getPayload` for Prague and later forks. The last successful version is tried first.
@@ -156,7 +156,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns an error if the request fails.
-    pub async fn latest(&self) -> Result<Seen, CallError> {
+    pub async fn latest(&self) -> Result<ClientBlock, CallError> {
         self.eth.call("eth_getBlockByNumber", ("latest", false)).await
     }
 
@@ -165,7 +165,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns an error if the request fails.
-    pub async fn block(&self, number: u64) -> Result<Option<Seen>, CallError> {
+    pub async fn block(&self, number: u64) -> Result<Option<ClientBlock>, CallError> {
         self.eth.call("eth_getBlockByNumber", (U64::from(number), false)).await
     }
 
@@ -209,7 +209,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns an error if a request fails, or the client does not know the block or keeps its old head.
-    pub async fn set_head(&self, head: B256, finalized: B256) -> Result<Seen, Fault> {
+    pub async fn set_head(&self, head: B256, finalized: B256) -> Result<ClientBlock, Fault> {
         let state = json!({ "headBlockHash": head, "safeBlockHash": head, "finalizedBlockHash": finalized });
         let mut at = 0;
         for attempt in 0..2 {
@@ -251,7 +251,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns an error if the client does not expose that method or ends up at a different head.
-    pub async fn unwind(&self, to: u64, head: B256) -> Result<Seen, Fault> {
+    pub async fn unwind(&self, to: u64, head: B256) -> Result<ClientBlock, Fault> {
         self.eth.call::<Value>("debug_setHead", [U64::from(to)]).await?;
         let latest = self.latest().await?;
         if latest.hash != head {
@@ -269,7 +269,7 @@ impl Driver {
     /// `Fault` if a request fails or the payload does not match `wanted`.
     pub async fn build(
         &self,
-        wanted: &Wanted,
+        wanted: &BlockAttributes,
         txs: &[Bytes],
         finalized: B256,
     ) -> Result<Payload, BuildError> {
@@ -295,7 +295,11 @@ impl Driver {
         Ok(payload)
     }
 
-    async fn build_testing(&self, wanted: &Wanted, txs: &[Bytes]) -> Result<Box<RawValue>, BuildError> {
+    async fn build_testing(
+        &self,
+        wanted: &BlockAttributes,
+        txs: &[Bytes],
+    ) -> Result<Box<RawValue>, BuildError> {
         let params = (wanted.parent, wanted.attributes(), txs, "0x");
         match self.eth.call("testing_buildBlockV1", params).await {
             Ok(answer) => Ok(answer),
@@ -311,7 +315,7 @@ impl Driver {
 
     async fn build_evolve(
         &self,
-        wanted: &Wanted,
+        wanted: &BlockAttributes,
         txs: &[Bytes],
         finalized: B256,
     ) -> Result<Box<RawValue>, BuildError> {

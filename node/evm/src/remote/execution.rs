@@ -25,9 +25,9 @@ use tracing::{error, info, warn};
 
 use super::client::code;
 use super::driver::{Driver, Fault};
-use super::payload::Wanted;
+use super::payload::BlockAttributes;
+use super::position::ClientPosition;
 use super::record::{Head, Record, Records};
-use super::standing::ClientPosition;
 use super::{Config, rules};
 use crate::chain::Chain;
 use crate::pool::Pool;
@@ -35,7 +35,7 @@ use crate::tx::Senders;
 
 /// State shared by the engine and the JSON-RPC gateway.
 #[derive(Clone, Debug)]
-pub struct Shared {
+pub struct RemoteHandle {
     /// Cache of recovered senders.
     pub senders: Senders,
     /// Pending transactions.
@@ -44,7 +44,10 @@ pub struct Shared {
     pub head: Arc<watch::Sender<u64>>,
 }
 
-impl Default for Shared {
+#[doc(hidden)]
+pub use self::RemoteHandle as Shared;
+
+impl Default for RemoteHandle {
     fn default() -> Self {
         Self { senders: Senders::default(), pool: Pool::default(), head: Arc::new(watch::Sender::new(0)) }
     }
@@ -55,7 +58,7 @@ pub struct Remote {
     pub(super) config: Config,
     pub(super) driver: Driver,
     pub(super) records: Records,
-    pub(super) shared: Shared,
+    pub(super) shared: RemoteHandle,
     /// The chain rules, or `None` until they have been read from the client.
     chain: Option<Arc<Chain>>,
     /// Whether the client has been verified to accept requests as large as a full block.
@@ -84,7 +87,7 @@ impl Remote {
     /// # Errors
     ///
     /// Returns an error if the HTTP client cannot be initialised.
-    pub fn new(config: Config, store: Arc<dyn Backend>, shared: Shared) -> Result<Self, String> {
+    pub fn new(config: Config, store: Arc<dyn Backend>, shared: RemoteHandle) -> Result<Self, String> {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
         Ok(Self { config, driver, records, shared, chain: None, request_size_checked: false })
@@ -115,7 +118,8 @@ impl Remote {
             return Err(EngineError::NotNext { asked: height, at: Height(at) });
         }
         let seconds = block.header().time.0 / 1_000_000_000;
-        let wanted = Wanted::after(&position.at, seconds, self.config.dialect, self.config.fee_recipient);
+        let wanted =
+            BlockAttributes::after(&position.at, seconds, self.config.dialect, self.config.fee_recipient);
         let outcome = match self.known(&position, &wanted, block.txs()).await? {
             Some(outcome) => outcome,
             None if self.config.follows => {

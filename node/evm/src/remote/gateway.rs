@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use actix::Recipient;
 use alloy_primitives::{B256, Bytes, keccak256};
-use baton_messages::sequencer::{PostTxs, Receipt, SubmitError, WhichWait};
+use baton_messages::sequencer::{CheckQueued, PostTxs, Receipt, SubmitError};
 use baton_messages::types::Tx;
 use serde::Deserialize;
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::sync::Semaphore;
 use tracing::debug;
 
-use super::Shared;
+use super::RemoteHandle;
 use super::client::{CallError, Client, Seconds};
-use crate::pool::Waiting;
+use crate::pool::PendingTx;
 use crate::rpc::error::RpcError;
 use crate::tx::{MAX_TX_BYTES, Refusal};
 
@@ -75,7 +75,7 @@ impl Default for Limits {
 pub struct Gateway {
     pub(super) limits: Arc<Limits>,
     eth: Client,
-    pub(super) shared: Shared,
+    pub(super) shared: RemoteHandle,
     post: Recipient<PostTxs>,
     clock: Seconds,
     permits: Arc<Semaphore>,
@@ -183,7 +183,7 @@ impl Gateway {
     pub fn new(
         limits: Limits,
         eth: Client,
-        shared: Shared,
+        shared: RemoteHandle,
         post: Recipient<PostTxs>,
         clock: Seconds,
     ) -> Self {
@@ -243,7 +243,7 @@ impl Gateway {
         };
         let tx = Tx(raw.0);
         if pooled && let Ok(sent) = self.shared.senders.read(&tx.0) {
-            self.shared.pool.note(Waiting { tx: sent.into(), id: tx.hash(), since: (self.clock)() });
+            self.shared.pool.note(PendingTx { tx: sent.into(), id: tx.hash(), since: (self.clock)() });
         }
         let refused = match self.post.send(PostTxs { txs: vec![tx], since: None }).await {
             Ok(Ok(posted)) => match posted.receipts.into_iter().next() {
@@ -295,7 +295,7 @@ impl Gateway {
     ///
     /// If there is a queue, then runs until the node stops, removing transactions that have left the queue
     /// from the node's pool.
-    pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>) {
+    pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
         for tx in queued {
             // A rejection by the client does not affect the queue, so only log it.
             if let Err(error) = self.call_client("eth_sendRawTransaction", [Bytes(tx.0)]).await {
@@ -307,7 +307,7 @@ impl Gateway {
             tokio::time::sleep(SYNC_INTERVAL).await;
             let cutoff = (self.clock)().saturating_sub(ENQUEUE_GRACE_SECS);
             for some in self.shared.pool.since_before(cutoff).chunks(CHUNK) {
-                let Ok(waits) = queue.send(WhichWait(some.to_vec())).await else { return };
+                let Ok(waits) = queue.send(CheckQueued(some.to_vec())).await else { return };
                 for (id, _) in some.iter().zip(waits).filter(|(_, waits)| !waits) {
                     if let Some(waiting) = self.shared.pool.by_id(id) {
                         self.shared.pool.forget(waiting.tx.tx_hash());

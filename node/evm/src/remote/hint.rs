@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::Dialect;
-use super::payload::{Payload, Wanted};
+use super::payload::{BlockAttributes, Payload};
 
 /// The payload field that a hint omits.
 const TXS: &str = "transactions";
@@ -52,7 +52,7 @@ pub fn write(payload: &Payload) -> Result<Bytes, serde_json::Error> {
 /// # Errors
 ///
 /// Returns an error if the hint is malformed or belongs to a different block.
-pub fn read(hint: &[u8], wanted: &Wanted, txs: &[Raw], dialect: Dialect) -> Result<Payload, String> {
+pub fn read(hint: &[u8], wanted: &BlockAttributes, txs: &[Raw], dialect: Dialect) -> Result<Payload, String> {
     let malformed = |error: serde_json::Error| format!("malformed: {error}");
     let Hint { payload: mut fields, requests } = serde_json::from_slice(hint).map_err(malformed)?;
     fields.insert(TXS.to_owned(), to_raw_value(txs).map_err(malformed)?);

@@ -12,7 +12,7 @@ use super::Dialect;
 
 /// A block as returned by the client's `eth_getBlockByNumber`.
 #[derive(Clone, Debug, Deserialize)]
-pub struct Seen {
+pub struct ClientBlock {
     pub hash: B256,
     #[serde(flatten)]
     pub header: Header,
@@ -21,11 +21,14 @@ pub struct Seen {
     pub transactions: Vec<B256>,
 }
 
+#[doc(hidden)]
+pub use self::ClientBlock as Seen;
+
 /// The attributes of a block to be built.
 ///
 /// The values match ev-node's, so the same transactions produce the same block under ev-node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct BlockAttributes {
     pub number: u64,
     /// The timestamp, in seconds.
     pub time: u64,
@@ -37,11 +40,14 @@ pub struct Wanted {
     pub fee_recipient: Address,
 }
 
-impl Wanted {
+#[doc(hidden)]
+pub use self::BlockAttributes as Wanted;
+
+impl BlockAttributes {
     /// Returns the attributes for the child of `parent`. Its timestamp is `seconds`, raised if necessary to
     /// the earliest that the client allows.
     #[must_use]
-    pub fn after(parent: &Seen, seconds: u64, dialect: Dialect, fee_recipient: Address) -> Self {
+    pub fn after(parent: &ClientBlock, seconds: u64, dialect: Dialect, fee_recipient: Address) -> Self {
         let earliest = parent.header.timestamp + u64::from(dialect.needs_rising_seconds());
         Self {
             number: parent.header.number + 1,
@@ -82,7 +88,7 @@ impl Wanted {
 
     /// Returns whether a block of the client has these attributes. Transactions are not compared.
     #[must_use]
-    pub fn is(&self, seen: &Seen) -> bool {
+    pub fn is(&self, seen: &ClientBlock) -> bool {
         let header = &seen.header;
         // If the fee recipient is the zero address, ev-reth may substitute another one.
         let recipient = self.fee_recipient.is_zero() || header.beneficiary == self.fee_recipient;
@@ -186,9 +192,9 @@ pub fn taken<T: PartialEq>(asked: &[T], block: &[T]) -> Option<Vec<bool>> {
 mod tests {
     use super::*;
 
-    fn seen(time: u64) -> Seen {
+    fn seen(time: u64) -> ClientBlock {
         let header = Header { number: 6, timestamp: time, gas_limit: 30_000_000, ..Header::default() };
-        Seen { hash: B256::repeat_byte(9), header, transactions: vec![] }
+        ClientBlock { hash: B256::repeat_byte(9), header, transactions: vec![] }
     }
 
     #[test]
@@ -202,7 +208,8 @@ mod tests {
 
     #[test]
     fn seconds_rise_where_the_client_needs_it() {
-        let after = |seconds, dialect| Wanted::after(&seen(100), seconds, dialect, Address::ZERO).time;
+        let after =
+            |seconds, dialect| BlockAttributes::after(&seen(100), seconds, dialect, Address::ZERO).time;
         assert_eq!([99, 100, 105].map(|time| after(time, Dialect::Testing)), [101, 101, 105]);
         assert_eq!([99, 100, 105].map(|time| after(time, Dialect::Evolve)), [100, 100, 105]);
     }
@@ -210,7 +217,7 @@ mod tests {
     /// ev-reth needs `gasLimit` as a JSON number, and geth needs `timestamp` as a hex string.
     #[test]
     fn numbers_are_written_as_the_clients_read_them() {
-        let wanted = Wanted::after(&seen(100), 255, Dialect::Evolve, Address::repeat_byte(1));
+        let wanted = BlockAttributes::after(&seen(100), 255, Dialect::Evolve, Address::repeat_byte(1));
         let attributes = wanted.attributes_with(&[Bytes::from_static(&[2, 1])]).to_string();
         assert!(attributes.contains(r#""timestamp":"0xff""#), "{attributes}");
         assert!(attributes.contains(r#""gasLimit":30000000"#), "{attributes}");
@@ -222,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_block_is_known_again_by_what_it_was_made_of() {
-        let wanted = Wanted::after(&seen(100), 101, Dialect::Testing, Address::repeat_byte(1));
+        let wanted = BlockAttributes::after(&seen(100), 101, Dialect::Testing, Address::repeat_byte(1));
         let header = Header {
             parent_hash: wanted.parent,
             number: 7,
@@ -232,7 +239,7 @@ mod tests {
             beneficiary: Address::repeat_byte(1),
             ..Header::default()
         };
-        let of = |header: Header| Seen { header, ..seen(0) };
+        let of = |header: Header| ClientBlock { header, ..seen(0) };
         assert!(wanted.is(&of(header.clone())));
         assert!(!wanted.is(&of(Header { timestamp: 102, ..header.clone() })));
         assert!(!wanted.is(&of(Header { beneficiary: Address::ZERO, ..header.clone() })));

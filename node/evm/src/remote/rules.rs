@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::client::{CallError, Client, code};
-use super::payload::Seen;
+use super::payload::ClientBlock;
 use crate::chain::{Chain, GenesisError};
 
 /// The precompile whose presence identifies Osaka.
@@ -42,7 +42,7 @@ impl Forks {
 /// # Errors
 ///
 /// Returns an outer error if a request fails, and an inner error if the rules are unsupported.
-pub async fn read(eth: &Client, first: &Seen) -> Result<Result<Chain, GenesisError>, CallError> {
+pub async fn read(eth: &Client, first: &ClientBlock) -> Result<Result<Chain, GenesisError>, CallError> {
     let id: U64 = eth.call("eth_chainId", [(); 0]).await?;
     let forks = match eth.call::<Forks>("eth_config", [(); 0]).await {
         Ok(forks) => forks,

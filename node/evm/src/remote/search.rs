@@ -11,7 +11,10 @@ use std::collections::BTreeSet;
 ///
 /// The limit is not reached in practice, because the `verdict` module removes most invalid transactions
 /// before the search.
-pub const MOST: usize = 16;
+pub const MAX_INVALID_TXS: usize = 16;
+
+#[doc(hidden)]
+pub use self::MAX_INVALID_TXS as MOST;
 
 /// The result of a search.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,7 +27,7 @@ pub struct Found<P> {
 
 /// Removes invalid transactions from `list` until `build` accepts it.
 ///
-/// `build` returns an inner error with the reason if it rejects a list. The transactions in `doubtful` are
+/// `build` returns an inner error with the reason if it rejects a list. The transactions in `uncertain` are
 /// the most likely to be invalid, so they are tested first.
 ///
 /// # Errors
@@ -32,7 +35,7 @@ pub struct Found<P> {
 /// Returns an error if `build` returns an outer error or rejects even the empty list.
 pub async fn search<P, E: From<String>>(
     list: Vec<usize>,
-    doubtful: &BTreeSet<usize>,
+    uncertain: &BTreeSet<usize>,
     mut build: impl AsyncFnMut(&[usize]) -> Result<Result<P, String>, E>,
 ) -> Result<Found<P>, E> {
     let (mut list, mut left_out) = (list, Vec::new());
@@ -52,14 +55,14 @@ pub async fn search<P, E: From<String>>(
         }
         let mut bad = list.len();
         while bad - good > 1 {
-            let middle = middle(&list, doubtful, good, bad);
+            let middle = middle(&list, uncertain, good, bad);
             match build(&list[..middle]).await? {
                 Ok(_) => good = middle,
                 Err(other) => (bad, reason) = (middle, other),
             }
         }
         left_out.push((list.remove(good), reason));
-        if left_out.len() == MOST {
+        if left_out.len() == MAX_INVALID_TXS {
             tracing::error!(
                 txs = list.len() - good,
                 "too many transactions cannot run: skipping all others of this block"
@@ -71,10 +74,10 @@ pub async fn search<P, E: From<String>>(
     }
 }
 
-/// Returns the next split point: next to the median doubtful transaction, or the midpoint if there is none.
-fn middle(list: &[usize], doubtful: &BTreeSet<usize>, good: usize, bad: usize) -> usize {
+/// Returns the next split point: next to the median uncertain transaction, or the midpoint if there is none.
+fn middle(list: &[usize], uncertain: &BTreeSet<usize>, good: usize, bad: usize) -> usize {
     let mut places: Vec<usize> =
-        (good..bad).filter(|at| doubtful.contains(&list[*at])).flat_map(|at| [at, at + 1]).collect();
+        (good..bad).filter(|at| uncertain.contains(&list[*at])).flat_map(|at| [at, at + 1]).collect();
     places.retain(|place| *place > good && *place < bad);
     places.get(places.len() / 2).copied().unwrap_or(usize::midpoint(good, bad))
 }
@@ -85,7 +88,7 @@ mod tests {
 
     /// Runs a search in which the transactions in `bad` fail. Returns the kept indices, the omitted indices
     /// and the number of builds.
-    async fn found(count: usize, bad: &[usize], doubtful: &[usize]) -> (Vec<usize>, Vec<usize>, usize) {
+    async fn found(count: usize, bad: &[usize], uncertain: &[usize]) -> (Vec<usize>, Vec<usize>, usize) {
         let mut attempts = 0;
         let build = async |list: &[usize]| {
             attempts += 1;
@@ -94,9 +97,9 @@ mod tests {
                 None => Ok(list.to_vec()),
             })
         };
-        let doubtful = doubtful.iter().copied().collect();
-        let found = search((0..count).collect(), &doubtful, build).await.unwrap();
-        for (index, reason) in found.left_out.iter().take(MOST) {
+        let uncertain = uncertain.iter().copied().collect();
+        let found = search((0..count).collect(), &uncertain, build).await.unwrap();
+        for (index, reason) in found.left_out.iter().take(MAX_INVALID_TXS) {
             assert_eq!(*reason, format!("{index} fails"));
         }
         (found.payload, found.left_out.into_iter().map(|(index, _)| index).collect(), attempts)

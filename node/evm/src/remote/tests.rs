@@ -20,7 +20,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::token::Secret;
-use super::{Config, Dialect, Remote, Shared};
+use super::{Config, Dialect, Remote, RemoteHandle};
 use crate::dev::Key;
 
 const SECRET: &str = "0707070707070707070707070707070707070707070707070707070707070707";
@@ -195,7 +195,8 @@ impl Member {
             follows: false,
             clock: Arc::new(|| 0),
         };
-        let mut engine = Remote::new(config, Arc::new(Disk::new().attach()), Shared::default()).unwrap();
+        let mut engine =
+            Remote::new(config, Arc::new(Disk::new().attach()), RemoteHandle::default()).unwrap();
         let init = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "chain".to_owned() };
         engine.init_chain(init).await.unwrap();
         client.work();

@@ -14,8 +14,11 @@ use crate::chain::Chain;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Sent};
 
-/// Maximum number of doubtful transactions per block. Further ones are skipped.
-pub const MOST_DOUBTFUL: usize = 8;
+/// Maximum number of uncertain transactions per block. Further ones are skipped.
+pub const MAX_UNCERTAIN_TXS: usize = 8;
+
+#[doc(hidden)]
+pub use self::MAX_UNCERTAIN_TXS as MOST_DOUBTFUL;
 
 /// The predicted validity of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +54,7 @@ impl Before<'_> {
     #[must_use]
     pub fn judge(&self, txs: &[Result<Sent, Refusal>]) -> Vec<Verdict> {
         let mut accounts: HashMap<Address, Projected> = HashMap::new();
-        let (mut gas, mut authorizes, mut doubtful) = (self.head.gas_limit, false, 0);
+        let (mut gas, mut authorizes, mut uncertain) = (self.head.gas_limit, false, 0);
         let judge = |tx: &Result<Sent, Refusal>| {
             let tx = match tx {
                 Ok(tx) => tx,
@@ -69,12 +72,12 @@ impl Before<'_> {
                 return verdict;
             }
             if verdict == Verdict::Doubtful {
-                doubtful += 1;
-                if doubtful > MOST_DOUBTFUL {
+                uncertain += 1;
+                if uncertain > MAX_UNCERTAIN_TXS {
                     let reason = "too many transactions of this block depend on earlier ones in it";
                     return Verdict::Fails(Refusal::Other(reason.to_owned()));
                 }
-                // The sender's later transactions depend on this one, so they are doubtful too.
+                // The sender's later transactions depend on this one, so they are uncertain too.
                 projected.is_uncertain = true;
             }
             projected.nonce = tx.nonce().saturating_add(1);
@@ -108,7 +111,7 @@ impl Before<'_> {
         let nonce = tx.nonce();
         if nonce != projected.nonce {
             // The nonce may still be right. An EIP-7702 authorisation increments its signer's nonce, and a
-            // doubtful transaction may not execute.
+            // uncertain transaction may not execute.
             return match (authorizes || projected.is_uncertain, nonce < projected.nonce) {
                 (true, _) => Verdict::Doubtful,
                 (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: projected.nonce, nonce }),
@@ -184,7 +187,10 @@ mod tests {
         );
         let txs: Vec<Tx> = (100..110).map(|poor| transfer(poor, 0, 1)).collect();
         let verdicts = judge(&txs, 7, 30_000_000);
-        assert_eq!(verdicts.iter().filter(|verdict| **verdict == Verdict::Doubtful).count(), MOST_DOUBTFUL);
+        assert_eq!(
+            verdicts.iter().filter(|verdict| **verdict == Verdict::Doubtful).count(),
+            MAX_UNCERTAIN_TXS
+        );
         assert!(matches!(verdicts[9], Verdict::Fails(_)));
     }
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::sequencer::WhichWait;
+use baton_messages::sequencer::CheckQueued;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::StoreError;
 
 use super::Api;
-use crate::pool::Waiting;
+use crate::pool::PendingTx;
 use crate::state;
 use crate::tables::Account;
 
@@ -28,7 +28,7 @@ const CHUNK: usize = 1_000;
 /// Loads the transactions queued before the restart into the pool, then runs until the node stops.
 ///
 /// Periodically removes transactions that have left the queue, for example because the leader rejected them.
-pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>) {
+pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
     let noting = api.clone();
     // Ignore read errors: the affected transactions become visible once they are in a block.
     let _ = api.blocking(move || Ok(note(&noting, &queued)?)).await;
@@ -40,7 +40,7 @@ pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<WhichWait>>
             continue;
         };
         for some in api.shared.pool.since_before(now.saturating_sub(ENQUEUE_GRACE_SECS)).chunks(CHUNK) {
-            let Ok(waits) = queue.send(WhichWait(some.to_vec())).await else { return };
+            let Ok(waits) = queue.send(CheckQueued(some.to_vec())).await else { return };
             forget(&api, some.iter().zip(waits).filter(|(_, waits)| !waits).map(|(hash, _)| *hash));
         }
     }
@@ -63,7 +63,7 @@ fn note(api: &Api, queued: &[Tx]) -> Result<(), StoreError> {
         let Ok(tx) = api.shared.senders.read(&raw.0) else { continue };
         let account = state::account(api.backend.as_ref(), tx.signer())?.unwrap_or(Account::EMPTY);
         if alloy_consensus::Transaction::nonce(tx.inner()) >= account.nonce {
-            api.shared.pool.note(Waiting { tx: tx.into(), id: raw.hash(), since });
+            api.shared.pool.note(PendingTx { tx: tx.into(), id: raw.hash(), since });
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use super::error::RpcError;
 use super::forward::Forward;
 use super::{Api, pending};
 use crate::admission;
-use crate::pool::Waiting;
+use crate::pool::PendingTx;
 use crate::state;
 use crate::tables::Account;
 use crate::tx::{Refusal, Sent};
@@ -108,7 +108,7 @@ impl Api {
     /// Adds a transaction that a member has accepted to the local pool, so that queries show it as pending.
     fn show_pending(&self, sent: Sent, id: Hash) -> Result<(), RpcError> {
         let (sender, nonce, hash) = (sent.signer(), sent.nonce(), *sent.tx_hash());
-        self.shared.pool.note(Waiting { tx: sent.into(), id, since: pending::time(self) });
+        self.shared.pool.note(PendingTx { tx: sent.into(), id, since: pending::time(self) });
         // The engine removes the transaction from the pool if it executes it later. Check whether it has
         // already done so.
         let account = state::account(self.backend.as_ref(), sender)?.unwrap_or(Account::EMPTY);

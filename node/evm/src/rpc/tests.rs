@@ -21,7 +21,7 @@ use super::socket::Subscriptions;
 use super::{Api, Config, Submission};
 use crate::dev::Key;
 use crate::dev::blocks::{Blocks, CHAIN_ID, funds};
-use crate::{Chain, Evm, Shared, genesis};
+use crate::{Chain, Evm, EvmHandle, genesis};
 
 /// Length of the test chain. Blocks 10 and 20 have 60 transactions each.
 const BLOCKS: u64 = 20;
@@ -34,7 +34,7 @@ fn time(height: u64) -> Timestamp {
 /// A node's engine and store.
 struct Node {
     store: Store,
-    shared: Shared,
+    shared: EvmHandle,
     engine: Evm,
     next: Blocks,
 }
@@ -47,7 +47,7 @@ impl Node {
         options.genesis.start_time = time(1);
         let store = Store::create_in_memory(&Disk::new(), options, uuid::Uuid::from_u128(1)).unwrap();
         let chain = Chain::read(&genesis::new(CHAIN_ID, &funds())).unwrap();
-        let shared = Shared::new(Arc::new(chain));
+        let shared = EvmHandle::new(Arc::new(chain));
         let engine = Evm::open(store.backend(), shared.clone(), crate::Config::default()).unwrap();
         let mut node = Self { store, shared, engine, next: Blocks::default() };
         let genesis =

@@ -6,8 +6,8 @@
 //! executes them and writes state, tries and receipts. Each test ends by reverting its blocks.
 
 mod blocks;
-mod own;
 mod rig;
+mod self_check;
 mod states;
 
 use std::collections::BTreeMap;

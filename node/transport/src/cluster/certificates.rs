@@ -30,14 +30,17 @@ const ALPN: &[u8] = b"baton-cluster";
 
 /// The fields of a certificate that Baton uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct CertificateInfo {
     /// The DNS names among the subject alternative names.
     pub names: Vec<String>,
     /// The expiry time, in seconds since the Unix epoch.
     pub ends: i64,
 }
 
-pub fn read_certificate(certificate: &[u8]) -> Result<Said, String> {
+#[doc(hidden)]
+pub use self::CertificateInfo as Said;
+
+pub fn read_certificate(certificate: &[u8]) -> Result<CertificateInfo, String> {
     use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
     let alternatives = parsed.subject_alternative_name().map_err(|error| error.to_string())?;
@@ -46,7 +49,7 @@ pub fn read_certificate(certificate: &[u8]) -> Result<Said, String> {
         GeneralName::DNSName(name) => Some((*name).to_owned()),
         _ => None,
     });
-    Ok(Said { names: names.collect(), ends: parsed.validity().not_after.timestamp() })
+    Ok(CertificateInfo { names: names.collect(), ends: parsed.validity().not_after.timestamp() })
 }
 
 /// Provides the node's clock to rustls for certificate validation.

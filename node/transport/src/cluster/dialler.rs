@@ -16,8 +16,8 @@ use tracing::debug;
 
 use crate::cluster::TransportState;
 use crate::cluster::backoff::Backoff;
+use crate::cluster::connection::{AbortOnDrop, Connection, Item, write_all};
 use crate::cluster::contacts::CLOSED;
-use crate::cluster::conversation::{AbortOnDrop, Connection, Item, write_all};
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
@@ -337,7 +337,7 @@ impl<N: Net> Dialler<N> {
             Frame::Belongs(cluster) => {
                 self.shared.belongs(cluster, peer).map_err(|refusal| (By::Us, refusal))?
             }
-            Frame::Refused(text) => return Err((By::Them, Refusal::told(&text))),
+            Frame::Refused(text) => return Err((By::Them, Refusal::parse(&text))),
             Frame::Hello { .. } | Frame::Welcome | Frame::Call { .. } | Frame::Ping => {
                 return Err((
                     By::Us,

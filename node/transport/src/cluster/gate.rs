@@ -1,7 +1,7 @@
 //! Admission control for connections.
 //!
 //! The gate holds this node's identity, its TLS state and the latest boot of each peer's storage (see
-//! `lives`). It admits only one process per storage, and closes the connections of an older process when a
+//! `boots`). It admits only one process per storage, and closes the connections of an older process when a
 //! newer one is admitted.
 
 use std::cell::Cell;
@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 use uuid::Uuid;
 
-use crate::cluster::conversation::Liveness;
+use crate::cluster::boots::{self, Boot, BootRecords, BootStore};
+use crate::cluster::connection::Liveness;
 use crate::cluster::hello::{Cause, Hello, Refusal, class_number};
-use crate::cluster::lives::{self, Life, Lives, Seen};
 use crate::cluster::metrics::Metrics;
 use crate::cluster::refusals::Refusals;
 use crate::cluster::tls::Tls;
@@ -44,7 +44,7 @@ pub(super) struct Gate {
     pub(super) metrics: Metrics,
     /// Cancelled to close all connections.
     pub(super) closing: CancellationToken,
-    lives: Arc<dyn Lives>,
+    lives: Arc<dyn BootStore>,
     peer_table: Mutex<PeerTable>,
     /// The lookup from storage UUID to member name.
     names: Mutex<Option<Names>>,
@@ -63,7 +63,7 @@ impl fmt::Debug for Gate {
 /// The latest boot and the open connections of each storage.
 #[derive(Debug, Default)]
 struct PeerTable {
-    seen: Seen,
+    seen: BootRecords,
     open: BTreeMap<Uuid, Vec<Open>>,
     next: u64,
 }
@@ -79,7 +79,7 @@ struct Open {
 impl PeerTable {
     /// Checks a peer's boot against the records and the open connections. Returns `true` if the boot is new.
     fn judge(&self, peer: &Hello) -> Result<bool, Refusal> {
-        let is_new = lives::judge(&self.seen, peer)?;
+        let is_new = boots::judge(&self.seen, peer)?;
         let Hello { name, storage, boot, run, .. } = peer;
         let others = self.open.get(storage).into_iter().flatten().filter(|open| open.run != *run);
         if others.into_iter().any(|open| open.liveness.idle_time() < LIVENESS_WINDOW) {
@@ -139,7 +139,7 @@ impl Gate {
     pub(super) fn new(
         own: Hello,
         tls: Option<Tls>,
-        lives: Arc<dyn Lives>,
+        lives: Arc<dyn BootStore>,
         refusals: Refusals,
         metrics: Metrics,
     ) -> io::Result<Self> {
@@ -213,7 +213,7 @@ impl Gate {
             return;
         }
         let mut peer_table = self.peer_table();
-        if peer_table.seen.contains_key(&storage) || peer_table.seen.len() < lives::MAX_STORAGES {
+        if peer_table.seen.contains_key(&storage) || peer_table.seen.len() < boots::MAX_STORAGES {
             return;
         }
         let PeerTable { seen, open, .. } = &mut *peer_table;
@@ -256,7 +256,7 @@ impl Gate {
         let mut peer_table = self.peer_table();
         let is_new = peer_table.judge(peer)?;
         if is_new {
-            peer_table.seen.insert(peer.storage, Life { boot: peer.boot, run: peer.run });
+            peer_table.seen.insert(peer.storage, Boot { boot: peer.boot, run: peer.run });
         }
         let (number, ended) = (peer_table.next, self.closing.child_token());
         peer_table.next += 1;

@@ -21,7 +21,7 @@ use tokio_util::codec::FramedRead;
 use uuid::Uuid;
 
 use crate::cluster::certificates::read_certificate;
-use crate::cluster::conversation::{Connection, Counted, Liveness, Reader, Wire, Writer};
+use crate::cluster::connection::{Connection, Counted, Liveness, Reader, Wire, Writer};
 use crate::cluster::frame::{Frame, FrameError, Frames, HELLO};
 use crate::cluster::gate::{Admission, Gate};
 use crate::cluster::hello::{Cause, Expected, Hello, Refusal};
@@ -149,7 +149,7 @@ impl Halves {
     async fn next(&mut self) -> Result<Frame, Failure> {
         match self.reader.next().await {
             Some(frame) => match frame.map_err(handshake_frame_error)? {
-                Frame::Refused(text) => Err(Failure::Refused(By::Them, Refusal::told(&text), None)),
+                Frame::Refused(text) => Err(Failure::Refused(By::Them, Refusal::parse(&text), None)),
                 frame => Ok(frame),
             },
             None => Err(Failure::Broken("the peer closed the connection during the handshake".to_owned())),

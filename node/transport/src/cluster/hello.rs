@@ -173,8 +173,14 @@ impl Cause {
 
     /// Returns whether the cause is relevant to an operator. Causes typical of port scans are not.
     #[must_use]
-    pub const fn is_telling(self) -> bool {
+    pub const fn is_reportable(self) -> bool {
         !matches!(self, Self::Malformed | Self::Slow | Self::Closed)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_telling(self) -> bool {
+        self.is_reportable()
     }
 }
 
@@ -201,12 +207,18 @@ impl Refusal {
 
     /// Parses the text of a refusal frame from the peer.
     #[must_use]
-    pub fn told(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         let known = text.split_once(": ").and_then(|(word, reason)| {
             let cause = Cause::ALL.into_iter().find(|cause| cause.name() == word)?;
             Some(Self::new(cause, reason))
         });
         known.unwrap_or_else(|| Self::new(Cause::Other, text))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn told(text: &str) -> Self {
+        Self::parse(text)
     }
 }
 
@@ -361,10 +373,10 @@ mod tests {
         for cause in Cause::ALL {
             let refusal = Refusal::new(cause, "the reason: this");
             let Frame::Refused(text) = refusal.frame() else { panic!("a refusal is a refusal") };
-            assert_eq!(Refusal::told(&text), refusal);
+            assert_eq!(Refusal::parse(&text), refusal);
         }
-        assert_eq!(Refusal::told("newer: reason"), Refusal::new(Cause::Other, "newer: reason"));
-        assert_eq!(Refusal::told(""), Refusal::new(Cause::Other, ""));
+        assert_eq!(Refusal::parse("newer: reason"), Refusal::new(Cause::Other, "newer: reason"));
+        assert_eq!(Refusal::parse(""), Refusal::new(Cause::Other, ""));
     }
 
     #[test]

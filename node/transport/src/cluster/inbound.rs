@@ -14,15 +14,15 @@ use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tracing::{debug, warn};
 
 use crate::cluster::TransportState;
-use crate::cluster::conversation::{AbortOnDrop, Connection, Item, write_all};
+use crate::cluster::connection::{AbortOnDrop, Connection, Item, write_all};
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::limits::Limits;
 use crate::cluster::metrics::{By, GaugeGuard, Metrics};
 use crate::cluster::net::{Listen, Net};
-use crate::cluster::places::{InboundSlot, InboundSlots};
 use crate::cluster::refusals::PeerInfo;
+use crate::cluster::slots::{InboundSlot, InboundSlots};
 
 /// Delay after an accept error, such as too many open files.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -197,7 +197,7 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
                 Err(refusal) => break Some(refusal),
             },
             Some(Ok(Frame::Refused(text))) => {
-                gate.refusals.note(By::Them, &Refusal::told(&text), peer_info(&peer, &address));
+                gate.refusals.note(By::Them, &Refusal::parse(&text), peer_info(&peer, &address));
                 break None;
             }
             Some(Ok(_)) => {

@@ -71,7 +71,7 @@ impl Refusals {
         let cause = refusal.cause;
         self.metrics.refused(by, cause);
         let (name, storage) = (peer_info.name.as_deref().unwrap_or("unknown"), peer_info.storage);
-        if !cause.is_telling() {
+        if !cause.is_reportable() {
             debug!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
                 "cluster handshake failed");
             return;

@@ -40,7 +40,7 @@ struct Spec {
     config: Config,
     seed: u64,
     clock: ManualClock,
-    lives: Arc<dyn Lives>,
+    lives: Arc<dyn BootStore>,
 }
 
 impl Spec {
@@ -64,7 +64,7 @@ impl Spec {
             config,
             seed: number.into(),
             clock: ManualClock::default(),
-            lives: Arc::new(MemoryLives::default()),
+            lives: Arc::new(MemoryBootStore::default()),
         }
     }
 
@@ -160,7 +160,7 @@ impl<N: Net> Node<N> {
         })));
     }
 
-    fn told(&self) -> Vec<(metrics::By, Cause)> {
+    fn audited_refusals(&self) -> Vec<(metrics::By, Cause)> {
         self.told.lock().unwrap().iter().map(|refused| (refused.by, refused.cause)).collect()
     }
 

@@ -28,9 +28,9 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
-use super::answering::ReplyBudget;
 use super::behaviour::{Behaviour, BehaviourEvent, Tokens, acceptance, evict_if_full, protocol, topic};
-use super::waiting::GossipBudget;
+use super::gossip_budget::GossipBudget;
+use super::reply_budget::ReplyBudget;
 use crate::p2p::peer_of;
 
 /// Capacity of the command channel.

@@ -61,7 +61,7 @@ pub struct Links {
 
 /// Timeouts for the actors' replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
+pub struct Timeouts {
     /// Timeout for queries.
     pub look: Duration,
     /// Timeout for long operations such as a hand-off, pause or membership change. These have their own
@@ -69,7 +69,10 @@ pub struct Patience {
     pub change: Duration,
 }
 
-impl Default for Patience {
+#[doc(hidden)]
+pub use self::Timeouts as Patience;
+
+impl Default for Timeouts {
     fn default() -> Self {
         Self { look: Duration::from_secs(3), change: Duration::from_secs(60) }
     }
@@ -86,15 +89,18 @@ pub struct Peer {
 
 /// Executes admin commands.
 #[derive(Clone, Debug)]
-pub struct Desk {
+pub struct AdminService {
     /// This node's name.
     pub node: String,
     pub links: Links,
     /// Timeouts for the actors' replies.
-    pub patience: Patience,
+    pub patience: Timeouts,
 }
 
-impl Desk {
+#[doc(hidden)]
+pub use self::AdminService as Desk;
+
+impl AdminService {
     /// Executes a command.
     ///
     /// A mutating command is audited twice. The first event records the request, in case the node crashes
@@ -138,7 +144,7 @@ impl Desk {
         let Links {
             node_status, settings, plan, hand_off, pause, resume, prepare_stop, change, repost, ..
         } = &self.links;
-        let Patience { look, change: long } = self.patience;
+        let Timeouts { look, change: long } = self.patience;
         match command {
             Command::Status => {
                 let found = ask("the status board", node_status, GetNodeStatus, look).await?;

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use crate::admin::protocol::{Answer, Command, LONGEST, Request, Response, VERSION};
+use crate::admin::protocol::{Answer, Command, MAX_LINE_BYTES, Request, Response, VERSION};
 use crate::admin::socket::ShortPath;
 
 /// Default response timeout. It exceeds all of the node's internal timeouts.
@@ -17,7 +17,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum response size in bytes. A status can list every member with all its reasons for being ineligible.
-const MAX_RESPONSE_BYTES: u64 = 16 * LONGEST as u64;
+const MAX_RESPONSE_BYTES: u64 = 16 * MAX_LINE_BYTES as u64;
 
 /// A failure to get a response from the node.
 #[derive(Debug, thiserror::Error)]

@@ -14,7 +14,10 @@ use crate::admin::status::Status;
 pub const VERSION: u32 = 1;
 
 /// Maximum length of a request line, in bytes.
-pub const LONGEST: usize = 64 << 10;
+pub const MAX_LINE_BYTES: usize = 64 << 10;
+
+#[doc(hidden)]
+pub use self::MAX_LINE_BYTES as LONGEST;
 
 /// A request from the CLI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -140,7 +140,7 @@ fn notes(status: &Status) -> Vec<Note> {
     let voters = status.members.iter().filter(|line| line.voter).count();
     match status.spare_voters {
         // A removed member receives no heartbeats; its reasons report the removal.
-        None if status.reasons.iter().any(|reason| reason.contains(supervisor::NO_SAY)) => {}
+        None if status.reasons.iter().any(|reason| reason.contains(supervisor::NOT_A_VOTER)) => {}
         None if voters > 0 => notes.push(Note::NoQuorum(voters)),
         Some(0) if voters == 2 => notes.push(Note::TwoVoters),
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
@@ -202,7 +202,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let mut status = status("n1", &node_status());
         status.spare_voters = None;
         assert_eq!(notes(&status), [Note::NoQuorum(2)]);
-        status.reasons = vec![format!("{}, says n2", supervisor::NO_SAY)];
+        status.reasons = vec![format!("{}, says n2", supervisor::NOT_A_VOTER)];
         assert_eq!(notes(&status), []);
     }
 

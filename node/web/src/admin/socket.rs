@@ -16,8 +16,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::admin::answer::{Desk, Peer};
-use crate::admin::protocol::{Answer, Kind, LONGEST, Refusal, Request, Response, VERSION};
+use crate::admin::answer::{AdminService, Peer};
+use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
 
 /// Maximum length of a Unix socket path, slightly below the operating system's limit.
 const MAX_PATH_BYTES: usize = 100;
@@ -91,7 +91,7 @@ impl Admin {
     }
 
     /// Serves requests until `closed` completes, then removes the socket file.
-    pub async fn serve(self, desk: Desk, closed: impl Future<Output = ()>) {
+    pub async fn serve(self, desk: AdminService, closed: impl Future<Output = ()>) {
         let (desk, metrics) = (Arc::new(desk), self.metrics);
         let config = Arc::new(self.config);
         let slots = Arc::new(Semaphore::new(config.connections));
@@ -133,7 +133,7 @@ impl Admin {
 /// Authorises the client, then serves its requests one at a time.
 async fn handle_connection(
     stream: UnixStream,
-    desk: &Desk,
+    desk: &AdminService,
     config: &Config,
     metrics: &Metrics,
 ) -> io::Result<()> {
@@ -190,18 +190,18 @@ async fn handle_connection(
     }
 }
 
-/// Reads one line of at most `LONGEST` bytes and strips the newline. Returns `None` at the end of the stream.
+/// Reads one line of at most `MAX_LINE_BYTES` bytes and strips the newline. Returns `None` at the end of the stream.
 async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Option<Vec<u8>>> {
     let mut line = vec![];
-    let read = from.take(LONGEST as u64 + 1).read_until(b'\n', &mut line).await?;
+    let read = from.take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut line).await?;
     match line.last() {
         None => Ok(None),
         Some(b'\n') => {
             line.pop();
             Ok(Some(line))
         }
-        Some(_) if read > LONGEST => {
-            let message = format!("the request is longer than {LONGEST} bytes");
+        Some(_) if read > MAX_LINE_BYTES => {
+            let message = format!("the request is longer than {MAX_LINE_BYTES} bytes");
             Err(io::Error::new(io::ErrorKind::InvalidData, message))
         }
         Some(_) => Err(io::Error::new(

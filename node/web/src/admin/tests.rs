@@ -20,8 +20,8 @@ use tokio::net::UnixStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::LocalSet;
 
-use super::answer::{BY_OPERATOR, Desk, Links, OUTCOME_REQUESTED, Patience};
-use super::protocol::{Answer, Change, Command, Kind, LONGEST, Refusal};
+use super::answer::{AdminService, BY_OPERATOR, Links, OUTCOME_REQUESTED, Timeouts};
+use super::protocol::{Answer, Change, Command, Kind, MAX_LINE_BYTES, Refusal};
 use super::status::tests::node_status;
 use super::{Admin, Config, Metrics, client};
 
@@ -185,7 +185,7 @@ impl TestSocket {
             snapshot: None,
             journal: Some(address.recipient()),
         };
-        let desk = Desk { node: "n1".to_owned(), links, patience: Patience::default() };
+        let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default() };
         let (close, closed) = oneshot::channel();
         let admin = Admin::bind(config, Metrics::default()).unwrap();
         let served = tokio::spawn(admin.serve(desk, async {
@@ -394,14 +394,14 @@ fn a_home_with_a_long_path_has_a_socket_too() {
 fn what_is_no_request_is_refused_with_a_reason() {
     run(|| async {
         let socket = TestSocket::of(parts(), |_| {});
-        let longest = LONGEST.to_string();
+        let longest = MAX_LINE_BYTES.to_string();
         for (line, named) in [
             (&b"GET / HTTP/1.1\r\n\r\n"[..], ""),
             (b"\xff\xfe\n", ""),
             (b"{}\n", r#"\"v\""#),
             (b"{\"v\":2,\"command\":\"status\"}\n", "2"),
             (b"{\"v\":1,\"command\":\"reboot\"}\n", "reboot"),
-            (&[b'x'; LONGEST + 10], &longest),
+            (&[b'x'; MAX_LINE_BYTES + 10], &longest),
         ] {
             let answer = socket.raw(line).await;
             assert!(answer.contains("bad_request") && answer.contains(named), "{answer}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use baton_messages::chain::{Block, Header};
 use baton_messages::command::Lane;
 use baton_messages::engine::{GetPosition, TxResult};
-use baton_messages::sequencer::{AwaitTx, Level, Outcome, WhichWait};
+use baton_messages::sequencer::{AwaitTx, CheckQueued, Level, Outcome};
 use baton_messages::types::{DaHeight, Hash, Height, Place, Tx};
 use baton_storage::{Reader, StoreError};
 
@@ -273,7 +273,7 @@ impl Source {
     /// Returns whether a transaction is in this node's queue.
     pub(super) async fn waits(&self, hash: Hash) -> bool {
         let Some(queue) = &self.queue else { return false };
-        let query = queue.which_wait.send(WhichWait(vec![hash])).timeout(REPLY_WITHIN).await;
+        let query = queue.which_wait.send(CheckQueued(vec![hash])).timeout(REPLY_WITHIN).await;
         query.is_ok_and(|waits| waits.first() == Some(&true))
     }
 

@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::LocalSet;
 
-use super::{Config, Gather, KvHttp, Metrics};
+use super::{Config, KvHttp, Metrics, PostBatcher};
 use crate::rpc::serve::{self, Limits, Listener};
 
 /// A fake sequencer that records all transactions and rejects the transaction `full`.
@@ -75,7 +75,7 @@ impl Port {
         let started = sequencer.clone().start();
         let api = KvHttp {
             post: started.clone().recipient(),
-            gather: Some(Gather::to(started.clone().recipient())),
+            gather: Some(PostBatcher::to(started.clone().recipient())),
             await_tx: started.recipient(),
             pooled: None,
             cluster: None,

@@ -1,7 +1,7 @@
 //! Implements `Execution` over gRPC: sends committed blocks to an external engine and receives state roots.
 //!
 //! If a response is lost, the adapter never guesses the outcome of the call. On every new connection, it
-//! first determines the engine's position (module `standing`), and only then sends the next block.
+//! first determines the engine's position (module `position`), and only then sends the next block.
 
 use std::sync::Arc;
 use std::time::Duration;

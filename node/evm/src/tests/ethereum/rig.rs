@@ -12,7 +12,7 @@ use baton_storage::memory::{Disk, Memory};
 use baton_storage::{Backend, Batch, StoreError};
 use serde::Deserialize;
 
-use crate::block::{Context, Ran};
+use crate::block::{Context, ExecutionOutput};
 use crate::build::Builder;
 use crate::chain::{Chain, GenesisError};
 use crate::state::{self, State};
@@ -114,7 +114,7 @@ pub fn text(error: impl std::fmt::Display) -> String {
 
 /// A block that has been built but not written.
 pub struct Built {
-    pub ran: Ran,
+    pub ran: ExecutionOutput,
     pub record: BlockRecord,
     batch: Batch,
 }

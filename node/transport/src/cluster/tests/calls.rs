@@ -303,5 +303,5 @@ async fn a_closed_transport_calls_nobody_and_leaves_nothing_behind() {
         assert_eq!((node.connections(Class::Urgent, "out"), node.connections(Class::Urgent, "in")), (0, 0));
     }
     assert_eq!(Arc::strong_count(&one.cluster.shared), 1, "no task holds on to it");
-    assert!(one.told().is_empty() && two.told().is_empty(), "a stop is no refusal");
+    assert!(one.audited_refusals().is_empty() && two.audited_refusals().is_empty(), "a stop is no refusal");
 }

@@ -33,7 +33,10 @@ async fn assert_refused(one: Spec, two: Spec, by: By, why: &str) {
     assert!(reason.contains(why), "{reason}");
     tokio::time::sleep(Duration::from_millis(10)).await;
     let other = if by == By::Us { By::Them } else { By::Us };
-    assert_eq!((two.told(), one.told()), (vec![(by, Cause::Certificate)], vec![(other, Cause::Certificate)]));
+    assert_eq!(
+        (two.audited_refusals(), one.audited_refusals()),
+        (vec![(by, Cause::Certificate)], vec![(other, Cause::Certificate)])
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,9 +87,9 @@ async fn a_node_name_that_differs_from_its_certificate_is_refused() {
     let mut frames = tokio_util::codec::FramedRead::new(stream, frame::Frames::up_to(frame::HELLO));
     let answer = futures::StreamExt::next(&mut frames).await.unwrap().unwrap();
     let frame::Frame::Refused(text) = answer else { panic!("{answer:?}") };
-    let refusal = hello::Refusal::told(&text);
+    let refusal = hello::Refusal::parse(&text);
     assert!(refusal.cause == Cause::Name && refusal.reason.contains("n2") && refusal.reason.contains("n3"));
-    assert_eq!(one.told(), [(By::Us, Cause::Name)]);
+    assert_eq!(one.audited_refusals(), [(By::Us, Cause::Name)]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -19,8 +19,8 @@ async fn assert_refused(one: Spec, two: Spec, cause: Cause, named: &str) {
         assert!(reason.contains(named), "{cause:?}: {reason}");
         tokio::time::sleep(Duration::from_millis(10)).await;
         // The accepting node checks the hello first, so it is the one that refuses.
-        assert_eq!(from.told().last(), Some(&(By::Them, cause)));
-        assert_eq!(to.told().last(), Some(&(By::Us, cause)));
+        assert_eq!(from.audited_refusals().last(), Some(&(By::Them, cause)));
+        assert_eq!(to.audited_refusals().last(), Some(&(By::Us, cause)));
         assert_eq!((from.refusals(By::Them, cause), to.refusals(By::Us, cause)), (1, 1));
         let told = to.told.lock().unwrap().last().cloned().unwrap();
         assert_eq!(told.name.as_deref(), Some(from.member.name.as_str()));
@@ -58,7 +58,7 @@ async fn a_node_does_not_talk_to_itself() {
     let refused = one.call(&called, Class::Urgent, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     tokio::time::sleep(Duration::from_millis(10)).await;
-    assert_eq!(one.told(), [(By::Us, Cause::Itself), (By::Them, Cause::Itself)]);
+    assert_eq!(one.audited_refusals(), [(By::Us, Cause::Itself), (By::Them, Cause::Itself)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,8 +72,8 @@ async fn a_caller_refuses_a_member_with_another_storage_or_name() {
         let refused = one.call(&member, Class::Append, b"x").await;
         assert!(matches!(&refused, Err(CallError::Refused(reason)) if reason.contains(named)), "{refused:?}");
         tokio::time::sleep(Duration::from_millis(10)).await;
-        assert_eq!(one.told().last(), Some(&(By::Us, cause)));
-        assert_eq!(two.told().last(), Some(&(By::Them, cause)));
+        assert_eq!(one.audited_refusals().last(), Some(&(By::Us, cause)));
+        assert_eq!(two.audited_refusals().last(), Some(&(By::Them, cause)));
     }
     one.call(&two.member, Class::Append, b"x").await.unwrap();
 }
@@ -98,7 +98,10 @@ async fn a_second_process_with_the_same_life_is_refused_whoever_calls() {
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     tokio::time::sleep(Duration::from_millis(10)).await;
     // Both refusals are counted, but only the first is audited.
-    assert_eq!((one.told(), one.refusals(By::Us, Cause::Clone)), (vec![(By::Us, Cause::Clone)], 2));
+    assert_eq!(
+        (one.audited_refusals(), one.refusals(By::Us, Cause::Clone)),
+        (vec![(By::Us, Cause::Clone)], 2)
+    );
     assert_eq!(clone.refusals(By::Them, Cause::Clone), 2);
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }
@@ -119,7 +122,7 @@ async fn a_newer_life_is_refused_while_an_earlier_one_is_alive() {
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     let refused = one.call(&copy.member, Class::Append, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "whoever calls: {refused:?}");
-    assert!(one.told().contains(&(By::Us, Cause::Clone)));
+    assert!(one.audited_refusals().contains(&(By::Us, Cause::Clone)));
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
     one.call(&original.member, Class::Append, b"x").await.unwrap();
 }
@@ -152,8 +155,8 @@ async fn a_newer_boot_of_a_member_disconnects_and_bars_the_older_one() {
         let refused = one.call(&older.member, class, b"x").await;
         assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     }
-    assert!(one.told().contains(&(By::Us, Cause::OlderBoot)));
-    assert!(older.told().contains(&(By::Them, Cause::OlderBoot)));
+    assert!(one.audited_refusals().contains(&(By::Us, Cause::OlderBoot)));
+    assert!(older.audited_refusals().contains(&(By::Them, Cause::OlderBoot)));
     newer.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }
 
@@ -179,11 +182,11 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn boot_records_of_non_members_are_dropped_when_there_are_many() {
-    let full: lives::Seen = (0..4096)
-        .map(|number| (Uuid::from_u128(5_000 + number), lives::Life { boot: 3, run: Uuid::nil() }))
+    let full: boots::BootRecords = (0..4096)
+        .map(|number| (Uuid::from_u128(5_000 + number), boots::Boot { boot: 3, run: Uuid::nil() }))
         .collect();
     let wires = Wires::new();
-    let known = MemoryLives::default();
+    let known = MemoryBootStore::default();
     known.save(full).await.unwrap();
     let one = Spec { lives: Arc::new(known), ..Spec::new(1) }.start(&wires).await;
     one.echo();
@@ -200,13 +203,13 @@ async fn boot_records_of_non_members_are_dropped_when_there_are_many() {
     let older = spec_at_boot(5, 2, 50).identity(|identity| identity.storage = member).start(&wires).await;
     let refused = older.call(&one.member, Class::Urgent, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
-    assert_eq!(one.told().last(), Some(&(By::Us, Cause::OlderBoot)), "a member is not forgotten");
+    assert_eq!(one.audited_refusals().last(), Some(&(By::Us, Cause::OlderBoot)), "a member is not forgotten");
 }
 
 #[tokio::test]
 async fn lives_are_remembered_after_a_restart() {
     let home = tempfile::tempdir().unwrap();
-    let lives: Arc<dyn Lives> = Arc::new(FileLives::new(home.path().join("lives.json")));
+    let lives: Arc<dyn BootStore> = Arc::new(FileBootStore::new(home.path().join("lives.json")));
     let newer = spec_at_boot(2, 6, 21).start_on_tcp().await;
     {
         let one = Spec { lives: lives.clone(), ..Spec::new(1) }.start_on_tcp().await;
@@ -219,7 +222,7 @@ async fn lives_are_remembered_after_a_restart() {
     let older = spec_at_boot(2, 5, 20).start_on_tcp().await;
     let refused = older.call(&one.member, Class::Urgent, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
-    assert_eq!(one.told(), [(By::Us, Cause::OlderBoot)]);
+    assert_eq!(one.audited_refusals(), [(By::Us, Cause::OlderBoot)]);
     newer.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }
 
@@ -228,19 +231,19 @@ async fn a_damaged_file_of_lives_stops_the_start_and_says_what_to_do() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("lives.json");
     std::fs::write(&path, "[").unwrap();
-    let spec = Spec { lives: Arc::new(FileLives::new(&path)), ..Spec::new(1) };
+    let spec = Spec { lives: Arc::new(FileBootStore::new(&path)), ..Spec::new(1) };
     let Err(refused) = spec.listen(Tcp::default()).await else { panic!("it started") };
     assert!(refused.to_string().contains("config/lives.json"), "{refused}");
 }
 
 struct Hanging;
 
-impl Lives for Hanging {
-    fn load(&self) -> io::Result<lives::Seen> {
-        Ok(lives::Seen::new())
+impl BootStore for Hanging {
+    fn load(&self) -> io::Result<boots::BootRecords> {
+        Ok(boots::BootRecords::new())
     }
 
-    fn save(&self, _: lives::Seen) -> BoxFuture<'static, io::Result<()>> {
+    fn save(&self, _: boots::BootRecords) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(std::future::pending())
     }
 }
@@ -318,7 +321,7 @@ async fn nodes_that_join_different_clusters_part() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     for node in [&one, &two] {
         assert_eq!((node.connections(Class::Urgent, "out"), node.connections(Class::Urgent, "in")), (0, 0));
-        assert!(node.told().iter().any(|(_, cause)| *cause == Cause::Cluster));
+        assert!(node.audited_refusals().iter().any(|(_, cause)| *cause == Cause::Cluster));
     }
     let refused = one.call(&two.member, Class::Urgent, b"x").await;
     assert!(matches!(refused, Err(CallError::Refused(_))), "{refused:?}");
@@ -334,7 +337,7 @@ async fn a_refusal_is_told_once_a_minute_and_counted_always() {
         let _ = two.call(&one.member, Class::Urgent, b"x").await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert_eq!(one.told().len(), 2);
+    assert_eq!(one.audited_refusals().len(), 2);
     assert!(one.told.lock().unwrap()[1].repeated > 300);
     assert!(one.refusals(By::Us, Cause::Chain) > 500);
 }

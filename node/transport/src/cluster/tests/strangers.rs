@@ -52,7 +52,7 @@ async fn garbage_and_too_long_frames_are_dropped_and_counted() {
             .await;
         }
         assert_eq!(node.connections(Class::Urgent, "in"), 0);
-        assert!(node.told().is_empty(), "a scanner of ports fills no audit record");
+        assert!(node.audited_refusals().is_empty(), "a scanner of ports fills no audit record");
     }
     assert!(plain.refusals(By::Us, Cause::Malformed) >= 4);
     assert!(secret.refusals(By::Us, Cause::Malformed) >= 2);
@@ -147,7 +147,7 @@ async fn a_block_size_limit_mismatch_is_reported_to_both_operators() {
     );
     tokio::time::sleep(Duration::from_millis(10)).await;
     assert_eq!(
-        (one.told(), two.told()),
+        (one.audited_refusals(), two.audited_refusals()),
         (vec![(By::Us, Cause::TooLarge)], vec![(By::Them, Cause::TooLarge)])
     );
 }
@@ -164,7 +164,7 @@ async fn members_with_other_block_sizes_understand_each_other() {
             assert!(answer.len() > size, "{size} bytes there and back");
         }
     }
-    assert_eq!((one.told(), two.told()), (vec![], vec![]));
+    assert_eq!((one.audited_refusals(), two.audited_refusals()), (vec![], vec![]));
 }
 
 #[tokio::test(start_paused = true)]

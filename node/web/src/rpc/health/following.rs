@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::syncer::catch_up::DA_LEVEL;
+use baton_actors::syncer::catch_up::CAUGHT_UP_DA_LAG;
 use baton_messages::follow::FollowView;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::Timestamp;
@@ -34,7 +34,7 @@ pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) 
         reasons.push(Unready::Behind { tip, highest });
     }
     if let (Some(left), "da") = (sync.catch_up, follow.mode)
-        && left.da_left > DA_LEVEL
+        && left.da_left > CAUGHT_UP_DA_LAG
     {
         reasons.push(Unready::DaUnread(left.da_left));
     }

@@ -29,7 +29,7 @@ use crate::config::{Config, table};
 use crate::disk::{self, DiskWatch};
 use crate::exit::ExitError;
 use crate::home::Home;
-use crate::kv_http::{self, Gather, KvHttp};
+use crate::kv_http::{self, KvHttp, PostBatcher};
 use crate::reports::Reports;
 use crate::rpc::{self, Limits};
 use crate::wiring::Make;
@@ -77,7 +77,7 @@ pub(super) struct Running {
     pub(super) about: rpc::About,
     pub(super) intake: Intake,
     /// The batcher for posted transactions; `None` unless posts go directly to a sequencer.
-    pub(super) gather: Option<Arc<Gather>>,
+    pub(super) gather: Option<Arc<PostBatcher>>,
     /// Reports the cluster that accepts transactions; `None` on a full or light node.
     pub(super) cluster: Option<Recipient<GetCluster>>,
     /// Recipients of disk health changes.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_messages::types::DaHeight;
 use tokio::time::Instant;
 
-use super::posting::What;
+use super::posting::Target;
 
 /// A submission with an unknown outcome: either an earlier leader made it, or it returned an error.
 ///
@@ -14,7 +14,7 @@ use super::posting::What;
 /// which stops finality on those nodes (hazard D1).
 #[derive(Debug)]
 pub(super) struct Unconfirmed {
-    pub(super) what: What,
+    pub(super) what: Target,
     /// The DA height when the submission began, if known.
     pub(super) began: Option<DaHeight>,
     /// Number of DA blocks for which the mempool keeps a submission.
@@ -27,7 +27,7 @@ pub(super) struct Unconfirmed {
 }
 
 impl Unconfirmed {
-    pub(super) fn new(what: What, began: Option<DaHeight>, pool_blocks: u64) -> Self {
+    pub(super) fn new(what: Target, began: Option<DaHeight>, pool_blocks: u64) -> Self {
         let over_at = began.map(|began| DaHeight(began.0.saturating_add(pool_blocks)));
         Self { what, began, pool_blocks, over_at, head: None }
     }
@@ -94,11 +94,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_submission_is_waited_for_as_long_as_a_pool_keeps_it() {
         let at = DaHeight;
-        let mut known = Unconfirmed::new(What::Next, Some(at(100)), 36);
+        let mut known = Unconfirmed::new(Target::Next, Some(at(100)), 36);
         assert!(!known.is_over(at(135), at(135), LONG, BLOCK));
         assert!(!known.is_over(at(900), at(120), LONG, BLOCK), "not searched yet");
         assert!(known.is_over(at(900), at(136), LONG, BLOCK), "the rest need not be searched");
-        let mut unknown = Unconfirmed::new(What::Next, None, 36);
+        let mut unknown = Unconfirmed::new(Target::Next, None, 36);
         assert!(!unknown.is_over(at(500), at(500), LONG, BLOCK));
         assert!(!unknown.is_over(at(535), at(535), LONG, BLOCK));
         assert!(unknown.is_over(at(536), at(536), LONG, BLOCK));
@@ -106,7 +106,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_da_layer_that_makes_no_blocks_is_not_waited_for_for_ever() {
-        let mut open = Unconfirmed::new(What::Next, Some(DaHeight(7)), 36);
+        let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(7)), 36);
         assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
         tokio::time::advance(LONG - Duration::from_secs(1)).await;
         assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
@@ -116,7 +116,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_a_da_reset_submission_does_not_wait_for_the_old_height() {
-        let mut open = Unconfirmed::new(What::Next, Some(DaHeight(1_000_000)), 36);
+        let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(1_000_000)), 36);
         for head in 1..=36 {
             assert!(
                 !open.is_over(DaHeight(head), DaHeight(999_999), LONG, BLOCK),

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use actix::Context;
 use baton_messages::chain::{Data, SignedHeader};
 use baton_messages::command::Lane;
-use baton_messages::follow::{Candidate, Judged, Origin, Piece};
+use baton_messages::follow::{Candidate, Origin, Piece, PieceStatus};
 use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_messages::wire::validate::Payload;
 use baton_storage::{Evidence, StoreError};
 
-use super::super::candidates::{Kept, links};
+use super::super::candidates::{InsertOutcome, links};
 use super::super::{Error, Syncer};
 use super::{Following, UNLINKED};
 use crate::rules::{self, is_empty};
@@ -25,13 +25,13 @@ impl Following {
         &mut self,
         candidate: Candidate,
         now: Timestamp,
-    ) -> Result<(Judged, Option<Evidence>), StoreError> {
+    ) -> Result<(PieceStatus, Option<Evidence>), StoreError> {
         let Candidate { piece, origin } = candidate;
         match piece {
             Piece::Header(signed) => self.judge_header(signed, false, origin, now),
             Piece::Checked(signed) => self.judge_header(signed, true, origin, now),
             // A light node has no use for data.
-            Piece::Data(_) if self.is_headers_only() => Ok((Judged::Ignored, None)),
+            Piece::Data(_) if self.is_headers_only() => Ok((PieceStatus::Ignored, None)),
             Piece::Data(data) => Ok((self.judge_data(data, origin, now)?, None)),
         }
     }
@@ -42,14 +42,14 @@ impl Following {
         checked: bool,
         origin: Origin,
         now: Timestamp,
-    ) -> Result<(Judged, Option<Evidence>), StoreError> {
+    ) -> Result<(PieceStatus, Option<Evidence>), StoreError> {
         let (height, hash) = (signed.header.height, signed.header.hash());
         let reader = self.store.reader();
         let tip = reader.tip().height;
         let stored_hash = if height <= tip { reader.hash(height)? } else { None };
         if stored_hash.is_none() && height >= reader.initial_height() && height <= self.floor() {
             // The header is below the snapshot from which this node's chain continues.
-            return Ok((Judged::Ignored, None));
+            return Ok((PieceStatus::Ignored, None));
         }
         let known = stored_hash == Some(hash) || self.candidates.knows(height, hash);
         // Anyone can post a known header with an invalid signature. Such a blob must not count as included.
@@ -58,13 +58,13 @@ impl Following {
             && let Err(wrong) = signed.verify_signer()
         {
             self.metrics.refuse("invalid");
-            return Ok((Judged::Invalid(wrong.to_string()), None));
+            return Ok((PieceStatus::Invalid(wrong.to_string()), None));
         }
         if stored_hash == Some(hash) {
             if let Some(da) = origin.da() {
                 self.included(Lane::Header, height, da, is_empty(&signed.header.data_hash));
             }
-            return Ok((Judged::Known, None));
+            return Ok((PieceStatus::Known, None));
         }
         let payload = match (known, checked) {
             (true, _) => Ok(Payload::Wire),
@@ -80,11 +80,11 @@ impl Following {
                 // The signature is valid, so the chain has reached this height.
                 self.future = self.future.max(height);
                 self.candidates.not_yet(height, signed.header.time, &origin);
-                return Ok((Judged::Ignored, None));
+                return Ok((PieceStatus::Ignored, None));
             }
             Err(wrong) => {
                 self.metrics.refuse("invalid");
-                return Ok((Judged::Invalid(wrong.to_string()), None));
+                return Ok((PieceStatus::Invalid(wrong.to_string()), None));
             }
         };
         let evidence = |first: SignedHeader, first_from: String| Evidence {
@@ -102,24 +102,24 @@ impl Following {
             if first.signature == signed.signature {
                 return Ok((self.twin(), None));
             }
-            return Ok((Judged::Fork, Some(evidence(first, "the chain here".to_owned()))));
+            return Ok((PieceStatus::Fork, Some(evidence(first, "the chain here".to_owned()))));
         }
         self.highest = self.highest.max(height);
         Ok(match self.candidates.header(self.floor(), signed.clone(), hash, origin.clone()) {
-            Kept::New => {
+            InsertOutcome::New => {
                 if payload == Payload::Legacy {
                     self.candidates.may_have_a_twin(height);
                 }
-                (Judged::New, None)
+                (PieceStatus::New, None)
             }
-            Kept::Known => (Judged::Known, None),
-            Kept::Dropped | Kept::Foreign => {
+            InsertOutcome::Known => (PieceStatus::Known, None),
+            InsertOutcome::Dropped | InsertOutcome::Foreign => {
                 self.metrics.refuse("no_room");
-                (Judged::Ignored, None)
+                (PieceStatus::Ignored, None)
             }
-            Kept::Twin => (self.twin(), None),
-            Kept::Fork(first, from) => {
-                (Judged::Fork, Some(evidence(SignedHeader::clone(&first), from.to_string())))
+            InsertOutcome::Twin => (self.twin(), None),
+            InsertOutcome::Fork(first, from) => {
+                (PieceStatus::Fork, Some(evidence(SignedHeader::clone(&first), from.to_string())))
             }
         })
     }
@@ -129,12 +129,17 @@ impl Following {
     /// Anyone can build the twin of a header that has, or could have, legacy fields. The proposer signed only
     /// once, so a twin is not a fork. The parent hash in the next header determines which encoding belongs to
     /// the chain.
-    fn twin(&self) -> Judged {
+    fn twin(&self) -> PieceStatus {
         self.metrics.refuse("twin");
-        Judged::Ignored
+        PieceStatus::Ignored
     }
 
-    fn judge_data(&mut self, data: Arc<Data>, origin: Origin, now: Timestamp) -> Result<Judged, StoreError> {
+    fn judge_data(
+        &mut self,
+        data: Arc<Data>,
+        origin: Origin,
+        now: Timestamp,
+    ) -> Result<PieceStatus, StoreError> {
         let reader = self.store.reader();
         let height = match rules::data(reader.genesis(), &data, now) {
             Ok(height) => height,
@@ -150,19 +155,19 @@ impl Following {
                         if let Some((height, time)) = early {
                             self.candidates.not_yet(height, time, &origin);
                         }
-                        return Ok(Judged::Ignored);
+                        return Ok(PieceStatus::Ignored);
                     }
                 }
             }
             Err(wrong) => {
                 self.metrics.refuse("invalid");
-                return Ok(Judged::Invalid(wrong.to_string()));
+                return Ok(PieceStatus::Invalid(wrong.to_string()));
             }
         };
         let commitment = data.commitment();
         if height <= self.floor() {
             // No headers are stored below the snapshot from which this node's chain continues.
-            let Some(header) = reader.header(height)? else { return Ok(Judged::Ignored) };
+            let Some(header) = reader.header(height)? else { return Ok(PieceStatus::Ignored) };
             let ours = header.data_hash == commitment.0[..];
             return Ok(match (ours, origin) {
                 (true, Origin::Da(da)) => {
@@ -172,15 +177,15 @@ impl Following {
                         self.links_proven = true;
                     }
                     self.included(Lane::Data, height, da, false);
-                    Judged::Known
+                    PieceStatus::Known
                 }
-                (true, Origin::Peer(_)) => Judged::Known,
+                (true, Origin::Peer(_)) => PieceStatus::Known,
                 (false, origin) => {
                     self.metrics.refuse("foreign");
                     match origin {
                         // Anyone can post to DA, so there is no sender to penalize.
-                        Origin::Da(_) => Judged::Ignored,
-                        Origin::Peer(_) => Judged::Invalid(FOREIGN.to_owned()),
+                        Origin::Da(_) => PieceStatus::Ignored,
+                        Origin::Peer(_) => PieceStatus::Invalid(FOREIGN.to_owned()),
                     }
                 }
             });
@@ -195,21 +200,21 @@ impl Following {
             self.metrics.refuse("foreign");
             return Ok(match data.txs.is_empty() {
                 // Honest ev-node peers derive empty data from the header, without the correct link.
-                true => Judged::Ignored,
-                false => Judged::Invalid(UNLINKED.to_owned()),
+                true => PieceStatus::Ignored,
+                false => PieceStatus::Invalid(UNLINKED.to_owned()),
             });
         }
         Ok(match self.candidates.data(tip, height, data, commitment, origin) {
-            Kept::New if !proven => Judged::Unproven,
-            Kept::New => Judged::New,
-            Kept::Known => Judged::Known,
-            Kept::Foreign => {
+            InsertOutcome::New if !proven => PieceStatus::Unproven,
+            InsertOutcome::New => PieceStatus::New,
+            InsertOutcome::Known => PieceStatus::Known,
+            InsertOutcome::Foreign => {
                 self.metrics.refuse("foreign");
-                Judged::Invalid(FOREIGN.to_owned())
+                PieceStatus::Invalid(FOREIGN.to_owned())
             }
-            Kept::Dropped | Kept::Twin | Kept::Fork(..) => {
+            InsertOutcome::Dropped | InsertOutcome::Twin | InsertOutcome::Fork(..) => {
                 self.metrics.refuse("no_room");
-                Judged::Ignored
+                PieceStatus::Ignored
             }
         })
     }
@@ -233,7 +238,7 @@ impl Syncer {
         &mut self,
         candidates: Vec<Candidate>,
         ctx: &mut Context<Self>,
-    ) -> Vec<Judged> {
+    ) -> Vec<PieceStatus> {
         let mut judged = Vec::with_capacity(candidates.len());
         for candidate in candidates {
             let Some(follow) = &mut self.follow else { break };
@@ -246,7 +251,7 @@ impl Syncer {
                     }
                 }
                 Err(error) => {
-                    judged.push(Judged::Ignored);
+                    judged.push(PieceStatus::Ignored);
                     self.end_in_trouble(&Error::Store(error));
                     self.begin_reopen(ctx);
                 }

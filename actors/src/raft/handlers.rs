@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 
 use actix::{AsyncContext, Context, Handler, MessageResult, ResponseFuture, WrapFuture};
 use baton_messages::cluster::{
-    Campaign, ChangeError, ChangeMembers, FetchBlocks, FetchError, FetchedBlock, ForwardError, ForwardTxs,
-    GetCluster, Heartbeats, PlanChange, PlannedChange, Stand, TellCondition,
+    BroadcastCondition, Campaign, ChangeError, ChangeMembers, FetchBlocks, FetchError, FetchedBlock,
+    ForwardError, ForwardTxs, GetCluster, Heartbeats, PlanChange, PlannedChange, StartElection,
 };
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::sequencer::Receipt;
@@ -15,14 +15,14 @@ use tracing::{debug, warn};
 
 use super::network::transfer_time;
 use super::{Raft, change};
-use crate::members::shared::Shared;
+use crate::members::shared::ClusterState;
 use crate::members::transport::{CallError, Class};
 use crate::members::wire::{Answer, Request};
 
-impl Handler<TellCondition> for Raft {
+impl Handler<BroadcastCondition> for Raft {
     type Result = ();
 
-    fn handle(&mut self, message: TellCondition, ctx: &mut Context<Self>) {
+    fn handle(&mut self, message: BroadcastCondition, ctx: &mut Context<Self>) {
         self.broadcast_status(message.0, ctx);
     }
 }
@@ -41,10 +41,10 @@ impl Handler<Campaign> for Raft {
     }
 }
 
-impl Handler<Stand> for Raft {
+impl Handler<StartElection> for Raft {
     type Result = ();
 
-    fn handle(&mut self, _: Stand, ctx: &mut Context<Self>) {
+    fn handle(&mut self, _: StartElection, ctx: &mut Context<Self>) {
         let Some(raft) = self.raft.clone() else { return };
         debug!("starting an election");
         let stood = async move {
@@ -108,7 +108,7 @@ impl Handler<ForwardTxs> for Raft {
     }
 }
 
-async fn forward(shared: &Shared, message: ForwardTxs) -> Result<Vec<Receipt>, ForwardError> {
+async fn forward(shared: &ClusterState, message: ForwardTxs) -> Result<Vec<Receipt>, ForwardError> {
     let ForwardTxs { leader: meant, txs, checked } = message;
     let no_leader = |reason: String| Err(ForwardError::NoLeader(reason));
     let Some((leader, hint)) = shared.leader() else { return no_leader("no leader is known".to_owned()) };
@@ -122,7 +122,7 @@ async fn forward(shared: &Shared, message: ForwardTxs) -> Result<Vec<Receipt>, F
     }
     let count = txs.len() as u64;
     let request = Request::Forward { txs, checked };
-    match shared.send_request(leader, Class::Bulk, &request, shared.times.question).await {
+    match shared.send_request(leader, Class::Bulk, &request, shared.times.request_timeout).await {
         Ok(Answer::Forward(taken)) => {
             if taken.is_ok() {
                 shared.metrics.forwarded.inc_by(count);
@@ -146,7 +146,7 @@ impl Handler<FetchBlocks> for Raft {
 
 /// Requests the blocks from one member at a time. Members that reported having the block are tried first.
 /// Followers are preferred, because the leader is busier.
-async fn fetch(shared: &Arc<Shared>, message: FetchBlocks) -> Result<Vec<FetchedBlock>, FetchError> {
+async fn fetch(shared: &Arc<ClusterState>, message: FetchBlocks) -> Result<Vec<FetchedBlock>, FetchError> {
     let FetchBlocks { from, hash, max_bytes, down_to, attempt } = message;
     let max_bytes = max_bytes as u64;
     for member in sources(shared, &message) {
@@ -157,7 +157,7 @@ async fn fetch(shared: &Arc<Shared>, message: FetchBlocks) -> Result<Vec<Fetched
         // largest block fetched so far.
         let known = shared.largest_fetched.load(Ordering::Relaxed).saturating_mul(2);
         let expected = (1_usize << 20).max(known).saturating_mul(4usize.saturating_pow(attempt));
-        let within = shared.times.question + transfer_time(expected.min(MAX_BLOCK_BYTES));
+        let within = shared.times.request_timeout + transfer_time(expected.min(MAX_BLOCK_BYTES));
         match shared.send_request(member, Class::Bulk, &request, within).await {
             Ok(Answer::Fetch(Ok(blocks)))
                 if blocks.first().is_some_and(|first| first.block.hash() == hash) =>
@@ -176,7 +176,7 @@ async fn fetch(shared: &Arc<Shared>, message: FetchBlocks) -> Result<Vec<Fetched
     Err(FetchError::Nobody(from))
 }
 
-fn sources(shared: &Shared, message: &FetchBlocks) -> Vec<Member> {
+fn sources(shared: &ClusterState, message: &FetchBlocks) -> Vec<Member> {
     let Some(view) = shared.view() else { return vec![] };
     let conditions = shared.conditions();
     let leader = view.current_leader;

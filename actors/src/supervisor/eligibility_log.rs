@@ -15,7 +15,7 @@ const MIN_LOGGED_DURATION: Duration = Duration::from_secs(3);
 
 /// An eligibility change to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum News {
+pub enum EligibilityChange {
     /// The node is ineligible.
     Unfit {
         /// Whether all causes resolve without an operator, as catching up or a rolling settings change does.
@@ -25,22 +25,28 @@ pub enum News {
     Fit,
 }
 
+#[doc(hidden)]
+pub use self::EligibilityChange as News;
+
 /// Tracks the unhealthy components and which of them have been logged.
 #[derive(Debug, Default)]
-pub struct Outlook {
+pub struct EligibilityLog {
     /// Time at which each component became unhealthy.
     since: BTreeMap<Part, Moment>,
     logged: BTreeSet<Part>,
 }
 
-impl Outlook {
+#[doc(hidden)]
+pub use self::EligibilityLog as Outlook;
+
+impl EligibilityLog {
     /// Takes the currently unhealthy components and returns the change to log, if any.
-    pub fn look(&mut self, now: Moment, parts: impl Iterator<Item = Part>) -> Option<News> {
+    pub fn look(&mut self, now: Moment, parts: impl Iterator<Item = Part>) -> Option<EligibilityChange> {
         let parts: BTreeSet<Part> = parts.collect();
         // A witness is never eligible, so there is nothing to log.
         if parts.is_empty() || parts.contains(&Part::Witness) {
             self.since.clear();
-            return (!std::mem::take(&mut self.logged).is_empty()).then_some(News::Fit);
+            return (!std::mem::take(&mut self.logged).is_empty()).then_some(EligibilityChange::Fit);
         }
         self.since.retain(|part, _| parts.contains(part));
         for part in parts {
@@ -54,7 +60,7 @@ impl Outlook {
         }
         let by_itself = lasting.iter().all(|part| resolves_by_itself(*part));
         self.logged = lasting;
-        Some(News::Unfit { by_itself })
+        Some(EligibilityChange::Unfit { by_itself })
     }
 }
 
@@ -77,47 +83,47 @@ mod tests {
     use super::super::peers::tests::at;
     use super::*;
 
-    const CATCHING_UP: Option<News> = Some(News::Unfit { by_itself: true });
-    const ENGINE_AWAY: Option<News> = Some(News::Unfit { by_itself: false });
+    const CATCHING_UP: Option<EligibilityChange> = Some(EligibilityChange::Unfit { by_itself: true });
+    const ENGINE_AWAY: Option<EligibilityChange> = Some(EligibilityChange::Unfit { by_itself: false });
 
     #[test]
     fn a_start_logs_nothing() {
-        let mut outlook = Outlook::default();
-        assert_eq!(outlook.look(at(0), [Part::Execution].into_iter()), None);
-        assert_eq!(outlook.look(at(2_999), [Part::Execution].into_iter()), None);
-        assert_eq!(outlook.look(at(3_000), std::iter::empty()), None);
+        let mut log = EligibilityLog::default();
+        assert_eq!(log.look(at(0), [Part::Execution].into_iter()), None);
+        assert_eq!(log.look(at(2_999), [Part::Execution].into_iter()), None);
+        assert_eq!(log.look(at(3_000), std::iter::empty()), None);
     }
 
     #[test]
     fn a_cause_that_lasts_is_logged_once_and_its_end_too() {
-        let mut outlook = Outlook::default();
+        let mut log = EligibilityLog::default();
         let mut news = vec![];
         for now in (0..9_000).step_by(30) {
             // During a join, bodies are missing throughout and execution intermittently waits for them.
             let parts = [Part::Bodies, Part::Execution];
             let parts = if now % 60 == 0 { &parts[..] } else { &parts[..1] };
-            news.extend(outlook.look(at(now), parts.iter().copied()));
+            news.extend(log.look(at(now), parts.iter().copied()));
         }
-        news.extend(outlook.look(at(9_000), std::iter::empty()));
-        assert_eq!(news, [CATCHING_UP.unwrap(), News::Fit]);
+        news.extend(log.look(at(9_000), std::iter::empty()));
+        assert_eq!(news, [CATCHING_UP.unwrap(), EligibilityChange::Fit]);
     }
 
     #[test]
     fn a_further_cause_is_logged_too() {
-        let mut outlook = Outlook::default();
-        outlook.look(at(0), [Part::Execution].into_iter());
-        assert_eq!(outlook.look(at(3_000), [Part::Execution].into_iter()), CATCHING_UP);
+        let mut log = EligibilityLog::default();
+        log.look(at(0), [Part::Execution].into_iter());
+        assert_eq!(log.look(at(3_000), [Part::Execution].into_iter()), CATCHING_UP);
         let both = [Part::Engine, Part::Execution];
-        assert_eq!(outlook.look(at(3_030), both.into_iter()), None, "it may pass");
-        assert_eq!(outlook.look(at(6_030), both.into_iter()), ENGINE_AWAY);
-        assert_eq!(outlook.look(at(6_060), both.into_iter()), None);
+        assert_eq!(log.look(at(3_030), both.into_iter()), None, "it may pass");
+        assert_eq!(log.look(at(6_030), both.into_iter()), ENGINE_AWAY);
+        assert_eq!(log.look(at(6_060), both.into_iter()), None);
     }
 
     #[test]
     fn a_witness_logs_nothing() {
-        let mut outlook = Outlook::default();
+        let mut log = EligibilityLog::default();
         for now in [0, 5_000] {
-            assert_eq!(outlook.look(at(now), [Part::Witness, Part::Execution].into_iter()), None);
+            assert_eq!(log.look(at(now), [Part::Witness, Part::Execution].into_iter()), None);
         }
     }
 }

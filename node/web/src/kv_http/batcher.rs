@@ -16,12 +16,12 @@ type Reply = Result<Result<Posted, SubmitError>, MailboxError>;
 /// `Config::max_requests` bounds the size of a batch. No timer delays a post. Several messages may be in
 /// flight, because a limit of one gives no measurable gain.
 #[derive(Debug)]
-pub struct Gather {
+pub struct PostBatcher {
     sequencer: Recipient<PostEach>,
     waiting: Mutex<Vec<(PostTxs, oneshot::Sender<Reply>)>>,
 }
 
-impl Gather {
+impl PostBatcher {
     #[must_use]
     pub fn to(sequencer: Recipient<PostEach>) -> Arc<Self> {
         Arc::new(Self { sequencer, waiting: Mutex::default() })
@@ -93,7 +93,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn posts_share_a_message_and_keep_their_results() {
         let test = async {
-            let gather = Gather::to(Sequencer.start().recipient());
+            let gather = PostBatcher::to(Sequencer.start().recipient());
             let post =
                 |number, within| gather.post(PostTxs { txs: vec![], since: Some(Height(number)) }, within);
             assert!(post(0, SYNC * 2).now_or_never().is_none(), "the first client leaves");

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
-use baton_messages::cluster::{Condition, StandingChanged};
+use baton_messages::cluster::{Condition, MembershipDenialChanged};
 use baton_messages::command::Command;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{MemberId, Term};
@@ -203,7 +203,7 @@ impl Raft {
     /// The request is a join request, so it would also re-add a node that was removed while it was down. The
     /// node therefore waits until another member has accepted it as a member.
     fn begin_announcing(&mut self, view: &View, ctx: &mut Context<Self>) {
-        let is_member = self.maintenance.is_accepted && self.notified_standing.stranger_to.is_none();
+        let is_member = self.maintenance.is_accepted && self.notified_denial.stranger_to.is_none();
         if view.state == ServerState::Leader
             || self.maintenance.announcing
             || !is_member
@@ -239,7 +239,7 @@ impl Raft {
             }
             false => None,
         };
-        self.notify_standing(view.state == ServerState::Leader);
+        self.notify_denial(view.state == ServerState::Leader);
         for (id, member) in membership.nodes() {
             if *id == own {
                 continue;
@@ -271,11 +271,11 @@ impl Raft {
     fn on_status_reply(&mut self, id: MemberId, name: &str, answer: Result<Answer, CallError>) {
         let denied = match answer {
             Ok(_) => false,
-            Err(CallError::Denied(reason)) if Denial::Stranger.is_said_in(&reason) => true,
+            Err(CallError::Denied(reason)) if Denial::Stranger.matches_text(&reason) => true,
             Err(error) if is_outlived(&error) => {
                 self.maintenance.reverted.insert(id, (format!("{name}: {error}"), Instant::now()));
                 let leads = self.shared.view().is_some_and(|view| view.state == ServerState::Leader);
-                return self.notify_standing(leads);
+                return self.notify_denial(leads);
             }
             // Other errors reveal nothing about this node's membership.
             Err(_) => return,
@@ -284,22 +284,22 @@ impl Raft {
         self.maintenance.is_accepted |= !denied;
         self.removal.answered(id, name, denied, Instant::now());
         let leads = self.shared.view().is_some_and(|view| view.state == ServerState::Leader);
-        self.notify_standing(leads);
+        self.notify_denial(leads);
     }
 
-    fn notify_standing(&mut self, leads: bool) {
+    fn notify_denial(&mut self, leads: bool) {
         let led_by = self.shared.last_leader_contact();
         let by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
         // A node that has lost acknowledged entries is treated as a non-member until it has caught up.
         let max_age = self.config.election_timeout_max * ROLLBACK_REPORT_TIMEOUTS;
         let is_recent = |(_, received_at): &&(String, Instant)| received_at.elapsed() < max_age;
         let by = by.or(self.maintenance.reverted.values().find(is_recent).map(|(reason, _)| reason.as_str()));
-        let standing = StandingChanged { stranger_to: by.filter(|_| !leads).map(str::to_owned) };
+        let denial = MembershipDenialChanged { stranger_to: by.filter(|_| !leads).map(str::to_owned) };
         // Notify only if the rejection starts or ends, not if another member is now its source.
-        if standing.stranger_to.is_some() != self.notified_standing.stranger_to.is_some() {
-            self.notified_standing = standing.clone();
+        if denial.stranger_to.is_some() != self.notified_denial.stranger_to.is_some() {
+            self.notified_denial = denial.clone();
             for link in &self.links.standing {
-                link.do_send(standing.clone());
+                link.do_send(denial.clone());
             }
         }
     }
@@ -311,7 +311,7 @@ const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
 
 /// Returns whether a member rejected the request because this node's disk was rolled back or copied.
 fn is_outlived(error: &CallError) -> bool {
-    error.is_outlived() || matches!(error, CallError::Denied(reason) if Denial::Reverted.is_said_in(reason))
+    error.is_outlived() || matches!(error, CallError::Denied(reason) if Denial::Reverted.matches_text(reason))
 }
 
 /// Returns the newest version that all voters support, or `None` if any voter's version is unknown.

@@ -6,21 +6,21 @@ use baton_messages::types::Tx;
 use tracing::{info, warn};
 
 use super::Dialect;
+use super::building::{BlockOutcome, LEFT_OUT};
 use super::driver::Fault;
 use super::execution::{Remote, failed, unavailable};
-use super::making::{BlockOutcome, LEFT_OUT};
-use super::payload::{Seen, Wanted, taken};
+use super::payload::{BlockAttributes, ClientBlock, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
 
 /// The client's position relative to the recorded chain.
 pub(super) struct ClientPosition {
     /// The last recorded block that the client has.
-    pub(super) at: Seen,
+    pub(super) at: ClientBlock,
     /// The record of `at`, or `None` for block 0.
     pub(super) record: Option<Record>,
     /// The client's head.
-    pub(super) latest: Seen,
+    pub(super) latest: ClientBlock,
 }
 
 impl ClientPosition {
@@ -85,8 +85,8 @@ impl Remote {
         &self,
         head: &Head,
         number: u64,
-        latest: &Seen,
-    ) -> Result<Option<(Seen, Option<Record>)>, EngineError> {
+        latest: &ClientBlock,
+    ) -> Result<Option<(ClientBlock, Option<Record>)>, EngineError> {
         let record = if number == 0 { None } else { self.records.get(number).map_err(failed)? };
         let ours = match (number, record) {
             (0, _) => head.genesis,
@@ -105,7 +105,7 @@ impl Remote {
     pub(super) async fn known(
         &self,
         position: &ClientPosition,
-        wanted: &Wanted,
+        wanted: &BlockAttributes,
         txs: &[Tx],
     ) -> Result<Option<BlockOutcome>, EngineError> {
         if position.latest.header.number < wanted.number {
@@ -127,7 +127,7 @@ impl Remote {
     /// omits.
     ///
     /// This is a heuristic. The state root in the next Baton header is the definitive check.
-    pub(super) async fn is_plausible(&self, parent: &Seen, txs: &[Tx], taken: &[bool]) -> bool {
+    pub(super) async fn is_plausible(&self, parent: &ClientBlock, txs: &[Tx], taken: &[bool]) -> bool {
         if self.config.dialect == Dialect::Evolve {
             return true;
         }
@@ -150,7 +150,7 @@ impl Remote {
         number: u64,
         hash: B256,
         finalized: B256,
-    ) -> Result<Seen, Fault> {
+    ) -> Result<ClientBlock, Fault> {
         let fault = match self.driver.set_head(hash, finalized).await {
             Ok(seen) => return Ok(seen),
             Err(fault) => fault,

@@ -11,10 +11,10 @@ use tracing::{info, warn};
 use super::client::CallError;
 use super::driver::{BuildError, Fault};
 use super::execution::{Remote, unavailable};
-use super::payload::{Payload, Seen, Wanted, taken};
+use super::payload::{BlockAttributes, ClientBlock, Payload, taken};
+use super::position::ClientPosition;
 use super::record::Head;
 use super::search::search;
-use super::standing::ClientPosition;
 use super::verdict::{Before, Verdict};
 use super::{Dialect, accounts, hint};
 use crate::chain::Chain;
@@ -51,7 +51,7 @@ impl Remote {
         &self,
         head: &Head,
         position: &ClientPosition,
-        wanted: &Wanted,
+        wanted: &BlockAttributes,
         txs: &[Tx],
         sharing: &mut Sharing,
     ) -> Result<BlockOutcome, EngineError> {
@@ -102,7 +102,7 @@ impl Remote {
     async fn verify(
         &self,
         hint: &[u8],
-        wanted: &Wanted,
+        wanted: &BlockAttributes,
         txs: &[Tx],
     ) -> Result<Option<BlockOutcome>, EngineError> {
         let skipped = self.malformed(txs);
@@ -138,7 +138,7 @@ impl Remote {
     /// Builds a payload with a client that omits invalid transactions by itself (ev-reth).
     pub(super) async fn build_leniently(
         &self,
-        wanted: &Wanted,
+        wanted: &BlockAttributes,
         txs: &[Tx],
         finalized: B256,
     ) -> Result<(Payload, Vec<Option<String>>), EngineError> {
@@ -161,8 +161,8 @@ impl Remote {
     /// Builds a payload with a client that rejects the whole list if one transaction is invalid (geth).
     pub(super) async fn build_strictly(
         &self,
-        parent: &Seen,
-        wanted: &Wanted,
+        parent: &ClientBlock,
+        wanted: &BlockAttributes,
         txs: &[Tx],
     ) -> Result<(Payload, Vec<Option<String>>), EngineError> {
         let build = async |list: &[usize]| {
@@ -185,23 +185,27 @@ impl Remote {
             }
         }
         let verdicts = self.verdicts(parent, txs).await?;
-        let mut doubtful = BTreeSet::new();
+        let mut uncertain = BTreeSet::new();
         for (index, verdict) in verdicts.into_iter().enumerate() {
             match verdict {
                 Verdict::Runs => {}
-                Verdict::Doubtful => drop(doubtful.insert(index)),
+                Verdict::Doubtful => drop(uncertain.insert(index)),
                 Verdict::Fails(refusal) => skipped[index] = Some(refusal.to_string()),
             }
         }
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
-        let found = search(list, &doubtful, build).await.map_err(|failure| failure.0)?;
+        let found = search(list, &uncertain, build).await.map_err(|failure| failure.0)?;
         for (index, reason) in found.left_out {
             skipped[index] = Some(reason);
         }
         Ok((found.payload, skipped))
     }
 
-    pub(super) async fn verdicts(&self, parent: &Seen, txs: &[Tx]) -> Result<Vec<Verdict>, EngineError> {
+    pub(super) async fn verdicts(
+        &self,
+        parent: &ClientBlock,
+        txs: &[Tx],
+    ) -> Result<Vec<Verdict>, EngineError> {
         let (chain, eth) = (self.chain()?, self.driver.eth());
         let txs = self.shared.senders.read_all(&txs.iter().collect::<Vec<_>>());
         let addresses = txs.iter().flatten().map(|tx| tx.signer()).collect();

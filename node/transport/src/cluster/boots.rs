@@ -24,28 +24,37 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// One boot of a storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life {
+pub struct Boot {
     /// The boot number.
     pub boot: u64,
     /// The random id of the process that opened the storage.
     pub run: Uuid,
 }
 
+#[doc(hidden)]
+pub use self::Boot as Life;
+
 /// The latest boot of each storage, by storage UUID.
-pub type Seen = BTreeMap<Uuid, Life>;
+pub type BootRecords = BTreeMap<Uuid, Boot>;
+
+#[doc(hidden)]
+pub use self::BootRecords as Seen;
 
 /// A store that keeps the boot records across restarts.
-pub trait Lives: Send + Sync + 'static {
+pub trait BootStore: Send + Sync + 'static {
     /// Loads the saved records. The result is empty if none have been saved.
     ///
     /// # Errors
     ///
     /// Returns an error if saved records exist but cannot be read.
-    fn load(&self) -> io::Result<Seen>;
+    fn load(&self) -> io::Result<BootRecords>;
 
     /// Saves the records durably and atomically.
-    fn save(&self, seen: Seen) -> BoxFuture<'static, io::Result<()>>;
+    fn save(&self, seen: BootRecords) -> BoxFuture<'static, io::Result<()>>;
 }
+
+#[doc(hidden)]
+pub use self::BootStore as Lives;
 
 /// Checks a peer's boot against the records. Returns `true` if the boot is new and should be recorded.
 ///
@@ -53,7 +62,7 @@ pub trait Lives: Send + Sync + 'static {
 ///
 /// Returns an error if the boot is older than the recorded one, if another process has the same boot number,
 /// or if the storage is unknown and the records are full.
-pub fn judge(seen: &Seen, peer: &Hello) -> Result<bool, Refusal> {
+pub fn judge(seen: &BootRecords, peer: &Hello) -> Result<bool, Refusal> {
     let Hello { name, storage, boot, run, .. } = peer;
     let Some(life) = seen.get(storage) else {
         if seen.len() < MAX_STORAGES {
@@ -84,14 +93,17 @@ pub fn judge(seen: &Seen, peer: &Hello) -> Result<bool, Refusal> {
 
 /// An in-memory store, lost when the process exits.
 #[derive(Debug, Default)]
-pub struct MemoryLives(Mutex<Seen>);
+pub struct MemoryBootStore(Mutex<BootRecords>);
 
-impl Lives for MemoryLives {
-    fn load(&self) -> io::Result<Seen> {
+#[doc(hidden)]
+pub use self::MemoryBootStore as MemoryLives;
+
+impl BootStore for MemoryBootStore {
+    fn load(&self) -> io::Result<BootRecords> {
         Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 
-    fn save(&self, seen: Seen) -> BoxFuture<'static, io::Result<()>> {
+    fn save(&self, seen: BootRecords) -> BoxFuture<'static, io::Result<()>> {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = seen;
         Box::pin(std::future::ready(Ok(())))
     }
@@ -99,11 +111,14 @@ impl Lives for MemoryLives {
 
 /// A store backed by a file, normally `config/lives.json` in the home directory.
 #[derive(Clone, Debug)]
-pub struct FileLives {
+pub struct FileBootStore {
     path: PathBuf,
 }
 
-impl FileLives {
+#[doc(hidden)]
+pub use self::FileBootStore as FileLives;
+
+impl FileBootStore {
     /// Creates a store at `path`. The file does not need to exist yet.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>) -> Self {
@@ -111,11 +126,11 @@ impl FileLives {
     }
 }
 
-impl Lives for FileLives {
-    fn load(&self) -> io::Result<Seen> {
+impl BootStore for FileBootStore {
+    fn load(&self) -> io::Result<BootRecords> {
         let path = &self.path;
         match std::fs::metadata(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Seen::new()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BootRecords::new()),
             Err(error) => return Err(error),
             Ok(file) if file.len() > MAX_FILE_BYTES => {
                 return Err(io::Error::new(
@@ -129,7 +144,7 @@ impl Lives for FileLives {
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 
-    fn save(&self, seen: Seen) -> BoxFuture<'static, io::Result<()>> {
+    fn save(&self, seen: BootRecords) -> BoxFuture<'static, io::Result<()>> {
         let path = self.path.clone();
         Box::pin(async move {
             let bytes = serde_json::to_vec_pretty(&seen)?;
@@ -173,14 +188,14 @@ mod tests {
         }
     }
 
-    fn seen(boot: u64, run: u128) -> Seen {
-        Seen::from([(Uuid::from_u128(2), Life { boot, run: Uuid::from_u128(run) })])
+    fn seen(boot: u64, run: u128) -> BootRecords {
+        BootRecords::from([(Uuid::from_u128(2), Boot { boot, run: Uuid::from_u128(run) })])
     }
 
     #[test]
     fn only_the_newest_life_of_a_storage_goes_on() {
-        let cause = |seen: &Seen, peer: &Hello| judge(seen, peer).map_err(|refusal| refusal.cause);
-        assert_eq!(cause(&Seen::new(), &peer(1, 1)), Ok(true));
+        let cause = |seen: &BootRecords, peer: &Hello| judge(seen, peer).map_err(|refusal| refusal.cause);
+        assert_eq!(cause(&BootRecords::new(), &peer(1, 1)), Ok(true));
         assert_eq!(cause(&seen(5, 1), &peer(5, 1)), Ok(false), "the same process again");
         assert_eq!(cause(&seen(5, 1), &peer(6, 2)), Ok(true), "restarted");
         assert_eq!(cause(&seen(5, 1), &peer(4, 2)), Err(Cause::OlderBoot));
@@ -190,8 +205,8 @@ mod tests {
 
     #[test]
     fn there_is_an_end_to_how_many_storages_are_remembered() {
-        let full: Seen = (100..100 + MAX_STORAGES as u128)
-            .map(|storage| (Uuid::from_u128(storage), Life { boot: 1, run: Uuid::nil() }))
+        let full: BootRecords = (100..100 + MAX_STORAGES as u128)
+            .map(|storage| (Uuid::from_u128(storage), Boot { boot: 1, run: Uuid::nil() }))
             .collect();
         assert_eq!(judge(&full, &peer(1, 1)).unwrap_err().cause, Cause::TooMany);
     }
@@ -200,12 +215,12 @@ mod tests {
     async fn what_was_seen_outlasts_the_process() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("lives.json");
-        let lives = FileLives::new(&path);
-        assert_eq!(lives.load().unwrap(), Seen::new());
+        let lives = FileBootStore::new(&path);
+        assert_eq!(lives.load().unwrap(), BootRecords::new());
         for boot in 1..4 {
             lives.save(seen(boot, 9)).await.unwrap();
         }
-        assert_eq!(FileLives::new(&path).load().unwrap(), seen(3, 9));
+        assert_eq!(FileBootStore::new(&path).load().unwrap(), seen(3, 9));
         assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 1, "no temporary file is left");
         std::fs::write(&path, "{").unwrap();
         assert_eq!(lives.load().unwrap_err().kind(), io::ErrorKind::InvalidData);
@@ -216,7 +231,7 @@ mod tests {
     async fn a_full_disk_leaves_what_was_there() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("lives.json");
-        let lives = FileLives::new(&path);
+        let lives = FileBootStore::new(&path);
         lives.save(seen(1, 9)).await.unwrap();
         std::os::unix::fs::symlink("/dev/full", path.with_extension("json.new")).unwrap();
         let refused = lives.save(seen(2, 9)).await.unwrap_err();
@@ -228,7 +243,7 @@ mod tests {
     async fn a_save_that_fails_leaves_what_was_there() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("lives.json");
-        let lives = FileLives::new(&path);
+        let lives = FileBootStore::new(&path);
         lives.save(seen(1, 9)).await.unwrap();
         std::fs::create_dir(path.with_extension("json.new")).unwrap();
         assert!(lives.save(seen(2, 9)).await.is_err());

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// The fields that ev-node checks before it forwards a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Glance {
+pub struct LenientFields {
     /// The claimed chain id.
     pub chain_id: String,
     /// The claimed height.
@@ -19,7 +19,10 @@ pub struct Glance {
     pub claimed: bool,
 }
 
-impl Glance {
+#[doc(hidden)]
+pub use self::LenientFields as Glance;
+
+impl LenientFields {
     /// Decodes a `P2PSignedHeader` like ev-node. Returns `None` if ev-node cannot decode it.
     #[must_use]
     pub fn of_header(bytes: &[u8]) -> Option<Self> {
@@ -173,13 +176,13 @@ mod tests {
         P2pSignedHeader { signed, da_height_hint: 5 }
     }
 
-    fn expected_glance() -> Option<Glance> {
-        Some(Glance { chain_id: "chain".to_owned(), height: 7, time: 9, claimed: true })
+    fn expected_glance() -> Option<LenientFields> {
+        Some(LenientFields { chain_id: "chain".to_owned(), height: 7, time: 9, claimed: true })
     }
 
     /// Returns whether Baton decodes `bytes`, and the fields that ev-node reads from them.
-    fn decode_both(bytes: &[u8]) -> (bool, Option<Glance>) {
-        (P2pSignedHeader::decode(bytes).is_ok(), Glance::of_header(bytes))
+    fn decode_both(bytes: &[u8]) -> (bool, Option<LenientFields>) {
+        (P2pSignedHeader::decode(bytes).is_ok(), LenientFields::of_header(bytes))
     }
 
     #[test]
@@ -193,9 +196,9 @@ mod tests {
         };
         let txs = vec![Tx(Bytes::new()), Tx(Bytes::from_static(b"a=1"))];
         let mut data = P2pData { data: Data { metadata: Some(metadata), txs }, da_height_hint: 0 };
-        assert_eq!(Glance::of_data(&data.encode()), expected_glance());
+        assert_eq!(LenientFields::of_data(&data.encode()), expected_glance());
         data.data.metadata = None;
-        assert_eq!(Glance::of_data(&data.encode()), None);
+        assert_eq!(LenientFields::of_data(&data.encode()), None);
     }
 
     #[test]
@@ -228,7 +231,7 @@ mod tests {
         for end in [&[0x22][..], &[0x22, 9, 1], &[0x7b], &[0x7c], &[0x06], &[0x00, 1], &[0xff; 11]] {
             assert_eq!(decode_both(&[&bytes[..], end].concat()), (false, None), "{end:?}");
         }
-        assert_eq!(Glance::of_header(b""), None, "there is no header");
+        assert_eq!(LenientFields::of_header(b""), None, "there is no header");
         // Append a second chain id that is not valid UTF-8.
         assert_eq!(decode_both(&[&bytes[..], &[0x0a, 3, 0x62, 1, 0xff]].concat()), (false, None));
     }

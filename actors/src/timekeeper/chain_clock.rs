@@ -19,9 +19,9 @@ const MAX_LIVE_RATIO: u32 = 3;
 
 /// Recent samples, each a block's timestamp and its arrival time.
 #[derive(Clone, Debug, Default)]
-pub struct Following(VecDeque<(Timestamp, Duration)>);
+pub struct ChainClock(VecDeque<(Timestamp, Duration)>);
 
-impl Following {
+impl ChainClock {
     /// Records that a block with timestamp `time` arrived at the monotonic time `elapsed`.
     pub fn saw(&mut self, time: Timestamp, elapsed: Duration) {
         match self.0.back() {
@@ -63,7 +63,7 @@ mod tests {
     }
 
     /// Simulates a block every 100 ms, each arriving 20 to 80 ms after its timestamp.
-    fn live(following: &mut Following, from: u64, to: u64) {
+    fn live(following: &mut ChainClock, from: u64, to: u64) {
         for now in (from..to).step_by(100) {
             following.saw(START.plus(ms(now)), ms(now + 20 + now % 60));
         }
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn blocks_that_come_as_they_are_made_tell_the_time() {
-        let mut following = Following::default();
+        let mut following = ChainClock::default();
         live(&mut following, 0, 2_500);
         assert_eq!(following.time(ms(2_500)), None, "too short to tell");
         live(&mut following, 2_500, 10_000);
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn when_blocks_stop_time_does_not() {
-        let mut following = Following::default();
+        let mut following = ChainClock::default();
         live(&mut following, 0, 10_000);
         let later = following.time(ms(70_000)).expect("live");
         assert!(later >= START.plus(ms(69_900)) && later <= START.plus(ms(70_000)));
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn a_replay_tells_nothing_until_it_is_over() {
-        let mut following = Following::default();
+        let mut following = ChainClock::default();
         for now in (0..20_000).step_by(100) {
             // Replay one second of the chain every 100 ms.
             following.saw(START.plus(ms(now * 10)), ms(now));
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_gap_in_the_chain_is_forgotten_after_some_blocks() {
-        let mut following = Following::default();
+        let mut following = ChainClock::default();
         following.saw(START, ms(10));
         for now in (0..10_000).step_by(500) {
             following.saw(START.plus(Duration::from_secs(3_600)).plus(ms(now)), ms(now + 100));
