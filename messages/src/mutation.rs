@@ -40,107 +40,107 @@ macro_rules! mutations {
 
 mutations! {
     IgnoreVerdict: "ignore verdict", "E1, A1", "actors/src/raft/proposing.rs",
-        "A block that apply refused is answered as committed.";
+        "A block that the state machine rejected is reported as committed.";
     LeadBeforeOwnEntry: "lead before own-term apply", "E2, A2", "actors/src/raft/notify.rs",
-        "A leader is told that its term's first entry is applied before it is.";
+        "A leader is notified that its term's first entry is applied before it is applied.";
     ElectUnasked: "elect unasked", "S37", "actors/src/raft/succession.rs",
-        "A member whose connections to the leader broke begins a term without asking the other voters.";
+        "A member whose connections to the leader broke starts a new term without a pre-vote.";
     SpeakWhileDiskHangs: "heartbeat despite WAL hang", "E3, S1", "actors/src/supervisor/watchdog.rs",
-        "A storage thread that does not come back from the disk is never reported.";
+        "A storage thread that hangs in disk I/O is never reported.";
     KeepIdentity: "keep identity after wipe", "E4, A9", "messages/src/types.rs",
-        "A member is who its place says, not who its storage is.";
+        "A member's identity does not depend on its storage, so it survives a wipe.";
     FormAlone: "form a cluster alone", "E4, A12", "actors/src/raft/bootstrap.rs",
-        "An empty node forms a cluster by itself when a listed peer does not answer.";
+        "An empty node forms a cluster alone when a listed peer does not reply.";
     ExecuteBeforeCommit: "execute before commit", "E5, I9", "actors/src/executor.rs",
         "A block is executed when it is proposed.";
     SignBeforeCommit: "sign before commit", "A13, I3", "actors/src/executor.rs",
         "A header is signed when its block is proposed.";
     EqualTime: "equal time allowed", "E8, I6", "storage/src/verdict.rs",
-        "A block may bear its parent's time.";
+        "A block may have the same timestamp as its parent.";
     FreeParent: "free parent pass", "E9, C2", "storage/src/verdict.rs",
         "The parent hash of a block is not compared with the tip.";
     Register: "register FSM", "E10, S4", "storage/src/writer.rs",
         "The store keeps the body of the newest block only.";
     ExitOnDemotion: "exit on demotion", "E11, S12", "actors/src/supervisor.rs",
-        "The process ends when it stops its producers.";
+        "The process exits when it stops its producers.";
     NoDaFence: "no DA fence", "E12, D1, I5", "actors/src/da.rs",
-        "The DA adapter takes blobs under a grant of an older term.";
+        "The DA adapter accepts blobs under a grant of an older term.";
     NoGuardFence: "no guard fence", "I5, A5", "actors/src/signer/guard.rs",
-        "The guard takes headers under a grant of an older term.";
+        "The guard accepts headers under a grant of an older term.";
     NoTermFence: "no term fence", "I5, A4", "actors/src/raft/proposing.rs",
-        "A proposal goes to whoever leads, whatever the term of its grant.";
+        "A proposal is accepted regardless of the term of its grant.";
     NoDaReceipt: "DA receipt is lost", "E13, D3", "actors/src/da_submitter/posting.rs",
-        "What DA has taken is not put on record.";
+        "A submission that the DA layer accepted is not recorded.";
     BooleanLeadership: "boolean leadership", "E14, A3", "actors/src/supervisor/plan.rs",
-        "A grant lasts while this node leads, in whichever term.";
+        "A grant stays valid while this node leads, even in a later term.";
     NoGuard: "no signer guard", "E17, I1", "actors/src/signer/guard.rs",
-        "The guard lets another header of the guarded height be signed.";
+        "The guard allows signing a different header at the guarded height.";
     GuardAfterSignature: "guard after signature", "A14, I11", "actors/src/signer.rs",
-        "The guard is written after the signature was made and recorded.";
+        "The guard is written after the signature is created and recorded.";
     GuardWithoutSync: "guard without fsync", "A14, I11", "actors/src/signer.rs",
-        "The guard is written and not synced.";
+        "The guard is written but not synced.";
     HangingEngineIsWell: "hanging engine is healthy", "E18, S3", "actors/src/engine.rs",
-        "A call to the engine that takes too long is not reported.";
+        "An engine call that exceeds its timeout is not reported.";
     CommitWithoutQuorum: "commit at majority-1", "A22, B13", "actors/src/raft/network.rs",
-        "A follower that does not answer an append counts as having it.";
+        "An append counts as acknowledged although the follower did not reply.";
     AckBeforeSync: "stale ack accepted", "B13, A10", "storage/src/log_store.rs",
         "An append is acknowledged before it is durable.";
     VoteWithoutSync: "drop vote fsync", "A10, I10", "storage/src/log_store.rs",
-        "A vote is given before it is durable.";
+        "A vote is sent before it is durable.";
     CutMatchingEntry: "append delete-then-write", "B12", "storage/src/log_store.rs",
-        "Cutting the log takes the last entry that both logs have with it.";
+        "Truncating the log also removes the last entry that matches the leader's log.";
     DrainEarly: "drain queue early", "B3, I4", "actors/src/sequencer/handlers.rs",
-        "A batch leaves the queue when it is shown.";
+        "A batch is removed from the queue when the executor reads it, before the commit.";
     AcceptBeforeSync: "accept before durable", "E23, B2, I4", "storage/src/queue.rs",
         "A transaction is accepted before it is durable.";
     ForgetForwarded: "forget what was forwarded", "B2, B6, I4", "actors/src/sequencer.rs",
-        "A follower forgets a transaction once a leader has taken it.";
+        "A follower drops a transaction as soon as a leader has accepted it.";
     WindowFromTip: "window not rebuilt", "B4, B5, I4", "actors/src/sequencer.rs",
-        "The replay window begins at the tip after a start.";
+        "After a restart, the replay window starts at the tip instead of being rebuilt.";
     RetryWithSibling: "retry with a sibling", "A6", "actors/src/executor.rs",
-        "After an unknown outcome another block is built for the same height.";
+        "After a proposal with an unknown outcome, a different block is built for the same height.";
     PostBeforeExecution: "post before execution", "P10, D2", "actors/src/da_submitter/posting.rs",
-        "Blocks go to DA up to the tip, executed or not.";
+        "Blocks are posted to DA up to the tip, even if they are not executed yet.";
     TellBeforeExecution: "tell before execution", "P10, I3", "actors/src/executor/publish_queue.rs",
-        "Peers are told of a block that is signed and not executed.";
+        "A signed block is published to peers before it is executed.";
     LeadWithoutGuard: "lead without a guard", "L3, S3", "actors/src/supervisor/leading.rs",
-        "That the guard refuses is no trouble of a leader.";
+        "A leader stays healthy although its guard refuses to sign.";
     StrangerForEver: "stranger for ever", "B15, L1", "actors/src/sequencer/handlers.rs",
-        "Who was taken for a stranger accepts nothing any more, also as a member.";
+        "A node whose membership was once denied rejects transactions even after the denial ends.";
     ActivateEarly: "activate too early", "A25", "actors/src/raft/maintenance.rs",
-        "A new version of log entries begins once one voter knows it.";
+        "A new log entry version is activated as soon as one voter supports it.";
     LocalForcedPosition: "local forced cursor", "E7, B8, B9, I8", "actors/src/inbox.rs",
-        "The position of forced inclusion is this node's own, and moves when transactions are shown.";
+        "The forced-inclusion position is local to the node, and advances before the commit.";
     UnsignedHeaders: "headers unchecked", "C18, P1", "actors/src/checker.rs",
-        "A node that follows takes the headers that peers give for signed.";
+        "A full or light node accepts headers from peers without verifying their signatures.";
     CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/syncer/follow/cursor.rs",
-        "A node that follows has read DA up to where it has read, also what it keeps in memory only.";
+        "A full or light node moves its stored DA cursor past blobs that it holds only in memory.";
     LeadWithoutDa: "lead without DA", "S10, L3", "actors/src/supervisor/da.rs",
-        "A leader that alone has lost DA never asks the others how far theirs is.";
+        "A leader that has lost its DA connection never requests the other voters' DA heads.";
     DeafToDenial: "deaf to denial", "B15, P3", "actors/src/members/removal.rs",
-        "A member that the others take for a stranger goes on accepting transactions.";
+        "A node keeps accepting transactions although the other members deny its membership.";
     HeadWithoutSync: "snapshot without fsync", "B11, B13", "storage/src/store.rs",
         "A snapshot counts as stored before it is durable.";
     SnapshotMisnamed: "snapshot under another height", "C8", "storage/src/snapshots.rs",
-        "A snapshot of one height is written under the name of the next one.";
+        "A snapshot is stored under the next height instead of its own.";
     SkippedStands: "a skipped transaction stands", "P5", "node/evm/src/block.rs",
-        "An Ethereum transaction that could not run counts as one that did.";
+        "An Ethereum transaction that was skipped counts as executed.";
     PositionLater: "replay on top", "P4, P5", "node/evm/src/execution.rs",
-        "The position of the EVM is written with the next block: after a crash a block runs twice.";
+        "The EVM's position is written with the next block, so a block runs twice after a crash.";
     ReceiptStays: "rollback keeps a receipt", "P5", "node/evm/src/execution.rs",
-        "The receipts of an Ethereum block that is taken back stay.";
+        "The receipts of an Ethereum block remain after the block is rolled back.";
     ForcedLeftBehind: "snapshot without forced position", "E7, B9", "storage/src/head.rs",
-        "A member that continues from a snapshot begins forced inclusion anew.";
+        "A member that installs a snapshot loses the forced-inclusion position.";
     PauseOutlivesSnapshot: "snapshot lifts no pause", "P5", "storage/src/writer.rs",
-        "A pause stays in force on a member that continues from a snapshot taken after its end.";
+        "A member stays paused after it installs a snapshot taken after the pause ended.";
     QueueWithoutIncoming: "queue without incoming", "P9", "actors/src/sequencer/intake.rs",
-        "Transactions that are being stored do not count towards the limit of the queue.";
+        "Transactions that are being stored do not count towards the queue limit.";
     HandOffUnexecuted: "hand off before execution", "F2", "actors/src/supervisor/handoff.rs",
         "Leadership is handed to a member whose engine has not executed the last block.";
     ExecutedAtCommit: "executed at commit", "P3", "actors/src/sequencer/waiters.rs",
-        "A request that waits for execution is answered at the commit.";
+        "A request that waits for execution gets its reply at the commit.";
     SnapshotOvertakes: "snapshot overtakes the log", "B12, P4", "storage/src/writer.rs",
-        "A snapshot is written before the changes of the log that were queued ahead of it.";
+        "A snapshot is written before log changes that were queued ahead of it.";
 }
 
 impl Mutation {

@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 /// A node's home directory.
 ///
 /// ```text
-/// config/evnode.yaml     what the operator set
-/// config/genesis.json    what the chain begins with
-/// config/node_key.json   the key of the peer-to-peer host
+/// config/evnode.yaml     the operator's settings
+/// config/genesis.json    the chain's genesis
+/// config/node_key.json   the peer-to-peer identity key
 /// config/signer.json     the sequencer's key, encrypted
-/// config/guard           the double-sign guard, always beside the key
-/// config/import.json     where the chain came from, when it was imported
-/// config/lives.json      which lives of other members' disks were seen
+/// config/guard           the double-sign guard, always in the same directory as the key
+/// config/import.json     the origin of an imported chain
+/// config/lives.json      the latest known boot of each other member's storage
 /// data/baton/            the store
-/// data/snapshots/        snapshots of the engine's state, one folder for each height
-/// data/member            this home was made to be a member of a cluster with others
-/// audit.jsonl            what was signed and refused
-/// audit-events.jsonl     what was committed, who led, what operators did
-/// admin.sock             where operators' commands go while the node runs
+/// data/snapshots/        snapshots of the engine's state, one directory per height
+/// data/member            marks a home created for a member of a multi-node cluster
+/// audit.jsonl            audit record of signatures and refusals to sign
+/// audit-events.jsonl     audit record of commits, leadership changes and operator commands
+/// admin.sock             the socket for operator commands, while the node runs
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Home {

@@ -43,7 +43,7 @@ pub struct ImportArgs {
     #[arg(long, value_name = "EVNODE_HOME")]
     pub from: Option<PathBuf>,
 
-    /// Take over the chain. The old sequencer must have stopped for good.
+    /// Take over the chain. The old sequencer must have stopped permanently.
     #[arg(long, requires = "at")]
     pub finish: bool,
 

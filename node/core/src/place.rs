@@ -13,7 +13,7 @@ use crate::exit::ExitError;
 use crate::home::Home;
 use crate::{genesis, keys};
 
-/// Where the node is, and its settings.
+/// The node's home directory and settings.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
     /// The home directory [env: BATON_HOME] [default: ~/.baton].

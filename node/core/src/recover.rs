@@ -44,11 +44,11 @@ pub struct RecoverArgs {
     #[arg(long)]
     pub unreachable_ok: bool,
 
-    /// Give up blocks up to this height of which only the data is left, on DA. The key signs their heights again.
+    /// Abandon blocks up to this height if only their data remains on DA. The key signs their heights again.
     #[arg(long, value_name = "HEIGHT", requires = "at")]
     pub give_up: Option<u64>,
 
-    /// Confirm that the other members are gone for good, and that none of their disks will be started again.
+    /// Confirm that the other members are permanently lost, and that none of their disks will be used again.
     #[arg(long, requires = "at")]
     pub others_are_gone: bool,
 

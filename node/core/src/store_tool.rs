@@ -44,7 +44,7 @@ pub struct GenerateArgs {
     #[arg(long, value_name = "B", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=65_536))]
     pub tx_bytes: u32,
 
-    /// Where.
+    /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
 }

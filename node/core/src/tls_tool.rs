@@ -17,7 +17,7 @@ pub use crate::cluster::issuing::{Pair, Validity, make_authority, make_node};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::{note, print};
 
-/// What to make for TLS in a cluster.
+/// Subcommands of `tls`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum TlsCommand {
     /// Create a certificate authority: the certificate for every node, and the key that signs node certificates.

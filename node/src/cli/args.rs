@@ -30,12 +30,12 @@ pub struct Cli {
     #[arg(long = "home", id = "home_before", value_name = "DIR", hide = true)]
     pub home: Option<PathBuf>,
 
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// What to do.
+/// The subcommand.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
     /// Create a home: configuration, keys, genesis, guard and store, for a cluster of one.
@@ -43,7 +43,7 @@ pub enum Command {
     /// Continue the chain of a single ev-node sequencer: create a home from its home, follow the chain, and take over
     /// once that sequencer has stopped.
     Import(Box<ImportArgs>),
-    /// Recover a cluster that has lost its majority for good, from the member in this home.
+    /// Recover a cluster that has permanently lost its majority, from the member in this home.
     Recover(Box<RecoverArgs>),
     /// Run the node.
     #[command(aliases = ["node", "run"])]
@@ -56,7 +56,7 @@ pub enum Command {
     Pause(PauseArgs),
     /// Resume block production.
     Resume(RunningNodeArgs),
-    /// Show or change what a running node logs, without a restart.
+    /// Show or change the log level of a running node, without a restart.
     LogLevel(LogLevelArgs),
     /// Show the peers of a running node.
     NetInfo(Box<NetInfoArgs>),
@@ -97,7 +97,7 @@ pub enum Command {
 #[derive(Clone, Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct DaArgs {
-    /// What to do instead of running a server.
+    /// A subcommand to run instead of the server.
     #[command(subcommand)]
     pub command: Option<DaCommand>,
 
@@ -140,12 +140,12 @@ impl From<DaArgs> for DevDaConfig {
 /// Arguments of `keys`.
 #[derive(Clone, Debug, Args)]
 pub struct KeysArgs {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: KeysCommand,
 }
 
-/// What to do with keys.
+/// Subcommands of `keys`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum KeysCommand {
     /// Print the address and public key of the sequencer's key.
@@ -159,7 +159,7 @@ pub enum KeysCommand {
         /// Replace an existing key.
         #[arg(long)]
         force: bool,
-        /// Where.
+        /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
     },
@@ -167,10 +167,10 @@ pub enum KeysCommand {
     Guard(Box<NodeArgs>),
     /// Set a lost or damaged guard of a stopped node from its store.
     GuardFromCommitted {
-        /// Confirm.
+        /// Confirm the operation.
         #[arg(long)]
         yes: bool,
-        /// Where.
+        /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
     },
@@ -179,12 +179,12 @@ pub enum KeysCommand {
 /// Arguments of `config`.
 #[derive(Clone, Debug, Args)]
 pub struct ConfigArgs {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: ConfigCommand,
 }
 
-/// What to do with the configuration.
+/// Subcommands of `config`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ConfigCommand {
     /// Print every value and its source, without secrets.
@@ -200,12 +200,12 @@ pub enum ConfigCommand {
 /// Arguments of `store`.
 #[derive(Clone, Debug, Args)]
 pub struct StoreArgs {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: StoreCommand,
 }
 
-/// What to do with the store.
+/// Subcommands of `store`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum StoreCommand {
     /// Print what the store holds, as JSON.
@@ -217,7 +217,7 @@ pub enum StoreCommand {
 /// Arguments of `tls`.
 #[derive(Clone, Debug, Args)]
 pub struct TlsArgs {
-    /// What to make.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: TlsCommand,
 }
@@ -229,7 +229,7 @@ pub struct RollbackArgs {
     #[arg(long, value_name = "HEIGHT")]
     pub height: Option<u64>,
 
-    /// Where.
+    /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
 }
@@ -237,11 +237,11 @@ pub struct RollbackArgs {
 /// Arguments of `unsafe-clean`.
 #[derive(Clone, Debug, Args)]
 pub struct CleanArgs {
-    /// Confirm.
+    /// Confirm the operation.
     #[arg(long)]
     pub yes: bool,
 
-    /// Where.
+    /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
 }

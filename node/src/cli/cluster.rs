@@ -21,7 +21,7 @@ pub struct HandOffArgs {
     #[arg(long, value_name = "NODE")]
     pub to: Option<String>,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }
@@ -33,7 +33,7 @@ pub struct PauseArgs {
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }
@@ -45,7 +45,7 @@ pub struct StopArgs {
     #[arg(long)]
     pub force: bool,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }
@@ -53,12 +53,12 @@ pub struct StopArgs {
 /// Arguments of `cluster`.
 #[derive(Clone, Debug, Args)]
 pub struct ClusterArgs {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: ClusterCommand,
 }
 
-/// What to do with the cluster.
+/// Subcommands of `cluster`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Show all members as this node sees them, and settings that differ between them.
@@ -66,7 +66,7 @@ pub enum ClusterCommand {
         /// Print JSON.
         #[arg(long)]
         json: bool,
-        /// Where.
+        /// The running node.
         #[command(flatten)]
         node: RunningNodeArgs,
     },
@@ -77,7 +77,7 @@ pub enum ClusterCommand {
         /// Its name and cluster address.
         #[arg(value_name = "NODE@HOST:PORT")]
         member: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
         how: ChangeOptions,
     },
@@ -86,7 +86,7 @@ pub enum ClusterCommand {
         /// The learners.
         #[arg(required = true, value_name = "NODE", num_args = 1..=6)]
         names: Vec<String>,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
         how: ChangeOptions,
     },
@@ -95,16 +95,16 @@ pub enum ClusterCommand {
         /// The voter.
         #[arg(value_name = "NODE")]
         name: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
         how: ChangeOptions,
     },
-    /// Remove a member for good.
+    /// Remove a member permanently.
     Remove {
         /// The member.
         #[arg(value_name = "NODE")]
         name: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
         how: ChangeOptions,
     },
@@ -116,13 +116,13 @@ pub enum ClusterCommand {
         /// The learner that takes its place.
         #[arg(value_name = "NEW")]
         new: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
         how: ChangeOptions,
     },
 }
 
-/// How the membership is changed, and where.
+/// Options common to all membership changes.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ChangeOptions {
     /// Change nothing unless this is the current config version (see `cluster status`).
@@ -137,7 +137,7 @@ pub struct ChangeOptions {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }
@@ -218,7 +218,7 @@ pub struct LogLevelArgs {
     #[arg(value_name = "LEVEL")]
     pub to: Option<String>,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }

@@ -12,7 +12,7 @@ use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::namespaces::configured;
 
-/// What to do about the place of a chain on DA.
+/// Subcommands of `da`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DaCommand {
     /// Post blocks again that DA no longer holds. Run it on the leader.
@@ -20,16 +20,16 @@ pub enum DaCommand {
         /// The first and the last height.
         #[arg(value_name = "FROM..TO", value_parser = heights)]
         blocks: (u64, u64),
-        /// Where.
+        /// The running node.
         #[command(flatten)]
         node: RunningNodeArgs,
     },
     /// Continue a stopped node's chain in the namespaces of its settings.
     Move {
-        /// Confirm.
+        /// Confirm the operation.
         #[arg(long)]
         yes: bool,
-        /// Where.
+        /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
     },

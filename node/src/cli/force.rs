@@ -29,8 +29,8 @@ pub struct ForceArgs {
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
 
-    /// A home whose settings say where DA is, or the settings themselves: `da.address`,
-    /// `da.forced_inclusion_namespace`, and where the DA node asks for it `da.auth_token`.
+    /// The DA settings, from a home directory or as flags: `da.address`,
+    /// `da.forced_inclusion_namespace`, and `da.auth_token` if the DA node requires one.
     #[command(flatten)]
     pub node: NodeArgs,
 }

@@ -10,7 +10,7 @@ use crate::cli::place::home;
 use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
 
-/// Where the running node is.
+/// The location of a running node.
 #[derive(Clone, Debug, Default, Args)]
 pub struct RunningNodeArgs {
     /// The home directory of the running node [env: BATON_HOME] [default: ~/.baton].

@@ -31,12 +31,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Arguments of `snapshot`.
 #[derive(Clone, Debug, Args)]
 pub struct SnapshotArgs {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: SnapshotCommand,
 }
 
-/// What to do with snapshots.
+/// Subcommands of `snapshot`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum SnapshotCommand {
     /// Take a snapshot of a running node's engine state, and print its folder once it is complete.
@@ -44,7 +44,7 @@ pub enum SnapshotCommand {
         /// Return as soon as the snapshot has begun.
         #[arg(long)]
         no_wait: bool,
-        /// Where.
+        /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
     },
@@ -56,7 +56,7 @@ pub enum SnapshotCommand {
         /// The folder of the snapshot, or a copy of it.
         #[arg(value_name = "DIR")]
         from: PathBuf,
-        /// Where.
+        /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
     },

@@ -30,7 +30,7 @@ pub struct WaitArgs {
     #[arg(long, value_name = "D", default_value = "2m", value_parser = humantime::parse_duration)]
     pub timeout: Duration,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }

@@ -48,7 +48,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "NUMBER")]
     pub eth_chain_id: Option<u64>,
 
-    /// Derive the key of `signer.json` without effort. It protects nothing: for tests.
+    /// Use a fast, insecure key derivation for `signer.json`. For tests only.
     #[arg(long, hide = true)]
     pub insecure_fast_kdf: bool,
 

@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for reading a node's counters or looking up a key.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a request waits for.
+/// The stage that a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Wait {
     /// Nothing: the short reply of ev-node's app, without JSON.
