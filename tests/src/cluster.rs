@@ -1,8 +1,9 @@
-//! A cluster of real nodes in one thread, on virtual time, from one seed.
+//! A cluster of real nodes that runs in one thread, on virtual time, from one seed.
 //!
-//! Each node is a host of its own: a crash drops everything it was doing, wherever it was. Real actors, real openraft and real storage logic run inside, over a disk that loses what
-//! was not synced and a network that is slow, cut or gone. The promises are checked after every
-//! millisecond, over all nodes.
+//! Each node runs on its own simulated host, and a crash drops all tasks of that host. The actors, openraft
+//! and the storage logic are real. The disk and the network are fakes: the disk can lose unsynced writes, and
+//! the network can delay or drop messages. Baton's promises (P1 to P10 in `docs/architecture.md`) are checked
+//! on all nodes at every step.
 //!
 //! ```
 //! use sim::{Cluster, cluster_run};
@@ -68,19 +69,20 @@ pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
 use together::Together;
 
-/// Pause between two heartbeats in simulated clusters.
+/// Heartbeat interval in simulated clusters.
 pub const HEARTBEAT: Duration = Duration::from_millis(30);
 
-/// Longer than this nothing is waited for, in virtual time.
+/// Limit for every wait, in virtual time.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Runs a check on a cluster in a thread of its own: nothing of an earlier run is left in its
-/// locals, and openraft's chance comes from the seed.
+/// Runs a cluster test in a new thread, and seeds openraft's randomness with `seed`.
+///
+/// The new thread ensures that no thread-local state remains from an earlier run.
 ///
 /// # Panics
 ///
-/// When the check does.
-#[allow(clippy::disallowed_methods)] // A fresh thread: no state of an earlier run is in its locals.
+/// Panics if `check` panics.
+#[allow(clippy::disallowed_methods)] // A new thread has no thread-local state from an earlier run.
 pub fn cluster_run<T: Send + 'static>(seed: u64, check: impl FnOnce(u64) -> T + Send + 'static) -> T {
     let inherit = inherit();
     let thread = std::thread::spawn(move || {
@@ -91,59 +93,61 @@ pub fn cluster_run<T: Send + 'static>(seed: u64, check: impl FnOnce(u64) -> T + 
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Changes the wiring of one node before it starts.
+/// A function that changes a node's wiring before the node starts.
 pub type AdjustNode = Rc<dyn Fn(usize, &mut baton::wiring::Wiring)>;
 
-/// How members reach each other.
+/// The transport between members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Way {
-    /// By calls that take time or are lost: fast, and in one direction at a time.
+    /// In-memory calls that can be delayed or lost. This is fast to simulate, and supports one-way cuts.
     #[default]
     Calls,
-    /// By the real transport, over simulated TCP.
+    /// The real transport over simulated TCP.
     Tcp,
 }
 
-/// How a cluster is.
+/// The configuration of a simulated cluster.
 #[derive(Clone)]
 pub struct ClusterPlan {
-    /// How members reach each other.
+    /// The transport between members.
     pub way: Way,
     /// Time between two blocks.
     pub block_time: Duration,
-    /// The network.
+    /// Delay and loss rates of the network.
     pub weather: Weather,
-    /// Log entries between two snapshots.
+    /// Number of log entries between two Raft snapshots.
     pub snapshot_after: u64,
-    /// Log entries kept behind a snapshot.
+    /// Number of log entries that are kept although a snapshot covers them.
     pub keep_entries: u64,
-    /// Changes the wiring of a node before it starts.
+    /// A function that changes each node's wiring before the node starts.
     pub adjust: Option<AdjustNode>,
-    /// How long an fsync of the store takes, at the most.
+    /// Maximum duration of an fsync of the store.
     pub fsync: Duration,
-    /// Which of the first machines is a witness.
+    /// Index of the initial member that is a witness.
     pub witness: Option<usize>,
-    /// Whether engines are by script and DA adapters can be reached from outside.
+    /// Whether the nodes get the instrumentation that histories need: scripted engines, checks on proposals
+    /// and acknowledgements, and a copy of the disk at each start.
     pub observed: bool,
-    /// What a version of baton each node pretends to be, as far as log entries go.
+    /// The newest log entry version that each node supports, by node index. This simulates other releases of
+    /// Baton.
     pub command_versions: BTreeMap<usize, u8>,
-    /// DA blocks per epoch, where transactions can be forced.
+    /// Number of DA blocks per forced inclusion epoch. `None` disables forced inclusion.
     pub forced_epoch: Option<u64>,
-    /// Blocks in the replay window.
+    /// Number of blocks in the replay window.
     pub replay_window: usize,
-    /// Most transactions in the queue of a node.
+    /// Maximum number of transactions in a node's queue.
     pub queue_txs: usize,
-    /// How fast the clocks of each of the first machines run, parts per million off true time.
+    /// Clock drift of each initial member, in parts per million.
     pub rates_ppm: Vec<i64>,
-    /// What executes the chain.
+    /// The app that executes the chain.
     pub app: ChainApp,
-    /// Where members tell others of blocks, if they do. A witness does not.
+    /// The peer-to-peer network on which members gossip blocks, if any. A witness does not gossip.
     pub p2p: Option<P2pNet>,
-    /// Whether members that are partitioned off are cut off from full nodes, too.
+    /// Whether a partition also cuts the isolated members off from full nodes.
     pub partitions_cut_peers: bool,
-    /// Blocks between two snapshots of the engines' state; none are taken or offered when not said.
+    /// Number of blocks between two snapshots of the engine state. `None` disables these snapshots.
     pub snapshots_every: Option<u64>,
-    /// So many of the last blocks are kept by every member; all when not said.
+    /// Number of recent blocks that each member keeps. `None` keeps all blocks.
     pub keep_blocks: Option<u64>,
     /// Unusual settings of all members.
     pub tuning: Tuning,
@@ -179,25 +183,25 @@ impl Default for ClusterPlan {
     }
 }
 
-/// What the hosts run on.
+/// The runtime that drives the hosts.
 enum Ground {
-    /// One runtime for all.
+    /// One tokio runtime for all hosts.
     Together(Together),
-    /// One for each, for the sake of its TCP.
+    /// One turmoil runtime per host, which simulated TCP requires.
     Turmoil(Box<turmoil::Sim<'static>>),
 }
 
-/// A cluster, driven from outside: every method lets virtual time pass or looks.
+/// A simulated cluster that a test drives from outside. Virtual time advances only inside its methods.
 pub struct Cluster {
     ground: Ground,
     net: Net,
     plan: ClusterPlan,
     hosts: Vec<Rc<Host>>,
-    /// Machines that are no members, and disturb.
+    /// Machines that are not members. They simulate operator mistakes, such as starting a copy of a member.
     guests: BTreeMap<usize, Rc<Host>>,
-    /// A node that follows, if there is one.
+    /// The full node, if any.
     full: Option<Rc<Full>>,
-    /// Machines that do not belong to the cluster any more.
+    /// Former members, which the final checks skip.
     left_out: BTreeSet<usize>,
     checks: Checks,
     seed: u64,
@@ -210,13 +214,13 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// A cluster of so many voters that form it together.
+    /// Starts a new cluster of `count` voters.
     #[must_use]
     pub fn start(count: usize, seed: u64) -> Self {
         Self::start_with(count, seed, ClusterPlan::default())
     }
 
-    /// As `start`, with a plan.
+    /// Like `start`, with a custom plan.
     #[must_use]
     pub fn start_with(count: usize, seed: u64, plan: ClusterPlan) -> Self {
         let mut cluster = Self::of(count, seed, plan);
@@ -226,7 +230,7 @@ impl Cluster {
         cluster
     }
 
-    /// As `start`; this changes the wiring of each node before each of its starts.
+    /// Like `start`, but calls `adjust` on a node's wiring each time the node starts.
     #[must_use]
     pub fn swapped(
         count: usize,
@@ -237,7 +241,7 @@ impl Cluster {
         Self::start_with(count, seed, plan)
     }
 
-    /// Machines that form a cluster once they are started; none is.
+    /// Creates the machines for a cluster of `count` voters without starting them.
     #[must_use]
     pub fn of(count: usize, seed: u64, plan: ClusterPlan) -> Self {
         let ground = match plan.way {
@@ -266,7 +270,7 @@ impl Cluster {
         cluster
     }
 
-    /// One more machine, empty and switched off. Returns its number.
+    /// Adds an empty machine without starting it, and returns its index.
     pub fn add_machine(&mut self, bootstrap: Bootstrap) -> usize {
         let index = self.hosts.len();
         let machine = match self.hosts.first() {
@@ -295,7 +299,7 @@ impl Cluster {
         Host::new(index, machine, bootstrap, self.net.clone(), self.plan.clone(), started, touched)
     }
 
-    /// One more machine that joins the cluster as a learner, switched on.
+    /// Starts a new machine that joins the cluster as a learner, and returns its index.
     pub fn join(&mut self) -> usize {
         let addresses = (0..self.hosts.len()).map(address).collect();
         let index = self.add_machine(Bootstrap::Join(addresses));
@@ -303,31 +307,31 @@ impl Cluster {
         index
     }
 
-    /// The network.
+    /// Returns the network between the members.
     #[must_use]
     pub const fn net(&self) -> &Net {
         &self.net
     }
 
-    /// How many machines there are.
+    /// Returns the number of machines.
     #[must_use]
     pub fn len(&self) -> usize {
         self.hosts.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the cluster has no machines.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty()
     }
 
-    /// A machine: what survives a crash.
+    /// Returns a node's machine, which holds the state that survives a crash.
     #[must_use]
     pub fn machine(&self, index: usize) -> Machine {
         self.hosts[index].machine()
     }
 
-    /// Virtual time since the start.
+    /// Returns the virtual time since the cluster was created.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         match &self.ground {
@@ -336,11 +340,11 @@ impl Cluster {
         }
     }
 
-    /// Lets a millisecond pass and checks every promise.
+    /// Advances time by one millisecond and checks every promise.
     ///
     /// # Panics
     ///
-    /// When a promise is broken or a node asks for a person.
+    /// Panics if a promise is broken or a node requires manual intervention.
     pub fn step(&mut self) {
         match &mut self.ground {
             Ground::Together(together) => {
@@ -366,7 +370,7 @@ impl Cluster {
         self.checks.step(now, &self.hosts);
     }
 
-    /// Lets time pass.
+    /// Advances virtual time by `time`.
     pub fn pass(&mut self, time: Duration) {
         let until = self.elapsed() + time;
         while self.elapsed() < until {
@@ -374,11 +378,11 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass until something holds.
+    /// Advances time until `holds` returns true. `what` names the condition in the panic message.
     ///
     /// # Panics
     ///
-    /// When that takes longer than two virtual minutes.
+    /// Panics if the condition does not hold within two virtual minutes.
     pub fn until(&mut self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
         let since = self.elapsed();
         while !holds(self) {
@@ -391,62 +395,63 @@ impl Cluster {
         }
     }
 
-    /// Waits until somebody has a height.
+    /// Waits until any node has reached `height`.
     pub fn reach(&mut self, height: u64) {
         self.until(&format!("height {height}"), |cluster| {
             cluster.heights().into_iter().max().unwrap_or_default() >= Height(height)
         });
     }
 
-    /// Waits until every running node has a height.
+    /// Waits until every running node has reached `height`.
     pub fn reach_everywhere(&mut self, height: u64) {
         self.until(&format!("height {height} everywhere"), |cluster| {
             cluster.up().all(|index| cluster.hosts[index].tip().height >= Height(height))
         });
     }
 
-    /// The height of every node; of one that is down, what it had last.
+    /// Returns the height of every node. For a stopped node, this is its last known height.
     #[must_use]
     pub fn heights(&self) -> Vec<Height> {
         self.hosts.iter().map(|host| host.tip().height).collect()
     }
 
-    /// The numbers of the nodes that run.
+    /// Returns the indices of the running nodes.
     pub fn up(&self) -> impl Iterator<Item = usize> + '_ {
         self.hosts.iter().filter(|host| host.is_up()).map(|host| host.index())
     }
 
-    /// The chain of a running node.
+    /// Returns a reader for a node's store.
     ///
     /// # Panics
     ///
-    /// When it is down.
+    /// Panics if the node is down.
     #[must_use]
     pub fn reader(&self, index: usize) -> Reader {
         self.node(index).reader().clone()
     }
 
-    /// A running node.
+    /// Returns a running node.
     ///
     /// # Panics
     ///
-    /// When it is down.
+    /// Panics if the node is down.
     #[must_use]
     pub fn node(&self, index: usize) -> Rc<Node> {
         self.hosts[index].node().unwrap_or_else(|| panic!("node {index} is down"))
     }
 
-    /// What a node that is up counts.
+    /// Returns a node's metrics.
     ///
     /// # Panics
     ///
-    /// When it is down.
+    /// Panics if the node is down.
     #[must_use]
     pub fn metrics(&self, index: usize) -> Rc<Metrics> {
         self.hosts[index].metrics().unwrap_or_else(|| panic!("node {index} is down"))
     }
 
-    /// Who leads the newest term among those that run, as their stores say.
+    /// Returns the leader of the newest term in the stored votes of the running nodes, if that leader is
+    /// running.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         let votes = self.up().filter_map(|index| Some((index, self.hosts[index].vote()?)));
@@ -456,13 +461,13 @@ impl Cluster {
         self.up().find(leads).filter(runs).filter(|_| newest.committed)
     }
 
-    /// Waits until somebody leads; returns who.
+    /// Waits until the cluster has a leader, and returns its index.
     pub fn wait_for_leader(&mut self) -> usize {
         self.until("a leader", |cluster| cluster.leader().is_some());
         self.leader().unwrap_or_default()
     }
 
-    /// Makes a node the leader.
+    /// Transfers leadership until the node `index` is the leader.
     pub fn elect(&mut self, index: usize) {
         self.until("the wanted leader", |cluster| cluster.leader().is_some());
         for _ in 0..20 {
@@ -476,12 +481,12 @@ impl Cluster {
         panic!("node {index} does not become the leader: {}", self.describe());
     }
 
-    /// Ends a node as `kill -9` does: what was written stays.
+    /// Kills a node like `kill -9`: all its writes survive.
     pub fn kill(&mut self, index: usize) {
         self.crash(index, Keep::All);
     }
 
-    /// Ends a node as a power cut does: what was not synced is lost but for `keep`.
+    /// Crashes a node like a power loss. `keep` selects the unsynced writes that survive.
     pub fn crash(&mut self, index: usize, keep: Keep) {
         let host = self.hosts[index].clone();
         host.ended();
@@ -490,7 +495,7 @@ impl Cluster {
             Ground::Together(together) => together.end(index),
             Ground::Turmoil(sim) => sim.crash(name(index)),
         }
-        // A machine without power closes nothing.
+        // Only a killed process has its connections closed. A machine that loses power cannot close them.
         if matches!(keep, Keep::All) {
             self.net.close(&address(index));
         }
@@ -501,12 +506,13 @@ impl Cluster {
         host.machine().lose_power(keep);
     }
 
-    /// The connections between two nodes break, and both run on.
+    /// Resets the connections between two nodes. Both nodes keep running.
     pub fn break_line(&self, a: usize, b: usize) {
         self.net.reset(&address(a), &address(b));
     }
 
-    /// Starts a node as a single one that nobody reaches, before it grows: `restart` gives it name and address.
+    /// Starts a node as a standalone node without a cluster address. A later `restart` gives the node its
+    /// name and address, so that other members can join.
     pub fn start_alone(&mut self, index: usize) {
         self.hosts[index].stay_alone(true);
         self.restart(index);
@@ -514,12 +520,13 @@ impl Cluster {
         self.hosts[index].stay_alone(false);
     }
 
-    /// Starts a node, or starts it again.
+    /// Starts or restarts a node.
     pub fn restart(&mut self, index: usize) {
         self.restart_with(index, Cut::Never);
     }
 
-    /// As `restart`; the power goes off by itself as said. `lost_power` tells when it has.
+    /// Like `restart`, but the node loses power at the point that `cut` selects. `lost_power` reports when
+    /// that has happened.
     pub fn restart_with(&mut self, index: usize, cut: Cut) {
         let host = self.hosts[index].clone();
         host.prepare(Power::new(cut));
@@ -536,37 +543,37 @@ impl Cluster {
         }
     }
 
-    /// Running nodes whose power has gone off.
+    /// Returns the nodes that have lost power but still count as running.
     #[must_use]
     pub fn lost_power(&self) -> Vec<usize> {
         self.up().filter(|index| self.hosts[*index].power().is_off()).collect()
     }
 
-    /// The disk of a node that is down is replaced by an empty one.
+    /// Replaces the disk of a stopped node with an empty disk.
     pub fn wipe(&mut self, index: usize) {
         self.hosts[index].wipe();
     }
 
-    /// Cuts some nodes off from all others, in both directions.
+    /// Cuts the nodes in `away` off from all other nodes, in both directions.
     pub fn partition(&mut self, away: &[usize]) {
         self.cut_from_peers(away, true);
         for inside in away {
             for outside in (0..self.hosts.len()).filter(|other| !away.contains(other)) {
                 self.net.cut(&address(*inside), &address(outside));
                 if let Ground::Turmoil(sim) = &self.ground {
-                    // TCP sends again what was lost: it arrives when the link is back.
+                    // TCP retransmits lost segments, so the data arrives once the link is restored.
                     sim.hold(name(*inside), name(outside));
                 }
             }
         }
     }
 
-    /// Nothing that one node sends arrives at the other.
+    /// Drops all messages from `from` to `to`.
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
         self.net.cut_one_way(&address(from), &address(to));
     }
 
-    /// Every link works.
+    /// Restores every link.
     pub fn heal(&mut self) {
         self.net.heal();
         self.cut_from_peers(&(0..self.hosts.len()).collect::<Vec<_>>(), false);
@@ -578,8 +585,8 @@ impl Cluster {
         }
     }
 
-    /// Asks a running node something and lets time pass until it has answered; `None`: it went
-    /// down or never did.
+    /// Runs `question` on a node, and advances time until it completes. Returns `None` if the node stops or
+    /// the wait times out.
     pub fn ask<T, Fut>(&mut self, index: usize, question: impl FnOnce(Rc<Node>) -> Fut + 'static) -> Option<T>
     where
         T: 'static,
@@ -593,7 +600,7 @@ impl Cluster {
         answer.borrow_mut().take()
     }
 
-    /// Asks a running node something; the answer appears here when it comes.
+    /// Starts `question` on a node without advancing time. The returned cell receives the result.
     pub fn begin<T, Fut>(
         &mut self,
         index: usize,
@@ -614,7 +621,7 @@ impl Cluster {
         answer
     }
 
-    /// What the supervisors of running nodes do, for messages.
+    /// Describes the supervisor state of each running node, for failure messages.
     fn supervisors(&mut self) -> Vec<String> {
         let up: Vec<usize> = self.up().collect();
         let views = up.into_iter().map(|index| {
@@ -627,21 +634,21 @@ impl Cluster {
         views.collect()
     }
 
-    /// The cluster as a node sees it.
+    /// Returns a node's view of the cluster.
     ///
     /// # Panics
     ///
-    /// When its Raft does not answer.
+    /// Panics if the node's Raft actor does not reply.
     pub fn view(&mut self, index: usize) -> ClusterView {
         let asked = self.ask(index, |node| async move { node.ports().cluster.view.send(GetCluster).await });
         asked.expect("the node runs").expect("raft answers in every state")
     }
 
-    /// Changes the membership at a node.
+    /// Requests a membership change from a node.
     ///
     /// # Errors
     ///
-    /// What Raft says.
+    /// Returns an error if Raft refuses the change or does not confirm it.
     pub fn change(
         &mut self,
         index: usize,
@@ -659,11 +666,11 @@ impl Cluster {
         }
     }
 
-    /// Changes the membership at whoever leads, again and again until it is done.
+    /// Requests a membership change from the current leader, and retries until the change succeeds.
     ///
     /// # Panics
     ///
-    /// When it never is.
+    /// Panics if all 100 attempts fail.
     pub fn change_at_leader(&mut self, change: &MemberChange) {
         let mut last = None;
         for _ in 0..100 {
@@ -677,11 +684,11 @@ impl Cluster {
         panic!("{change:?} is never done: {last:?}; {}", self.describe());
     }
 
-    /// Hands leadership over.
+    /// Transfers leadership from `from` to `to`.
     ///
     /// # Errors
     ///
-    /// What Raft says.
+    /// Returns an error if Raft reports a failed transfer or does not reply.
     pub fn transfer(&mut self, from: usize, to: usize) -> Result<(Term, MemberId), TransferError> {
         let asked = self.begin_transfer(from, to);
         let since = self.elapsed();
@@ -696,7 +703,7 @@ impl Cluster {
         }
     }
 
-    /// As `transfer`, without waiting.
+    /// Like `transfer`, but does not wait for the outcome.
     pub fn begin_transfer(&mut self, from: usize, to: usize) -> Transferring {
         let term = Term(self.hosts[from].vote().map_or(0, |vote| vote.leader_id.term));
         let to = self.hosts[to].id();
@@ -706,11 +713,11 @@ impl Cluster {
         })
     }
 
-    /// Puts a record into the log at a node.
+    /// Proposes `command` as a log entry on a node.
     ///
     /// # Errors
     ///
-    /// What Raft says.
+    /// Returns an error if Raft refuses the proposal or its outcome is unknown.
     pub fn record(&mut self, index: usize, command: Command) -> Result<(), ProposeError> {
         let term = Term(self.hosts[index].vote().map_or(0, |vote| vote.leader_id.term));
         let asked = self.ask(index, move |node| async move {
@@ -724,24 +731,26 @@ impl Cluster {
         }
     }
 
-    /// As `restart`, as another version of baton, as far as log entries go.
+    /// Like `restart`, but simulates a release of Baton that supports log entries up to `version`.
     pub fn restart_knowing(&mut self, index: usize, version: u8) {
         self.hosts[index].know(version);
         self.restart(index);
     }
 
-    /// A client hands a transaction in at a node and waits for its commit in the background. What
-    /// it is told is remembered and checked at the end.
+    /// Posts a transaction to a node, and waits for its outcome in the background. The replies are recorded
+    /// for the final checks.
     pub fn submit(&mut self, index: usize, text: &str) {
         drop(self.hand_in(index, Tx(Bytes::copy_from_slice(text.as_bytes())), None, None));
     }
 
-    /// Faults are over: everybody runs, every link works; everybody comes to the same chain, new
-    /// blocks are made, and everything that was ever promised holds.
+    /// Ends all faults, and checks that the cluster recovers.
+    ///
+    /// Every link is restored and every stopped node is restarted. All nodes must then agree on one growing
+    /// chain, and every promise must hold. All nodes are stopped afterwards.
     ///
     /// # Panics
     ///
-    /// When it does not.
+    /// Panics if the cluster does not recover or a promise is broken.
     pub fn come_to_rest(&mut self) {
         self.heal();
         self.net.set_weather(Weather::default());
@@ -759,8 +768,8 @@ impl Cluster {
         self.settle();
     }
 
-    /// Everybody that runs comes to the same chain, it grows, and everything that was ever
-    /// promised holds. Nobody runs afterwards.
+    /// Waits until the running nodes have ten more blocks and empty queues. Then stops all nodes and runs the
+    /// final checks.
     pub(crate) fn settle(&mut self) {
         let height = self.heights().into_iter().max().unwrap_or_default();
         self.reach_everywhere(height.0 + 10);
@@ -768,11 +777,11 @@ impl Cluster {
         self.check();
     }
 
-    /// Waits until every transaction that any node accepted is in the chain.
+    /// Waits until every accepted transaction is committed.
     ///
     /// # Panics
     ///
-    /// When one never is.
+    /// Panics if a queue is still not empty after two virtual minutes.
     pub fn empty_queues(&mut self) {
         let since = self.elapsed();
         loop {
@@ -791,11 +800,11 @@ impl Cluster {
         }
     }
 
-    /// Compares all machines with each other, with DA and with what clients were told.
+    /// Stops all nodes, and compares their stores with each other, with DA and with the replies to clients.
     ///
     /// # Panics
     ///
-    /// When a promise is broken.
+    /// Panics if a promise is broken.
     pub fn check(&mut self) {
         for index in 0..self.hosts.len() {
             let host = self.hosts[index].clone();
@@ -815,7 +824,7 @@ impl Cluster {
         self.check_apps();
     }
 
-    /// Lets the chain's app look at what every node has executed. They are down.
+    /// Runs the app's own check on the state of every node. The nodes must be stopped.
     fn check_apps(&self) {
         let executes = |host: &&Rc<Host>| !self.left_out.contains(&host.index()) && !host.is_witness();
         for machine in self.hosts.iter().filter(executes).map(|host| host.machine()) {
@@ -828,7 +837,7 @@ impl Cluster {
         }
     }
 
-    /// What every node is at, for messages.
+    /// Describes the state of every node, for failure messages.
     #[must_use]
     pub fn describe(&self) -> String {
         let hosts = self.hosts.iter().map(|host| host.describe());
@@ -849,23 +858,23 @@ fn turmoil_of(seed: u64, weather: Weather) -> turmoil::Sim<'static> {
         .build()
 }
 
-/// The outcome of a transfer, once there is one.
+/// A cell that receives the outcome of a leadership transfer.
 pub type Transferring =
     Rc<RefCell<Option<Result<Result<(Term, MemberId), TransferError>, actix::MailboxError>>>>;
 
-/// The name of a node.
+/// Returns the name of a node.
 #[must_use]
 pub fn name(index: usize) -> String {
     format!("n{index}")
 }
 
-/// The cluster address of a node.
+/// Returns the cluster address of a node.
 #[must_use]
 pub fn address(index: usize) -> String {
     format!("n{index}:7000")
 }
 
-/// A node as it stands in the membership.
+/// Returns the membership entry of a node.
 #[must_use]
 pub fn member(index: usize, machine: &Machine) -> Member {
     Member { name: name(index), address: address(index), storage: machine.storage, witness: false }

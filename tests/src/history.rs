@@ -1,9 +1,12 @@
-//! Histories: everything that happens to a cluster, as data that follows from a seed.
+//! Randomised fault schedules for a simulated cluster.
 //!
-//! A [`History`] says what the cluster is like, and what is done to it when. Running it gives an
-//! [`Outcome`]: the first promise that was broken, if any, what happened, and which situations
-//! were reached. The deeds may be any part of what the seed gave: one that does not apply any
-//! more, because an earlier one was left out, does nothing.
+//! A [`History`] is plain data, generated from a seed. It describes a cluster and lists its *deeds*: the
+//! faults and operator actions that are applied to the cluster at given times. Running a history gives an
+//! [`Outcome`] with the first broken promise (if any), the events, and the *situations* that the run reached.
+//! A situation is a notable state that tests should cover, such as a crash between commit and signature.
+//!
+//! Any subset of the deeds is also a valid history, so a failing history can be shrunk. A deed that does not
+//! apply, for example because an earlier deed was removed, does nothing.
 //!
 //! ```
 //! use sim::history::History;
@@ -52,66 +55,65 @@ pub use full::{FullDeed, FullNode};
 pub use lies::Lie;
 pub use triggers::{Strike, Trigger};
 
-/// What a cluster is like, and what is done to it.
+/// A cluster configuration and a schedule of deeds (faults and operator actions).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// What everything follows from that is not said here: delays, losses, time-outs, load.
+    /// The seed for all remaining randomness: delays, losses, timeouts and load.
     pub seed: u64,
-    /// Of how many members the cluster was asked for.
+    /// The requested cluster size.
     #[serde(default)]
     pub form: Form,
-    /// What the cluster is like.
+    /// The cluster configuration.
     pub shape: Shape,
-    /// How long things are done to it, virtual milliseconds. Then they stop, and the cluster must
-    /// come to rest.
+    /// Duration of the fault phase, in virtual milliseconds. Afterwards all faults end, and the cluster must
+    /// recover.
     pub span_ms: u64,
-    /// What is done, by time.
+    /// The deeds, ordered by time.
     pub deeds: Vec<Deed>,
 }
 
-/// What a cluster is like.
+/// The configuration of a history's cluster, network and load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shape {
-    /// Members that form it.
+    /// Number of initial voters.
     pub voters: usize,
-    /// Members that join as learners at the start.
+    /// Number of members that join as learners at the start.
     pub learners: usize,
-    /// Whether the last voter has neither engine nor key.
+    /// Whether the last voter is a witness.
     pub witness: bool,
-    /// Voters that start as an older version of baton; the others know newer log entries too.
-    /// Nobody does when it is empty.
+    /// Voters that start as an older release of Baton. The other nodes also support a newer log entry
+    /// version. If the list is empty, all nodes run the version of this build.
     pub older: Vec<usize>,
     /// Time between two blocks.
     pub block_time_ms: u64,
-    /// Log entries between two snapshots.
+    /// Number of log entries between two Raft snapshots.
     pub snapshot_after: u64,
-    /// Log entries kept behind a snapshot.
+    /// Number of log entries that are kept although a snapshot covers them.
     pub keep_entries: u64,
-    /// How the network is when nothing is done to it.
+    /// The network conditions while no fault is active.
     pub weather: Storm,
-    /// How long an fsync of the store takes, at the most.
+    /// Maximum duration of an fsync of the store.
     pub fsync_ms: u64,
-    /// Clients that send one transaction after another.
+    /// Number of clients. Each sends one transaction at a time.
     pub clients: usize,
     /// Time between two transactions of a client.
     pub client_ms: u64,
-    /// Time between two transactions that users force through DA; zero: there is no forced inclusion.
+    /// Time between two forced transactions on DA. Zero disables forced inclusion.
     #[serde(default)]
     pub forced_ms: u64,
-    /// Blocks between two snapshots of the engines' state; zero: none are taken or offered.
+    /// Number of blocks between two snapshots of the engine state. Zero disables these snapshots.
     #[serde(default)]
     pub snapshots_every: u64,
-    /// By how much the clocks of each voter run faster than true time, parts per million; none: they are
-    /// all right.
+    /// Clock drift of each voter, in parts per million. If the list is empty, no clock drifts.
     #[serde(default)]
     pub rates_ppm: Vec<i64>,
-    /// A full node beside it, if there is one.
+    /// The full node that follows the cluster, if any.
     #[serde(default)]
     pub full: Option<FullNode>,
-    /// The limits of its nodes.
+    /// The limits of each node.
     #[serde(default)]
     pub limits: Limits,
-    /// Unusual settings of its members.
+    /// Unusual settings of all members.
     #[serde(default)]
     pub tuning: Tuning,
 }
@@ -121,18 +123,18 @@ pub struct Shape {
 pub struct Tuning {
     /// Whether leaders sign one block ahead, as with very short block times.
     pub signs_ahead: bool,
-    /// Size limit of one append. A leader splits what exceeds it.
+    /// Size limit of one append request. A leader splits larger requests.
     pub append_bytes: Option<u64>,
 }
 
-/// Limits that a history may reach. The usual ones are beyond what happens in twenty seconds.
+/// Limits that a history may reach. The defaults are too high to be reached in twenty seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// Blocks in the replay window.
+    /// Number of blocks in the replay window.
     pub replay_window: u64,
-    /// Most transactions in the queue of a node.
+    /// Maximum number of transactions in a node's queue.
     pub queue_txs: u64,
-    /// DA blocks in an epoch of forced inclusion.
+    /// Number of DA blocks per forced inclusion epoch.
     pub epoch: u64,
 }
 
@@ -142,73 +144,76 @@ impl Default for Limits {
     }
 }
 
-/// How messages travel.
+/// Network conditions: delays, losses and duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storm {
-    /// The shortest way, milliseconds.
+    /// Minimum message delay.
     pub min_ms: u64,
-    /// The longest usual way.
+    /// Maximum normal message delay.
     pub max_ms: u64,
-    /// In a thousand, how many messages are lost.
+    /// Number of lost messages per thousand.
     pub lost: u64,
-    /// In a thousand, how many arrive twice.
+    /// Number of duplicated messages per thousand.
     pub twice: u64,
-    /// In a thousand, how many take far longer (log-normal): they are overtaken.
+    /// Number of messages per thousand that get a long, log-normal delay and thus arrive out of order.
     pub late: u64,
 }
 
-/// Something that is done.
+/// A fault or an operator action, scheduled for a given time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deed {
-    /// When, virtual milliseconds since the start.
+    /// The time in virtual milliseconds since the start.
     pub at_ms: u64,
     pub what: What,
 }
 
-/// What can be done to a cluster. Nodes are numbered from zero; whoever leads is not a number.
+/// The action of a deed. `for_ms` is the duration of a fault, and `down_ms` is the time until a stopped node
+/// restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// A node ends and starts again after a while.
+    /// A node crashes, and restarts later.
     Crash { node: Who, left: Left, down_ms: u64 },
-    /// A node ends instead of an effect to come (the so-and-so-many-th of these), and starts again.
+    /// A node crashes just before an upcoming effect, and restarts later. `among` selects the kind of effect,
+    /// and `after` counts these effects from one.
     CrashAt { node: Who, among: Among, after: u64, left: Left, down_ms: u64 },
-    /// The power goes off everywhere at once, and nodes are back one after the other, so much later
-    /// each.
+    /// All nodes lose power at once, and restart `apart_ms` after each other.
     Blackout { left: Left, down_ms: u64, apart_ms: u64 },
-    /// No node hears any other: nobody can be elected, and who leads goes on when it is over.
+    /// Every node is cut off from all other nodes. No election can succeed, so the leader can resume
+    /// afterwards.
     Apart { for_ms: u64 },
-    /// Nodes are cut off from all others, both ways.
+    /// The nodes in `away` are cut off from all other nodes, in both directions.
     Partition { away: Vec<Who>, for_ms: u64 },
-    /// What one node sends to another is lost.
+    /// Messages from one node to another are lost.
     CutOneWay { from: Who, to: Who, for_ms: u64 },
-    /// What one node sends to another waits, and arrives all at once afterwards.
+    /// Messages from one node to another are held back, and then delivered all at once.
     Hold { from: Who, to: Who, for_ms: u64 },
-    /// The network is like this for a while.
+    /// The network conditions change temporarily.
     Weather { storm: Storm, for_ms: u64 },
-    /// A node does not run for a while (SIGSTOP).
+    /// A node is suspended, as by SIGSTOP.
     Freeze { node: Who, for_ms: u64 },
     /// A node's wall clock jumps.
     Clock { node: Who, by_ms: i64 },
-    /// A node's disk misbehaves for a while.
+    /// A node's disk has a temporary fault.
     Disk { node: Who, fault: DiskFault, for_ms: u64 },
-    /// A record on a node's disk is damaged while it is down; the node is set up anew afterwards.
+    /// A record on a node's disk is corrupted while the node is down. The operator later reinstalls the node.
     Flip { node: Who, pick: u64, down_ms: u64 },
-    /// A node comes back with an empty disk, and is set up anew.
+    /// A node loses its disk, and the operator reinstalls the node.
     Wipe { node: Who, down_ms: u64 },
-    /// A node comes back with the disk it had when this copy was made, so long before.
+    /// A node restarts with a copy of its disk from before its current boot. The operator later reinstalls
+    /// the node. `age_ms` has no effect.
     Restore { node: Who, age_ms: u64, down_ms: u64 },
-    /// A copy of a node's disk is started on another machine, beside it (same identity twice).
+    /// A second machine starts from a copy of a node's disk, so that the same identity runs twice.
     Twin { node: Who, for_ms: u64 },
-    /// A node's engine misbehaves for a while.
+    /// A node's engine has a temporary fault.
     Engine { node: Who, fault: EngineFault, for_ms: u64 },
-    /// The DA layer misbehaves for a while.
+    /// The DA layer has a temporary fault.
     Da { fault: DaFault, for_ms: u64 },
-    /// A node does not reach DA for a while; the others do.
+    /// One node loses its connection to DA.
     DaOf { node: Who, for_ms: u64 },
-    /// Nothing can be written to the file of a node's double-sign guard for a while.
+    /// Writes to a node's guard file fail.
     Guard { node: Who, for_ms: u64 },
-    /// A machine more joins as a learner.
+    /// A new machine joins as a learner.
     Join,
     /// A learner becomes a voter.
     Promote { node: Who },
@@ -216,34 +221,35 @@ pub enum What {
     Demote { node: Who },
     /// A member is removed.
     Remove { node: Who },
-    /// A learner takes a voter's place, in one joint change.
+    /// A learner replaces a voter, in one joint membership change.
     Replace { node: Who },
-    /// Raft is told to move leadership.
+    /// Raft transfers leadership directly, without the supervisor's hand-off.
     Transfer { to: Who },
-    /// An operator hands leadership over.
+    /// An operator requests a hand-off.
     HandOff { to: Who },
-    /// An operator stops production for a while.
+    /// An operator pauses block production.
     Pause { for_ms: u64 },
-    /// A node is told to stop, ends when it has, and starts again: as the newest version.
+    /// A node shuts down cleanly, and restarts as the newest release.
     Upgrade { node: Who, down_ms: u64 },
-    /// A single node of its own with the same key is started beside the cluster.
+    /// A standalone node with the cluster's key is started.
     Stray { for_ms: u64 },
-    /// A node of another cluster of the same chain is named to the leader as one to add.
+    /// An operator requests that the leader add a node from another cluster of the same chain.
     WrongCluster { for_ms: u64 },
-    /// Something is done to the full node beside the cluster.
+    /// A fault that affects the full node.
     Full(FullDeed),
-    /// At a node that leads, somebody wants what only a producer of an older term could want, and
-    /// what nobody agreed on: every sink must refuse it.
+    /// The leader's actors receive requests with an outdated grant or an uncommitted block, and must refuse
+    /// them all.
     Stale,
-    /// A fault strikes the next member that has this event, `after_ms` later.
+    /// A fault strikes the next member that has the event `trigger`, `after_ms` after the event.
     On { trigger: Trigger, after_ms: u64, strike: Strike, for_ms: u64 },
     /// The replies of one port of a node arrive `by_ms` late.
     Delay { node: Who, port: Port, by_ms: u64, for_ms: u64 },
-    /// A client posts `txs` transactions in one request. Each is padded by `bytes`, if the app uses the text.
+    /// A client posts `txs` transactions in one request. Each is padded with `bytes` bytes, unless the app
+    /// generates its own transactions.
     Burst { node: Who, txs: u64, bytes: u64 },
     /// Users force `txs` transactions through DA at once.
     ForcedBurst { txs: u64, bytes: u64 },
-    /// A client posts one transaction to every member, `apart_ms` after each other.
+    /// A client posts the same transaction to every member, at intervals of `apart_ms`.
     Broadcast { apart_ms: u64 },
     /// A client posts a transaction that the engine rejects. Applies only to the key-value app.
     Rejected { node: Who },
@@ -265,119 +271,119 @@ impl Port {
     const ALL: [Self; 3] = [Self::Propose, Self::Record, Self::Sign];
 }
 
-/// A node.
+/// Selects a node when a deed is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Who {
-    /// By number.
+    /// The node with this index, counted from zero.
     Node(usize),
-    /// Whoever leads then.
+    /// The current leader.
     Leader,
-    /// The so-and-so-many-th of those that do not lead then.
+    /// The running node at this position among those that are not the leader.
     Follower(usize),
 }
 
-/// What a crash leaves of writes that were not synced.
+/// The unsynced writes that survive a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Left {
-    /// Everything: the process died, the machine did not.
+    /// All writes, as when only the process is killed.
     All,
     Nothing,
-    /// The first so many writes.
+    /// The first `n` writes.
     Prefix(usize),
-    /// The first so many, and a part of the next.
+    /// The first `n` writes and part of the next write.
     Torn(usize),
 }
 
-/// Effects to count.
+/// The kind of effect that `What::CrashAt` counts. An effect is a node's action on the outside world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Among {
-    /// Any of a node.
+    /// Every effect of the node.
     All,
-    /// Of its store.
+    /// Writes and syncs of the store.
     Disk,
-    /// Of its guard: before a signature.
+    /// Writes of the guard, which precede each signature.
     Guard,
-    /// Of its DA adapter: before a blob is there, and before the answer.
+    /// DA submissions. A crash can strike before the blob is stored, or before the reply arrives.
     Da,
 }
 
-/// How a disk misbehaves.
+/// A fault of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskFault {
-    /// No space is left.
+    /// The disk has no free space.
     Full,
     /// Writes fail.
     Write,
-    /// Syncs fail: nobody knows what is durable.
+    /// Syncs fail, so it is unknown which writes are durable.
     Sync,
-    /// A sync fails after it has happened.
+    /// Syncs succeed but report an error.
     Synced,
-    /// A write fails after it has happened.
+    /// Writes succeed but report an error.
     Written,
-    /// A sync does not return.
+    /// Syncs do not return.
     Hang,
-    /// A sync takes so long.
+    /// Each sync takes this many milliseconds.
     Slow(u64),
 }
 
-/// How an engine misbehaves.
+/// A fault of an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EngineFault {
-    /// Every call takes so many milliseconds.
+    /// Each call takes this many milliseconds.
     Slow(u64),
     /// Calls do not return.
     Hang,
     /// Calls fail.
     Away,
-    /// Its process ends and loses what it had not synced: it is behind.
+    /// The engine's process restarts and loses unsynced state, so the engine falls behind.
     Lost,
-    /// It takes two transactions per block, and postpones the others.
+    /// The engine accepts two transactions per block, and postpones the rest.
     Picky,
 }
 
-/// How the DA layer misbehaves.
+/// A fault of the DA layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DaFault {
-    /// It does not answer.
+    /// The DA layer is unreachable.
     Away,
-    /// It takes so many milliseconds more.
+    /// Calls take this many additional milliseconds.
     Slow(u64),
-    /// It takes what is submitted and answers with an error.
+    /// The DA layer stores submitted blobs but replies with an error.
     FalseError,
-    /// It includes what is submitted so many milliseconds later.
+    /// The DA layer includes submitted blobs this many milliseconds late.
     Late(u64),
 }
 
-/// A promise that was broken.
+/// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Broken {
-    /// The invariant or promise, such as `I2`; `panic` when a node ended, `progress` when nothing
-    /// came any more.
+    /// The ID of the invariant or promise, such as `I2`. It is `panic` if a node panicked, `progress` if the
+    /// cluster stalled, and `alarm` if a node required manual intervention.
     pub promise: String,
-    /// When, virtual milliseconds.
+    /// The time of the failure, in virtual milliseconds.
     pub at_ms: u64,
-    /// What was seen.
+    /// The failure message.
     pub text: String,
 }
 
-/// What running a history gave.
+/// The result of running a history.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The promise that was broken.
+    /// The first broken promise, if any.
     pub broken: Option<Broken>,
-    /// A digest over everything that was sent, stored and seen, in order.
+    /// A digest of all messages, writes and events, in order. Identical runs have the same digest.
     pub trace: Hash,
-    /// Which situations were reached how often.
+    /// How often each situation was reached.
     pub coverage: Coverage,
-    /// What happened.
+    /// The events, in order.
     pub events: Vec<Event>,
-    /// How long it was, in virtual time.
+    /// The duration of the run, in virtual time.
     pub virtual_time: Duration,
 }
 
@@ -389,28 +395,29 @@ impl Storm {
 }
 
 impl History {
-    /// The history of a seed: three voters, twenty virtual seconds, and a mixture of faults that
-    /// no other seed has.
+    /// Generates the history of a seed: three voters, twenty virtual seconds, and a random mix of faults.
     #[must_use]
     pub fn of(seed: u64) -> Self {
         Self::with(Form::USUAL, seed)
     }
 
-    /// What the history of a seed comes to. It runs once in a process, however many ask, and the events of one
-    /// that broke no promise are not kept. No bug may be planted on this thread.
+    /// Returns the outcome of a seed's history, which is run only once per process and then cached.
+    ///
+    /// The events are kept only if a promise was broken. The calling thread must not have a planted bug
+    /// (mutation) enabled.
     #[must_use]
     pub fn outcome_of(seed: u64) -> Arc<Outcome> {
         known::outcome(seed)
     }
 
-    /// The history of a seed in a cluster of another form. What is done to it, and when, differs
-    /// from form to form.
+    /// Generates the history of a seed for another cluster size. The same seed gives different deeds for
+    /// different sizes.
     #[must_use]
     pub fn with(form: Form, seed: u64) -> Self {
         draw::history(seed, form)
     }
 
-    /// A calm cluster of three to which nothing is done, for half of the usual time.
+    /// Returns a history with three voters and no deeds, which lasts ten virtual seconds.
     #[must_use]
     pub fn calm(seed: u64) -> Self {
         let weather = Storm { min_ms: 0, max_ms: 2, lost: 0, twice: 0, late: 0 };
@@ -436,22 +443,26 @@ impl History {
         Self { seed, form: Form::USUAL, shape, span_ms: 10_000, deeds: vec![] }
     }
 
-    /// Runs it, in a thread of its own. Never panics and never hangs: a check that fails, a node
-    /// that ends and a cluster that makes no progress are all in the outcome.
+    /// Runs the history in a new thread.
+    ///
+    /// Never panics or hangs. A failed check, a panicking node and a stalled cluster are all reported in the
+    /// outcome.
     #[must_use]
     pub fn run(&self) -> Outcome {
         drive::run(self, ChainApp::default(), Adjust::default())
     }
 
-    /// As `run`, with other actors: this changes the wiring of each node, by its number, before each of its starts.
-    /// What is checked is the same.
+    /// Like `run`, but calls `adjust` with a node's index and wiring each time the node starts. This lets a
+    /// test replace actors while all checks still apply.
     #[must_use]
     pub fn run_with(&self, adjust: impl Fn(usize, &mut Wiring) + Send + 'static) -> Outcome {
         drive::run(self, ChainApp::default(), Adjust { member: Some(Box::new(adjust)), full: None })
     }
 
-    /// Like [`Self::run_with`], but also changes the wiring of the full node, if the history has one. An engine with its
-    /// own state roots needs this: the full node would otherwise run the key-value app, and reject the chain.
+    /// Like [`Self::run_with`], but also changes the wiring of the full node, if the history has one.
+    ///
+    /// An engine with its own state roots needs this method. Otherwise the full node would run the key-value
+    /// app and reject the chain.
     #[must_use]
     pub fn run_with_full(
         &self,
@@ -462,8 +473,10 @@ impl History {
         drive::run(self, ChainApp::default(), adjust)
     }
 
-    /// As `run`, of a chain that another app executes: every node runs it, full nodes too, its clients send what it says,
-    /// and in the end it looks at what every node has executed. Engines fail as always.
+    /// Like `run`, but every node, including the full node, runs `app`.
+    ///
+    /// The app generates the clients' transactions, and checks the state of every node at the end. Engine
+    /// faults apply as usual.
     #[must_use]
     pub fn run_app(&self, app: impl SimApp) -> Outcome {
         drive::run(self, ChainApp::new(app), Adjust::default())

@@ -1,4 +1,5 @@
-//! A history as a person reads it: one line per event with a column per node, and a timeline.
+//! Formats the run of a history for reading: an event log (the *story*), an SVG timeline and a failure
+//! report.
 
 mod timeline;
 mod words;
@@ -14,14 +15,15 @@ use crate::history::{Broken, Event, EventKind, Form, History, Outcome};
 pub use timeline::timeline;
 use words::{deed_text, event_text};
 
-/// Before the end everything is told, also what goes on all the time.
+/// Period before a failure in which routine events are listed individually.
 const CLOSE_MS: u64 = 150;
 
 /// The width of a node's column.
 const COLUMN: usize = 14;
 
-/// What happened, one line per event, a column per node. What goes on all the time is told in
-/// short until shortly before the promise was broken.
+/// Returns the event log of a run, with one line per event and one column per node.
+///
+/// Routine events, such as commits and signatures, are summarised until shortly before a broken promise.
 #[must_use]
 pub fn story(history: &History, outcome: &Outcome) -> String {
     let nodes = nodes(history, outcome);
@@ -78,7 +80,7 @@ fn headline(history: &History, outcome: &Outcome) -> String {
     text
 }
 
-/// The promise and what was seen, which may begin with it.
+/// Returns the failure message, prefixed with the promise's ID unless the message already starts with it.
 fn named(broken: &Broken) -> String {
     match broken.text.starts_with(&broken.promise) {
         true => broken.text.clone(),
@@ -92,7 +94,7 @@ fn line(text: &mut String, at_ms: u64, column: Option<usize>, what: &str) {
     let _ = writeln!(text, "{at_ms:>9}  {:indent$}{mark}{what}", "");
 }
 
-/// Which nodes there are, those that join on the way too, and the full node.
+/// Returns the indices of all nodes, including members that joined later and the full node.
 fn nodes(history: &History, outcome: &Outcome) -> Vec<usize> {
     let members = outcome.events.iter().filter_map(|event| event.node).filter(|node| *node != FULL);
     let seen = members.max().map_or(0, |last| last + 1);
@@ -100,12 +102,12 @@ fn nodes(history: &History, outcome: &Outcome) -> Vec<usize> {
     members.chain(history.shape.full.map(|_| FULL)).collect()
 }
 
-/// What a node is called.
+/// Returns the display name of a node.
 fn node_name(node: usize) -> String {
     if node == FULL { FULL_NAME.to_owned() } else { format!("n{node}") }
 }
 
-/// What goes on all the time.
+/// Returns whether an event occurs for every block.
 const fn is_routine(what: &EventKind) -> bool {
     matches!(
         what,
@@ -118,7 +120,7 @@ const fn is_routine(what: &EventKind) -> bool {
     )
 }
 
-/// Routine between two lines.
+/// A summary of consecutive routine events.
 #[derive(Default)]
 struct Routine {
     at_ms: u64,
@@ -170,7 +172,7 @@ impl Routine {
     }
 }
 
-/// The deeds, one line each: what a shrunken history comes down to.
+/// Lists a history's deeds, one per line. This is useful for a shrunk history.
 #[must_use]
 pub fn deeds(history: &History) -> String {
     let mut text = String::new();
@@ -180,12 +182,14 @@ pub fn deeds(history: &History) -> String {
     text
 }
 
-/// Writes story and timeline into a directory, as `seed-N.txt` and `seed-N.svg` (`seed-5-N` for
-/// clusters of five), and returns their paths.
+/// Writes the event log and the timeline to `directory`, and returns their paths.
+///
+/// The files are named `seed-N.txt` and `seed-N.svg`. Other cluster sizes are part of the name, as in
+/// `seed-5-N.txt`.
 ///
 /// # Errors
 ///
-/// When they cannot be written.
+/// Returns an error if the directory or a file cannot be written.
 pub fn write(history: &History, outcome: &Outcome, directory: &Path) -> io::Result<(PathBuf, PathBuf)> {
     std::fs::create_dir_all(directory)?;
     let path = |extension: &str| directory.join(format!("{}.{extension}", file_name(history)));
@@ -195,7 +199,7 @@ pub fn write(history: &History, outcome: &Outcome, directory: &Path) -> io::Resu
     Ok((txt, svg))
 }
 
-/// The name of the files about a history, without an extension.
+/// Returns the base name of a history's files, without an extension.
 #[must_use]
 pub fn file_name(history: &History) -> String {
     match history.form {
@@ -204,8 +208,10 @@ pub fn file_name(history: &History) -> String {
     }
 }
 
-/// What a failed seed prints: the broken promise, the one command that replays it, where story
-/// and timeline are, and the line for the list of regressions.
+/// Writes the event log and the timeline of a failed run, and returns a failure report.
+///
+/// The report contains the broken promise, the replay command, the paths of both files, and the line to add
+/// to `tests/seeds.txt`.
 #[must_use]
 pub fn failure(history: &History, outcome: &Outcome, directory: &Path) -> String {
     let seed = history.seed;
@@ -224,14 +230,14 @@ pub fn failure(history: &History, outcome: &Outcome, directory: &Path) -> String
     text
 }
 
-/// An event in one line.
+/// Describes an event in one line.
 #[must_use]
 pub fn in_words(event: &Event) -> String {
     let node = event.node.map_or_else(String::new, |node| format!("n{node} "));
     format!("{node}{} at {} ms", event_text(&event.what), event.at_ms)
 }
 
-/// The one command that runs a seed again.
+/// Returns the command that replays a history.
 #[must_use]
 pub fn replay_command(history: &History) -> String {
     let seed = history.seed;
@@ -241,10 +247,10 @@ pub fn replay_command(history: &History) -> String {
     }
 }
 
-/// The test that runs histories, as `tests/seeds.txt` names it.
+/// The name under which `tests/seeds.txt` lists histories with the default cluster size.
 pub const HISTORIES: &str = "no_history_breaks_a_promise";
 
-/// The name under which `tests/seeds.txt` lists histories of clusters of a form.
+/// Returns the name under which `tests/seeds.txt` lists histories with this cluster size.
 #[must_use]
 pub fn listed_as(form: Form) -> String {
     match form {
@@ -253,7 +259,7 @@ pub fn listed_as(form: Form) -> String {
     }
 }
 
-/// The line that keeps a seed in the list of regressions.
+/// Returns the line that adds this seed to the regression list, `tests/seeds.txt`.
 #[must_use]
 pub fn regression_line(history: &History, outcome: &Outcome) -> String {
     let found = outcome.broken.as_ref().map_or_else(String::new, |broken| {

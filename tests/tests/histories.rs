@@ -1,4 +1,4 @@
-//! Hostile histories of a cluster, many of them, each from its seed.
+//! Runs many histories (random fault schedules) against a cluster, and checks that no promise is broken.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,18 +10,19 @@ use sim::history::{
 };
 use sim::{listed, story};
 
-/// Histories that run when nobody says how many; `make nightly` runs a thousand.
+/// Default number of histories. `make nightly` runs a thousand.
 const USUAL: u64 = 150;
-/// So many must come to every situation.
+/// Minimum batch size at which the histories must reach every situation.
 const COVERED: u64 = 1_000;
 
-/// Histories of clusters of other forms beside so many usual ones. `make sim SHAPE=5 SEEDS=1000` runs a thousand.
+/// Other cluster sizes, each with its number of histories per `USUAL` default histories.
+/// `make sim SHAPE=5 SEEDS=1000` runs a thousand.
 const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7", 3)];
 
-/// So many events before a broken promise are printed.
+/// Number of events that are printed before a broken promise.
 const LAST: usize = 80;
 
-/// How many histories of the usual cluster are asked for.
+/// Returns the requested number of histories with the default cluster size.
 fn asked() -> u64 {
     number("BATON_SEEDS").unwrap_or(USUAL)
 }
@@ -38,10 +39,10 @@ struct Batch {
     broken: Vec<(Form, u64, String)>,
 }
 
-/// Runs histories on two threads; `after` looks at each.
+/// Runs histories on two threads, and collects their results.
 fn batch(seeds: &[(Form, u64)]) -> Batch {
     let (next, all) = (AtomicUsize::new(0), Mutex::new(Batch::default()));
-    #[allow(clippy::disallowed_methods)] // Each history has a thread of its own; these wait for them.
+    #[allow(clippy::disallowed_methods)] // Each history runs in its own thread. These threads only wait.
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
@@ -66,7 +67,7 @@ fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
             "seed {seed} of clusters of {form} at {} ms: {}: {}",
             broken.at_ms, broken.promise, broken.text
         );
-        // What came before says most; blocks say little.
+        // Print the last events before the failure, without the routine events of each block.
         let told = outcome.events.iter().filter(|event| {
             !matches!(
                 event.what,
@@ -128,7 +129,8 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
     assert!(outcome.coverage.count(Situation::FullFromDa) >= 2, "{:?}", outcome.coverage);
 }
 
-/// Each failed append is on the disk. The member applies no block, which would make it reload its queue.
+/// Each append reports an error but reaches the disk. The member is cut off, because applying a block would
+/// make it reload its queue.
 #[test]
 fn failed_appends_count_towards_the_queue_limit() {
     let (calm, node) = (History::calm(1), Who::Follower(0));
@@ -177,7 +179,7 @@ fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
 #[test]
 fn no_history_breaks_a_promise_and_all_situations_are_covered() {
     if std::env::var_os("RUST_LOG").is_some() {
-        // Of one seed, for who looks for the reason.
+        // Print the nodes' logs, for debugging a single seed.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         tracing_subscriber::fmt().with_env_filter(filter).without_time().with_ansi(false).init();
     }

@@ -1,4 +1,6 @@
-//! Everything that runs in virtual time. One program: each links the whole node.
+//! All tests that run in virtual time.
+//!
+//! They share one test program, because each program has to link the whole node.
 
 mod actors;
 mod catch_up;
@@ -16,6 +18,6 @@ mod swap;
 mod trace;
 mod trust;
 
-/// As in the program `sim`.
+/// The same allocator as in the `sim` program.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,5 +1,4 @@
-//! Why the simulation can be relied on: a seed gives one history, wherever it runs, and what is
-//! planted is found.
+//! Tests the simulation itself: a seed gives the same run in any process, and every planted bug is found.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -8,8 +7,8 @@ use sim::history::History;
 
 const SEEDS: std::ops::Range<u64> = 0..20;
 
-/// The digest of each seed's history, two seeds at a time.
-#[allow(clippy::disallowed_methods)] // Two histories at once, each in a thread of its own.
+/// Returns the digest of each seed's run. Runs two histories at a time.
+#[allow(clippy::disallowed_methods)] // Two histories run at once, each in its own thread.
 fn traces() -> BTreeMap<u64, String> {
     let trace = |seed: u64| (seed, History::outcome_of(seed).trace.to_string());
     std::thread::scope(|scope| {
@@ -42,7 +41,7 @@ fn every_planted_bug_is_found_within_two_hundred_seeds() {
     use baton_messages::mutation::Mutation;
     use sim::mutants::{self, LIMIT};
 
-    // Where they were found last they mostly are.
+    // Try the seeds that found each bug last time first, because they usually still find it.
     let first = mutants::found_before(mutants::FOUND);
     let hunts = mutants::hunt_all(Mutation::ALL, &first, &(0..LIMIT), 2, false, |_| {});
     let lost = hunts.iter().filter(|hunt| hunt.found.is_none());

@@ -1,4 +1,6 @@
-//! Clients that post transactions, and what nodes answer them. Each answer is checked when it comes (P3).
+//! Posts transactions on behalf of simulated clients, and checks each reply when it arrives (P3).
+//!
+//! A *sitting* is a client's session with one node. The transactions of a sitting must be committed in order.
 
 use std::time::Duration;
 
@@ -13,13 +15,13 @@ use crate::client::{Ack, Oracle};
 use crate::node::Node;
 use crate::power::Power;
 
-/// What a node answers to a transaction, or that it did not answer in time.
+/// A node's reply to a submitted transaction, or a timeout.
 pub(crate) type Answered = Result<Result<Vec<Receipt>, SubmitError>, actix::MailboxError>;
 
-/// Whether a node has accepted a transaction, once it has answered.
+/// A cell that receives whether the node accepted a request.
 pub(crate) type Accepting = Rc<RefCell<Option<bool>>>;
 
-/// A client's connection to one life of a node.
+/// A client's connection to one boot of a node.
 #[derive(Clone)]
 struct Line {
     index: usize,
@@ -30,7 +32,7 @@ struct Line {
     is_sequencer_replaced: bool,
 }
 
-/// Time for which a client waits for an outcome. It is longer than a history, so that a missing reply is noticed.
+/// How long a client waits for an outcome. This is longer than a history, so that a missing reply is noticed.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Line {
@@ -53,7 +55,8 @@ impl Line {
                 oracle.sat(sitting, *index, tx);
             }
         }
-        // The built-in sequencer's queue is checked after every step. Only a new client's post surely needs room.
+        // The built-in sequencer's queue is checked after every step, a replacement's queue only here. Only a
+        // post with a sitting is certain to be new, and thus to need room in the queue.
         if self.is_sequencer_replaced
             && sitting.is_some()
             && let Ok(view) = node.ports().sequencer.view.send(GetQueueView).await
@@ -68,7 +71,8 @@ impl Line {
         true
     }
 
-    /// Waits until a transaction has come so far, and checks the answer. `None`: there was none.
+    /// Waits until a transaction reaches `level`, and checks the outcome. Returns `None` if no outcome
+    /// arrives.
     async fn outcome(&self, node: &Node, tx: &Tx, level: Level, within: Duration) -> Option<Place> {
         let waiting = AwaitTx { hash: tx.hash(), level };
         let answer = node.ports().sequencer.await_tx.send(waiting).timeout(within).await;
@@ -100,12 +104,12 @@ impl Cluster {
         }
     }
 
-    /// A client posts a transaction at a node until the node accepts it, and waits until it is executed. The answer is its
-    /// place.
+    /// Posts a transaction to a node, and retries until the transaction is executed. The returned cell
+    /// receives its place in the chain.
     pub(crate) fn serve(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Place>>> {
         let line = self.line(index);
         line.oracle.attempt(&tx);
-        // It is posted again later than the replay window reaches, perhaps.
+        // A retry may come after the replay window has moved past the first attempt.
         let since = Some(self.hosts[index].tip().height);
         self.begin(index, move |node| async move {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));
@@ -122,8 +126,9 @@ impl Cluster {
         })
     }
 
-    /// A client hands a transaction in at a node. The answers are remembered, and that it came after everything of the same
-    /// sitting. `since`: it was posted before, first when the chain was that high.
+    /// Posts a transaction to a node, and records the replies and the transaction's position in its sitting.
+    ///
+    /// For a repeated transaction, `since` is the chain height at the time of the first post.
     pub(crate) fn hand_in(
         &mut self,
         index: usize,
@@ -166,7 +171,8 @@ impl Cluster {
         accepting
     }
 
-    /// A client posts a transaction at a node, and nothing is remembered but that it was sent: the answer.
+    /// Submits a transaction to a node. Only the attempt is recorded, and the returned cell receives the
+    /// reply.
     pub(crate) fn post(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Answered>>> {
         self.machine(index).oracle.attempt(&tx);
         self.begin(index, move |node| async move {

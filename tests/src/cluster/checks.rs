@@ -1,7 +1,8 @@
-//! What must hold after every effect, over all nodes and all their lives.
+//! Checks the promises after every effect, across all nodes and all their restarts.
 //!
-//! Only what changed is looked at. What was ever seen is kept: a promise about one height or one
-//! term is about every node that ever lived.
+//! An *effect* is a node's action on the outside world, such as a disk write or a signature. Each step
+//! examines only the changes since the previous step. Observations are never discarded, because a promise
+//! about a height or a term covers every node that has ever run.
 
 mod followed;
 mod log;
@@ -34,51 +35,51 @@ use log::{Logs, SeenLog};
 pub(super) use notes::Notes;
 use replicated::{SeenState, States};
 
-/// The text of the panic when a node stops for an operator and the history does not expect it.
+/// Part of the panic message for a node that unexpectedly requires manual intervention.
 pub(crate) const ALARM: &str = "requires manual intervention";
 
-/// Everything that was ever seen.
+/// All observations of the run so far.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
-    /// The block of each height that anybody applied.
+    /// The hash of the block at each height that any node has applied.
     committed: BTreeMap<Height, Hash>,
-    /// The header of each height that anybody signed.
+    /// The hash of the header at each height that any node has signed.
     signed: BTreeMap<Height, Hash>,
-    /// Who led each term.
+    /// The leader of each term.
     leaders: BTreeMap<u64, MemberId>,
-    /// How far each node was looked at.
+    /// The state of each node at its last check.
     seen: BTreeMap<usize, Seen>,
     logs: Logs,
     states: States,
     txs: restart::TxIndex,
-    /// What the leader of each term had when it was elected.
+    /// The state of each term's leader at its election.
     elected: BTreeMap<u64, Elected>,
-    /// How much of what came onto DA was looked at.
+    /// Number of headers on DA that have been checked.
     posted: usize,
-    /// How much of what clients were told.
+    /// Number of commit replies to clients that have been checked.
     told: usize,
-    /// The highest block that peers were told of.
+    /// The highest block that was gossiped.
     gossiped: Height,
-    /// Proposals whose outcome nobody knew: the height, the term.
+    /// Height and term of each proposal with an unknown outcome.
     unknown: Vec<(Height, u64)>,
-    /// What was seen of the full node.
+    /// The checks of the full node.
     followed: Followed,
-    /// What happens, for who wants to know.
+    /// The recorder of events and situations.
     pub(super) notes: Notes,
 }
 
 /// A leader at the moment of its election.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Elected {
-    /// Which node it is.
+    /// The index of the leader.
     pub(crate) node: usize,
     /// The highest committed block.
     pub(crate) tip: Height,
-    /// The highest block that its engine had executed.
+    /// The highest block that the leader's engine had executed in the current boot.
     pub(crate) executed: Height,
-    /// The highest block that its engine had executed in any boot.
+    /// The highest block that the leader's engine had executed in any boot.
     pub(crate) ever_executed: Height,
-    /// The number of times that it had been started.
+    /// The number of times that the leader had been started.
     pub(crate) lives: u64,
 }
 
@@ -89,7 +90,7 @@ struct Seen {
     generation: u64,
     tip: Height,
     audited: usize,
-    /// The newest term under which this machine's key signed.
+    /// The newest term in which this machine has signed.
     signed_under: Term,
     vote: Option<Vote>,
     leads: Option<u64>,
@@ -98,7 +99,7 @@ struct Seen {
     log: SeenLog,
     state: SeenState,
     restart: restart::Progress,
-    /// Transactions in its queue.
+    /// Number of transactions in the node's queue.
     queued: Option<i64>,
     included: Height,
     snapshots: u64,
@@ -109,16 +110,16 @@ struct Seen {
     counts: [u64; COUNTS],
 }
 
-/// How many counters of a node are looked at.
+/// Number of a node's metric counters that `observe` tracks.
 const COUNTS: usize = 4;
 
 impl Checks {
-    /// Looks at every host that runs.
+    /// Checks every running host.
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
         self.notes.now_ms = now_ms;
         for host in hosts.iter().filter(|host| host.is_up()) {
             self.life(host);
-            // What a lost disk says is nothing that anybody counts on.
+            // The cluster does not rely on the vote or the log of a disk that was declared lost.
             if !self.logs.lost.contains(&host.id()) {
                 self.votes(host, hosts);
                 self.logs(host, hosts);
@@ -147,7 +148,7 @@ impl Checks {
         }
     }
 
-    /// A12: who is no member makes no block and signs nothing.
+    /// Checks that no machine outside the cluster has signed a header (A12).
     pub(super) fn guests(&mut self, guests: &BTreeMap<usize, Rc<Host>>) {
         for guest in guests.values().filter(|guest| guest.is_up()) {
             let signed = guest.with_machine(|machine| {
@@ -157,54 +158,55 @@ impl Checks {
         }
     }
 
-    /// Looks at the full node, if there is one that runs.
+    /// Checks the full node, if it exists and is running.
     pub(super) fn full(&mut self, full: Option<&Full>, hosts: &[Rc<Host>]) {
         let Some(full) = full.filter(|full| full.is_up()) else { return };
         let chain = Chain { committed: &self.committed, hosts };
         self.followed.step(full, &chain, &mut self.notes);
     }
 
-    /// Looks at what the full node, which is down, has on its disk.
+    /// Checks the disk of the stopped full node.
     pub(super) fn followed_chain(&self, full: &Full) {
         self.followed.rest(full, &self.committed);
     }
 
-    /// The highest height that anybody applied.
+    /// Returns the highest height that any node has applied.
     pub(super) fn tip(&self) -> Height {
         self.committed.last_key_value().map_or(Height(0), |(height, _)| *height)
     }
 
-    /// The highest height whose header anybody signed.
+    /// Returns the highest height that any node has signed.
     pub(super) fn signed(&self) -> Height {
         self.signed.last_key_value().map_or(Height(0), |(height, _)| *height)
     }
 
-    /// What the leader of a term had when it was elected.
+    /// Returns the state of a term's leader at its election.
     pub(super) fn elected_in(&self, term: Term) -> Option<Elected> {
         self.elected.get(&term.0).copied()
     }
 
-    /// The newest term that a machine's guard knows, in the life it is in, as far as that was looked at.
+    /// Returns the newest term that a host's guard is known to have seen in the current boot.
     pub(super) fn signed_under(&self, host: &Host) -> Term {
         let seen = self.seen.get(&host.index()).filter(|seen| seen.lives == host.lives());
         seen.map_or(Term(0), |seen| seen.signed_under)
     }
 
-    /// Whether a member holds durably what was decided last.
+    /// Returns whether a member has durably stored the last committed log entry.
     pub(super) fn holds_decided(&self, host: &Host) -> bool {
         self.logs.holds_decided(host)
     }
 
-    /// A disk was lost: nobody knows what lay there.
+    /// Marks a disk as lost, so that the checks no longer rely on its contents.
     pub(super) fn lost(&mut self, storage: uuid::Uuid) {
         self.logs.lost.insert(MemberId::of(storage));
     }
 
-    /// A new life, or a new identity, begins where its disk says.
+    /// Resets the tracked state of a node after a restart, a change of identity or a reopened store.
     fn life(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         if self.seen.get(&host.index()).is_some_and(|seen| seen.lives != host.lives()) {
-            // What the life before signed last is its own, and what this one has signed already is not.
+            // Check the previous boot's last signatures before the reset. The new boot's signatures are
+            // checked later.
             self.commits(host);
             self.signatures(host, host.audited_before());
         }
@@ -217,8 +219,9 @@ impl Checks {
         }
         if seen.lives != lives {
             seen.lives = lives;
-            // The guard knows what its file says. A newer term under which it only gave a known signature
-            // again has ended with the process, and with every producer that had an older one.
+            // After a restart, the guard knows only the term in its file. The signer may have seen a newer
+            // term while repeating a known signature, which is not written. Forgetting that term is safe,
+            // because the producers of older terms ended with the process.
             seen.signed_under = host.with_machine(|machine| match slot::judge(&machine.guard.slots()) {
                 Verdict::Rules { record, .. } => record.term,
                 _ => Term(0),
@@ -239,7 +242,7 @@ impl Checks {
         }
     }
 
-    /// I10 and A8: what a member promised it keeps, and a term has one leader.
+    /// Checks that a member never retracts its vote (I10), and that each term has at most one leader (A8).
     fn votes(&mut self, host: &Host, hosts: &[Rc<Host>]) {
         let Some(vote) = host.vote() else { return };
         let index = host.index();
@@ -249,7 +252,7 @@ impl Checks {
         }
         let (term, whom) = (vote.leader_id.term, vote.leader_id.voted_for);
         if let Some(before) = seen.vote {
-            // Who has voted for somebody else follows whom the others elected in that term.
+            // A member that voted for the losing candidate may still follow the winner of that term.
             let same = whom == before.leader_id.voted_for && vote.committed >= before.committed;
             let kept = term > before.leader_id.term
                 || (term == before.leader_id.term && (same || (vote.committed && !before.committed)));
@@ -279,7 +282,7 @@ impl Checks {
         if term > newest {
             self.logs.complete(host);
         }
-        // What its engine has executed is what it can build on.
+        // A leader can only build on blocks that its engine has executed.
         let executed = host.executions().reached();
         let reached = host.tip().height.min(executed).0;
         let tip = self.committed.last_key_value().map_or(0, |(tip, _)| tip.0);
@@ -300,7 +303,8 @@ impl Checks {
         self.notes.note(Some(index), || EventKind::Leads { term });
     }
 
-    /// P9: a full queue takes nothing more. After a start it may hold more: removals that were not durable come back.
+    /// Checks that a full queue does not grow (P9). After a restart a queue may exceed its limit, because
+    /// unsynced removals are undone.
     fn queue(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
         let seen = self.seen.entry(host.index()).or_default();
@@ -318,7 +322,8 @@ impl Checks {
         self.logs.step(host, hosts, &mut seen.log);
     }
 
-    /// I2, I6: one block per height, whoever applies it, and each on top of the one before.
+    /// Checks that all nodes apply the same block at each height (I2), and that each block links to its
+    /// parent (I6).
     fn commits(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         let seen = self.seen.entry(host.index()).or_default();
@@ -326,10 +331,10 @@ impl Checks {
         if tip == seen.tip {
             return;
         }
-        // After a crash what was applied and not synced is applied again.
+        // After a crash, the node applies its unsynced blocks again.
         let mut height = if tip < seen.tip { tip } else { seen.tip.next() };
         while height <= tip {
-            // A store whose power is off, or that goes on from a snapshot, does not have it all.
+            // Blocks may be unreadable if the node has lost power or has installed a snapshot.
             if height > Height(0)
                 && let Ok(Some(hash)) = node.reader().hash(height)
             {
@@ -369,7 +374,7 @@ impl Checks {
         self.notes.note(Some(host.index()), || EventKind::Applied { height: tip.0 });
     }
 
-    /// B13: a Raft snapshot is durable before the node reports it as installed.
+    /// Checks that a Raft snapshot is durable before the node reports it as installed (B13).
     fn installed_snapshots(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
         let seen = self.seen.entry(host.index()).or_default();
@@ -385,7 +390,7 @@ impl Checks {
         }
     }
 
-    /// How far the chain is on DA: what its engine may make final (P7).
+    /// Records the node's included height, which is the highest height that its engine may make final (P7).
     fn inclusions(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         let seen = self.seen.entry(host.index()).or_default();
@@ -398,8 +403,10 @@ impl Checks {
         }
     }
 
-    /// I1, P2, I5, I11: one header per height is signed, only a committed one, under no older term
-    /// than before, and after the guard says so on its disk. Looks at the lines of the audit up to a number.
+    /// Checks the signatures in the first `up_to` lines of a host's audit log.
+    ///
+    /// Only one header is signed per height (I1), and that header is committed (P2). The term never decreases
+    /// (I5). The guard is on disk before the signature is made (I11).
     pub(super) fn signatures(&mut self, host: &Host, up_to: usize) {
         let index = host.index();
         let seen = self.seen.entry(index).or_default();
@@ -432,7 +439,8 @@ impl Checks {
                             || !host.uses_machine_guard(),
                         "I11: n{index} signed {height} while its guard is at {guarded:?}"
                     );
-                    // The store of a later boot may have lost what the signer relied on.
+                    // Skip signatures of an earlier boot: since then the store may have lost data that the
+                    // signer relied on.
                     if up_to == usize::MAX {
                         check_recoverable(host, height);
                     }
@@ -463,8 +471,10 @@ impl Checks {
         }
     }
 
-    /// I3, I7, P3, P10: what is on DA is committed, signed, and executed by who posted it; and what
-    /// clients were told is committed.
+    /// Checks the headers on DA and the replies to clients.
+    ///
+    /// A header on DA must be committed and signed, and the posting node must have executed its block (I3,
+    /// I7, P10). A block named in a reply must be committed (P3).
     fn outside(&mut self, host: &Host, hosts: &[Rc<Host>]) {
         let posted = host.with_machine(|machine| machine.ledger.posted_since(self.posted));
         self.posted += posted.len();
@@ -496,7 +506,8 @@ impl Checks {
         }
     }
 
-    /// I3, P10: peers are told of what is committed and signed, by who has executed it.
+    /// Checks that each gossiped header is committed and signed, and that the sender has executed its block
+    /// (I3, P10).
     pub(super) fn gossip(&mut self, published: &[(PeerId, Service, Bytes)], hosts: &[Rc<Host>]) {
         for (from, service, message) in published {
             let Some(teller) = hosts.iter().find(|host| *from.0 == *name(host.index())) else { continue };
@@ -525,7 +536,7 @@ impl Checks {
         }
     }
 
-    /// The highest block that peers were told of.
+    /// Returns the highest block that was gossiped.
     pub(super) const fn gossiped(&self) -> Height {
         self.gossiped
     }
@@ -549,7 +560,8 @@ impl Checks {
         );
     }
 
-    /// What is told of a node, and breaks nothing.
+    /// Records a node's events and situations. Also checks that a new leader has executed the tip before it
+    /// gets a grant (P6).
     fn observe(&mut self, host: &Host) {
         let (Some(node), Some(metrics)) = (host.node(), host.metrics()) else { return };
         let index = host.index();
@@ -626,8 +638,8 @@ impl Checks {
     }
 }
 
-/// P2, L1: at most two signatures exist outside the log. After a crash, the guard can repeat only the signatures of its
-/// header and of that header's parent.
+/// Checks that at most two signatures exist outside the log (P2, L1). After a crash, the guard can repeat
+/// only the signatures of its own header and of that header's parent.
 fn check_recoverable(host: &Host, signed: Height) {
     let Some(node) = host.node().filter(|node| node.trouble().is_none()) else { return };
     let tip = node.tip().height;
@@ -642,7 +654,8 @@ fn check_recoverable(host: &Host, signed: Height) {
     );
 }
 
-/// C8: members take snapshots of what they have executed, and no member lies.
+/// Checks that every state snapshot matches the chain, and that no member has refused another member's
+/// snapshot (C8).
 fn snapshots(host: &Host) {
     let Some(metrics) = host.metrics() else { return };
     let (own, others) = (metrics.engine.snapshots_wrong.get(), metrics.syncer.snapshot.refused.get());

@@ -1,4 +1,4 @@
-//! What can be done to single machines, their disks, engines and clocks, from outside.
+//! Injects faults into individual machines, their disks, engines and clocks, and inspects their state.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use crate::engine::Script;
 use crate::node::Machine;
 use crate::power::Power;
 
-/// Machines that are no members are numbered from here.
+/// The first index for guests, which are machines that are not members.
 pub(super) const FIRST_GUEST: usize = 100;
 
 impl Cluster {
-    /// From now on what happens is kept.
+    /// Returns the recorder of events and situations.
     pub(crate) fn notes(&mut self) -> &mut Notes {
         &mut self.checks.notes
     }
@@ -38,19 +38,19 @@ impl Cluster {
         self.hosts[index].is_up()
     }
 
-    /// A node does not run, or runs again (SIGSTOP, SIGCONT).
+    /// Suspends or resumes a node, like SIGSTOP and SIGCONT.
     pub fn freeze(&mut self, index: usize, frozen: bool) {
         if let Ground::Together(together) = &mut self.ground {
             together.sleep(index, frozen);
         }
     }
 
-    /// A node's wall clock jumps.
+    /// Shifts a node's wall clock by `by_ms`.
     pub fn jump_clock(&mut self, index: usize, by_ms: i64) {
         self.hosts[index].jump(by_ms.saturating_mul(1_000_000));
     }
 
-    /// Every clock is right.
+    /// Corrects the wall clock of every node.
     pub(crate) fn set_clocks(&mut self) {
         let elapsed = self.elapsed();
         for host in &self.hosts {
@@ -58,17 +58,17 @@ impl Cluster {
         }
     }
 
-    /// What one node sends to another waits.
+    /// Holds back all messages from `from` to `to`.
     pub fn hold(&self, from: usize, to: usize) {
         self.net.hold(&address(from), &address(to));
     }
 
-    /// What waits arrives.
+    /// Delivers the messages that `hold` has held back, and ends the hold.
     pub fn release(&self, from: usize, to: usize) {
         self.net.release(&address(from), &address(to));
     }
 
-    /// The links between some nodes and all others work again.
+    /// Restores the links between the nodes in `away` and all other nodes.
     pub fn rejoin(&self, away: &[usize]) {
         self.cut_from_peers(away, false);
         for inside in away {
@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    /// Full nodes do not hear these members either, or hear them again.
+    /// Cuts or restores these members' peer-to-peer links, if the plan has `partitions_cut_peers`.
     pub(super) fn cut_from_peers(&self, members: &[usize], cut: bool) {
         let Some(net) = self.plan.p2p.as_ref().filter(|_| self.plan.partitions_cut_peers) else { return };
         for member in members {
@@ -87,27 +87,27 @@ impl Cluster {
         }
     }
 
-    /// A one-way cut is over.
+    /// Ends a one-way cut.
     pub fn rejoin_one_way(&self, from: usize, to: usize) {
         self.net.join(&address(from), &address(to));
     }
 
-    /// A node does not reach DA, or does again; the others do as before.
+    /// Cuts or restores one node's connection to DA.
     pub fn cut_da(&self, index: usize, cut: bool) {
         self.hosts[index].cut_da(cut);
     }
 
-    /// Syncs of a node's disk do not return.
+    /// Makes the syncs of a node's disk hang.
     pub fn hang_disk(&self, index: usize) {
         self.hosts[index].gate().hang();
     }
 
-    /// Each sync of a node's disk takes so long; `None`: as usual.
+    /// Sets the duration of each sync of a node's disk. `None` restores the normal duration.
     pub fn slow_disk(&self, index: usize, each: Option<Duration>) {
         self.hosts[index].gate().slow(each);
     }
 
-    /// Syncs return again, also those that hang.
+    /// Ends a disk hang, and completes the hanging syncs.
     pub fn release_disk(&mut self, index: usize) {
         let waiting = self.hosts[index].gate().release();
         if waiting.is_empty() {
@@ -120,12 +120,12 @@ impl Cluster {
         }));
     }
 
-    /// How many syncs of a node have hung.
+    /// Returns the number of a node's syncs that have hung.
     pub(crate) fn hung(&self, index: usize) -> u64 {
         self.hosts[index].gate().hung()
     }
 
-    /// Runs everybody until a time, or until something happened; checks every promise then.
+    /// Runs all nodes until the time `until` or the next effect. After an effect, checks every promise.
     pub(crate) fn run_until(&mut self, until: Duration) {
         match &mut self.ground {
             Ground::Together(together) => {
@@ -145,13 +145,15 @@ impl Cluster {
         }
     }
 
-    /// These machines do not belong to the cluster any more: nothing is asked of what they hold.
+    /// Excludes these former members from the final checks.
     pub(crate) fn leave_out(&mut self, machines: BTreeSet<usize>) {
         self.left_out = machines;
     }
 
-    /// Whether a node that runs belonged to the cluster once, as it knows: a newcomer that was given the log
-    /// of before, and no word of itself, did not, and wants to.
+    /// Returns whether a running node has ever been a member, according to its own store.
+    ///
+    /// This distinguishes a removed member from a joining node that has not yet received the log entry that
+    /// adds it.
     pub(crate) fn was_member(&self, index: usize) -> bool {
         let node = self.hosts[index].node();
         node.is_some_and(|node| node.reader().has_belonged() == Ok(true))
@@ -172,30 +174,30 @@ impl Cluster {
         index
     }
 
-    /// A copy of a node's disk, as it was before its life of now, runs beside it on another
-    /// machine. `None`: there is no copy.
+    /// Starts a second machine from a copy of a node's disk, taken before the node's current boot. Returns
+    /// `None` if no usable copy exists.
     pub(crate) fn start_twin(&mut self, index: usize) -> Option<usize> {
         let host = self.hosts[index].clone();
         let machine = host.machine().twin(host.image()?);
         let addresses = (0..self.hosts.len()).map(address).collect();
-        // An empty one would be a new machine with an old name.
+        // A machine with an empty disk would only be a new machine with an old name.
         let holds = machine.disk.holds_anything();
         holds.then(|| self.start_guest(machine, Bootstrap::Join(addresses), Some(index)))
     }
 
-    /// A single node of its own with the key and the guard of another one. `None`: that guard is
-    /// empty still.
+    /// Starts a standalone node with the key and a copy of the guard of the node `like`. Returns `None` if
+    /// that guard is still empty.
     pub(crate) fn start_stray(&mut self, like: usize) -> Option<usize> {
         let model = self.hosts[like].machine();
         let chain = ChainId { name: model.genesis.chain_id.clone(), genesis: model.genesis.hash() };
-        // A guard that holds no header yet protects nothing.
+        // A guard without a header cannot prevent any signature.
         Guard::open(&model.guard.slots(), &chain).ok()??.guarded()?;
         let machine = model.another(FIRST_GUEST + self.guests.len());
         machine.guard.replace(model.guard.slots());
         Some(self.start_guest(machine, Bootstrap::Sole, None))
     }
 
-    /// A machine that is no member is switched off.
+    /// Stops a guest.
     pub(crate) fn end_guest(&mut self, index: usize) {
         let Some(host) = self.guests.get(&index).cloned().filter(|host| host.is_up()) else { return };
         self.checks.guests(&self.guests);
@@ -206,88 +208,89 @@ impl Cluster {
         self.net.gone(&address(index));
     }
 
-    /// What a node's engine does, in a cluster whose plan says `observed`.
+    /// Returns the script that controls a node's engine. It has an effect only if the plan has `observed`.
     #[must_use]
     pub fn script(&self, index: usize) -> Script {
         self.hosts[index].script().clone()
     }
 
-    /// What a node's supervisor hears of leadership is late, and of several changes only the last
-    /// arrives; or no longer.
+    /// Starts or stops holding back the leadership notifications to a node's supervisor. Only the last held
+    /// notification is delivered.
     pub(crate) fn late_hints(&self, index: usize, late: bool) {
         self.hosts[index].late_hints(late);
     }
 
-    /// The DA layer.
+    /// Returns the fake DA layer.
     pub(crate) fn ledger(&self) -> Ledger {
         self.hosts[0].with_machine(|machine| machine.ledger.clone())
     }
 
-    /// The disk of a node that is down is replaced by another one.
+    /// Replaces the disk of a stopped node.
     pub(crate) fn replace_disk(&mut self, index: usize, disk: Disk) {
         self.hosts[index].replace_disk(disk);
     }
 
-    /// A node's disk is lost, or as good as that: nobody counts on what lay there any more.
+    /// Declares a node's disk lost, so that the checks no longer rely on its contents.
     pub(crate) fn write_off(&mut self, index: usize) {
         let host = self.hosts[index].clone();
         self.checks.lost(host.storage());
         host.with_machine(|machine| machine.oracle.lost(index));
     }
 
-    /// The node may find its store damaged, in any life from now on.
+    /// Sets whether the node may find its store damaged, in this boot and in later ones.
     pub fn expect_damage(&self, index: usize, expected: bool) {
         self.hosts[index].expect_damage(expected);
     }
 
-    /// Checks the signatures that a node made before it ended. Otherwise that happens at its next start.
+    /// Checks the last signatures of a stopped node now, instead of at its next start.
     pub(crate) fn check_signatures(&mut self, index: usize) {
         self.checks.signatures(&self.hosts[index], usize::MAX);
     }
 
-    /// What the leader of a term had when it was elected.
+    /// Returns the state of a term's leader at its election.
     pub(crate) fn elected_in(&self, term: Term) -> Option<Elected> {
         self.checks.elected_in(term)
     }
 
-    /// The newest term that a machine's guard knows, in the life it is in.
+    /// Returns the newest term that a node's guard has seen in the current boot.
     pub(crate) fn signed_under(&self, index: usize) -> Term {
         self.checks.signed_under(&self.hosts[index])
     }
 
-    /// Whether a running node is fit to lead, by what its supervisor says (P6).
+    /// Returns whether a running node's supervisor reports the node as eligible (P6).
     pub(crate) fn is_fit(&self, index: usize) -> bool {
         let Some(metrics) = self.hosts[index].metrics() else { return false };
         let ineligible = &metrics.supervisor.ineligible;
         !Part::ALL.into_iter().any(|part| {
             let gauge = ineligible.get(&ByPart { part: part.name() });
-            // Nothing was said of it yet.
+            // A missing gauge means that the supervisor has not yet assessed this part.
             gauge.is_none_or(|gauge| gauge.get() != 0)
         })
     }
 
-    /// Whether it did not start because of that.
+    /// Returns whether the node refused to start because its store is damaged.
     pub(crate) fn refused_to_start(&self, index: usize) -> bool {
         self.hosts[index].refused_to_start()
     }
 
-    /// The membership as whoever leads has applied it.
+    /// Returns the membership that the leader has applied.
     pub(crate) fn membership(&self) -> Option<StoredMembership> {
         let leader = self.leader()?;
         Some(self.reader(leader).membership())
     }
 
-    /// The number of the machine with this storage.
+    /// Returns the index of the machine with this member ID.
     pub(crate) fn index_of(&self, id: MemberId) -> Option<usize> {
         self.hosts.iter().find(|host| host.id() == id).map(|host| host.index())
     }
 
-    /// The member that a machine is now.
+    /// Returns the current member ID of a machine.
     pub(crate) fn id_of(&self, index: usize) -> MemberId {
         self.hosts[index].id()
     }
 
-    /// Whether a machine has met the life that another one is in: it cannot tell it from a copy otherwise.
+    /// Returns whether the node `who` has seen the current boot of `other`. Until then, `who` cannot
+    /// distinguish `other` from a copy of it.
     pub(crate) fn has_met(&self, who: usize, other: usize) -> bool {
         let (storage, life) = (self.hosts[other].storage(), self.hosts[other].boot());
         let seen = self.hosts[who].with_machine(|machine| {
@@ -297,12 +300,14 @@ impl Cluster {
         seen == Some(life)
     }
 
-    /// Whether every other voter that runs has met this life of a node, and holds durably what was
-    /// decided last: then the cluster can do without its disk.
+    /// Returns whether the cluster can afford to lose a node's disk.
+    ///
+    /// Every other voter must be running, must have seen the node's current boot, and must have durably
+    /// stored the last committed log entry.
     pub(crate) fn can_spare(&self, index: usize) -> bool {
         let Some(membership) = self.membership() else { return false };
         let voters: BTreeSet<MemberId> = membership.membership().voter_ids().collect();
-        // Of two, the other one could never take it out of the membership.
+        // With two voters, the remaining voter would have no quorum to remove the lost one.
         if voters.len() < 3
             || !voters.contains(&self.id_of(index))
             || membership.membership().get_joint_config().len() > 1
@@ -317,12 +322,12 @@ impl Cluster {
         })
     }
 
-    /// The highest height that anybody applied, and the highest that anybody signed.
+    /// Returns the highest applied height and the highest signed height, across all nodes.
     pub(crate) fn reached_heights(&self) -> (Height, Height) {
         (self.checks.tip(), self.checks.signed())
     }
 
-    /// Transactions in the queues of members that run; `None` without a leader.
+    /// Returns the number of queued transactions on all running members, or `None` if there is no leader.
     pub(crate) fn queued(&self) -> Option<i64> {
         let members = self.membership()?;
         let is_member = |host: &&Rc<Host>| members.membership().get_node(&host.id()).is_some();
@@ -330,12 +335,12 @@ impl Cluster {
         Some(metrics.map(|metrics| metrics.sequencer.txs.get()).sum())
     }
 
-    /// The highest block that peers were told of, where there are any.
+    /// Returns the highest gossiped block, or `None` if there is no peer-to-peer network.
     pub(crate) fn gossiped(&self) -> Option<Height> {
         self.plan.p2p.as_ref().map(|_| self.checks.gossiped())
     }
 
-    /// A node is told to stop, as by SIGTERM; the answer is there when it has.
+    /// Starts a clean shutdown of a node, like SIGTERM. The returned cell receives the result.
     pub(crate) fn begin_shutdown(&mut self, index: usize) -> Rc<RefCell<Option<Result<(), MailboxError>>>> {
         self.begin(index, |node| async move {
             for part in &node.ports().shutdown {

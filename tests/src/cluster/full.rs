@@ -1,5 +1,4 @@
-//! A full node beside the cluster: it follows by what the members tell, from DA or both, on a machine of
-//! its own.
+//! A full or light node on its own machine, which follows the cluster through peers, DA or both.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -21,38 +20,38 @@ use crate::node::Machine;
 use crate::p2p_net::{P2pNet, Peering};
 use crate::power::{Power, Touched};
 
-/// The number of the full node.
+/// The node index of the full node.
 pub(crate) const FULL: usize = 200;
-/// Its name among peers.
+/// The peer name of the full node.
 pub(crate) const FULL_NAME: &str = "full";
 
-/// Where a full node finds blocks.
+/// The sources from which a full node gets blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sources {
-    /// Members and others tell it, and answer it.
+    /// Whether the node gets blocks from peers, by gossip and by request.
     pub peers: bool,
-    /// It reads DA.
+    /// Whether the node reads blocks from DA.
     pub da: bool,
 }
 
-/// Changes the wiring of the full node before each start.
+/// A function that changes the full node's wiring before each start.
 pub(crate) type AdjustFull = Box<dyn Fn(&mut Following) + Send>;
 
-/// Something for the running full node to do.
+/// A task to run on the full node.
 type Job = Box<dyn FnOnce(Rc<FollowingNode>) -> LocalBoxFuture<'static, ()>>;
 
-/// The full node, over all its lives.
+/// The full node's host, which persists across restarts.
 pub(crate) struct Full {
     machine: Machine,
     sources: Sources,
     net: Option<P2pNet>,
-    /// Whether it judges what the proposer does with forced transactions.
+    /// Whether the node verifies forced inclusion.
     forced: bool,
-    /// Whether it follows headers only.
+    /// Whether the node follows only headers.
     light: bool,
-    /// Blocks between two snapshots of the engine's state, where it takes and writes them.
+    /// Number of blocks between two snapshots of the engine state. `None` disables these snapshots.
     snapshots_every: Option<u64>,
-    /// Whom it dials.
+    /// The peers that the node dials.
     dials: Vec<String>,
     started: Instant,
     touched: Touched,
@@ -62,7 +61,7 @@ pub(crate) struct Full {
     up: Cell<bool>,
     lives: Cell<u64>,
     da_cut: Arc<AtomicBool>,
-    /// What it had when it was last looked at.
+    /// The last known tip.
     last: Cell<Tip>,
     adjust: Option<AdjustFull>,
 }
@@ -76,7 +75,7 @@ impl Full {
         &self.machine
     }
 
-    /// Whether it judges what the proposer does with forced transactions.
+    /// Returns whether the node verifies forced inclusion.
     pub(crate) const fn judges_forced(&self) -> bool {
         self.forced
     }
@@ -93,9 +92,9 @@ impl Full {
         self.node.borrow().clone()
     }
 
-    /// Lets the chain's app look at what it has executed. It is down.
+    /// Runs the app's own check on the node's state. The node must be stopped.
     pub(crate) fn check_app(&self) {
-        // A disk without a store: it never started.
+        // A node that never started has no store.
         if !self.light && self.lives.get() > 0 {
             self.machine.app.check(Arc::new(self.machine.disk.attach()), &self.machine.open().reader());
         }
@@ -105,12 +104,12 @@ impl Full {
         self.power.borrow().clone()
     }
 
-    /// How often it was started.
+    /// Returns the number of times that the node was started.
     pub(super) fn lives(&self) -> u64 {
         self.lives.get()
     }
 
-    /// What it has, or had last.
+    /// Returns the node's tip, or its last known tip if the node is down.
     pub(crate) fn tip(&self) -> Tip {
         if let Some(node) = self.node() {
             self.last.set(node.tip());
@@ -118,23 +117,23 @@ impl Full {
         self.last.get()
     }
 
-    /// What DA is known there to hold without a gap.
+    /// Returns the height up to which the node has found every block on DA.
     pub(crate) fn included(&self) -> Height {
         self.node().map_or(Height(0), |node| node.reader().da_progress().included)
     }
 
-    /// What it found left out that was forced.
+    /// Returns the omission of forced transactions that the node has detected, if any.
     pub(crate) fn left_out(&self) -> Option<LeftOut> {
         self.node().and_then(|node| node.reader().left_out())
     }
 
-    /// Gives it something to do; nothing while it does not run.
+    /// Runs `job` on the node. Does nothing if the node is down.
     pub(crate) fn send<Fut>(&self, job: impl FnOnce(Rc<FollowingNode>) -> Fut + 'static)
     where
         Fut: Future<Output = ()> + 'static,
     {
         if let Some(jobs) = &*self.jobs.borrow() {
-            // One that is going down does nothing any more.
+            // A stopping node drops the job.
             let _ = jobs.send(Box::new(move |node| Box::pin(job(node))));
         }
     }
@@ -169,12 +168,12 @@ impl Full {
     }
 }
 
-/// A life of the full node; it ends with a crash.
+/// Runs one boot of the full node, until it crashes.
 async fn live(full: Rc<Full>) {
     let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
     *full.jobs.borrow_mut() = Some(jobs);
     full.lives.set(full.lives.get() + 1);
-    // Without power it does not start; whoever looks for lost power finds that.
+    // The start fails if the node loses power. The caller detects that through `Full::power`.
     let adjust = |following: &mut Following| full.adjust.iter().for_each(|adjust| adjust(following));
     let Some(node) = FollowingNode::start_adjusted(&full.plan(), adjust).await else { return };
     let node = Rc::new(node);
@@ -186,11 +185,11 @@ async fn live(full: Rc<Full>) {
 }
 
 impl Cluster {
-    /// A machine for a full node, switched off.
+    /// Adds a machine for a full node without starting it.
     ///
     /// # Panics
     ///
-    /// Over simulated TCP, or before there is a member.
+    /// Panics if the cluster uses simulated TCP or has no member yet.
     pub fn add_full(&mut self, sources: Sources, light: bool) {
         self.add_adjusted_full(sources, light, None);
     }
@@ -220,18 +219,18 @@ impl Cluster {
         self.full = Some(Rc::new(full));
     }
 
-    /// The full node, if there is one.
+    /// Returns the full node's host, if any.
     pub(crate) fn full(&self) -> Option<Rc<Full>> {
         self.full.clone()
     }
 
-    /// The running full node.
+    /// Returns the full node if it is running.
     #[must_use]
     pub fn full_node(&self) -> Option<Rc<FollowingNode>> {
         self.full()?.node()
     }
 
-    /// Starts the full node, if there is one and it does not run.
+    /// Starts the full node, if it exists and is down.
     pub fn start_full(&mut self) {
         let Some(full) = self.full().filter(|full| !full.is_up()) else { return };
         *full.power.borrow_mut() = Power::default().watched(&full.touched);
@@ -241,7 +240,7 @@ impl Cluster {
         }
     }
 
-    /// Ends the full node as a power cut does: what was not synced is lost but for `keep`.
+    /// Crashes the full node like a power loss. `keep` selects the unsynced writes that survive.
     pub fn crash_full(&mut self, keep: Keep) {
         let Some(full) = self.full().filter(|full| full.is_up()) else { return };
         full.ended();
@@ -254,14 +253,14 @@ impl Cluster {
         full.machine.lose_power(keep);
     }
 
-    /// The full node does not run, or runs again (SIGSTOP, SIGCONT).
+    /// Suspends or resumes the full node, like SIGSTOP and SIGCONT.
     pub(crate) fn freeze_full(&mut self, frozen: bool) {
         if let Ground::Together(together) = &mut self.ground {
             together.sleep(FULL, frozen);
         }
     }
 
-    /// Cuts the full node's ways, or lets it go again.
+    /// Cuts or restores the full node's connections to the given sources.
     pub(crate) fn cut_full(&self, ways: Sources, cut: bool) {
         let Some(full) = &self.full else { return };
         if ways.da {
@@ -272,9 +271,11 @@ impl Cluster {
         }
     }
 
-    /// Whether the full node has what the cluster has, as far as its sources tell: a block that
-    /// nobody has posted yet is not on DA. One that takes no further block, because something forced
-    /// was left out, has what it wants.
+    /// Returns whether the full node has caught up to `goal`. If the node reads DA, `goal` must also be
+    /// included.
+    ///
+    /// A node that has stopped at an omitted forced transaction counts as caught up, because it accepts no
+    /// further blocks.
     pub fn full_is_level(&self, goal: Height) -> bool {
         let Some(full) = &self.full else { return true };
         if full.left_out().is_some() {
@@ -283,7 +284,7 @@ impl Cluster {
         let executed = full.node().map_or(0, |node| node.metrics.engine.height.get());
         let has_executed = u64::try_from(executed).is_ok_and(|executed| executed >= goal.0);
         let final_here = match full.light {
-            // It does not see that data are there; but it has read DA up to the header.
+            // A light node cannot confirm that the data is on DA. It only has to read DA up to the header.
             true => {
                 let place = full.machine.ledger.header_places().get(&goal).copied();
                 let follow = full.node().and_then(|node| node.reader().follow());

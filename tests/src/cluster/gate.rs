@@ -1,4 +1,4 @@
-//! How long the syncs of a disk take: no time, a while, or for ever.
+//! Simulates the duration of disk syncs: a sync can return at once, take time, or hang.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,17 +10,17 @@ use rand::{Rng, SeedableRng};
 
 struct State {
     random: StdRng,
-    /// The longest a sync usually takes.
+    /// Maximum duration of a normal sync.
     usual: Duration,
-    /// How long each takes, while the disk is slow.
+    /// Duration of each sync while the disk is slow.
     slow: Option<Duration>,
     hanging: bool,
-    /// Syncs that hang.
+    /// Completion callbacks of the hanging syncs.
     waiting: Vec<Go>,
     hung: u64,
 }
 
-/// Lets syncs wait. Clones are the same.
+/// Controls when the syncs of one disk complete. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Gate(Arc<Mutex<State>>);
 
@@ -40,34 +40,35 @@ impl Gate {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Each sync takes so long from now on; `None`: as usual.
+    /// Sets the duration of each later sync. `None` restores the normal duration.
     pub(super) fn slow(&self, slow: Option<Duration>) {
         self.lock().slow = slow;
     }
 
-    /// Syncs do not return until they are released.
+    /// Makes syncs hang until `release` is called.
     pub(super) fn hang(&self) {
         self.lock().hanging = true;
     }
 
-    /// Syncs return again; the ways on of those that hung, to be gone among the node's tasks.
+    /// Ends the hang, and returns the callbacks of the hanging syncs. The caller must run them in one of the
+    /// node's tasks.
     pub(super) fn release(&self) -> Vec<Go> {
         let mut state = self.lock();
         state.hanging = false;
         std::mem::take(&mut state.waiting)
     }
 
-    /// The machine is off: nothing hangs any more.
+    /// Discards the hanging syncs after a crash.
     pub(super) fn forget(&self) {
         self.lock().waiting.clear();
     }
 
-    /// How many syncs have hung.
+    /// Returns the number of syncs that have hung.
     pub(super) fn hung(&self) -> u64 {
         self.lock().hung
     }
 
-    /// For the disk of a life.
+    /// Returns the hook that the disk calls for each sync.
     pub(super) fn wait(&self) -> Option<SyncWait> {
         let gate = self.clone();
         Some(Arc::new(move |go| gate.pass(go)))

@@ -1,4 +1,4 @@
-//! One machine of a simulated cluster, over all the lives of its node.
+//! One machine of a simulated cluster. A host persists across the restarts of its node.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -34,7 +34,7 @@ use crate::power::{Power, Touched};
 use crate::rate::Rate;
 use crate::run::SimClock;
 
-/// Something for a running node to do.
+/// A task to run on a node.
 pub(super) type Job = Box<dyn FnOnce(Rc<Node>) -> LocalBoxFuture<'static, ()>>;
 
 pub(crate) struct Host {
@@ -48,50 +48,50 @@ pub(crate) struct Host {
     jobs: RefCell<Option<mpsc::UnboundedSender<Job>>>,
     registered: Cell<bool>,
     up: Cell<bool>,
-    /// What it had when it was last looked at.
+    /// The last known tip.
     last: Cell<Tip>,
     wiped: Cell<u64>,
-    /// The version of log entries that its version of baton knows; `None`: this one's.
+    /// The newest log entry version that the node supports. `None` selects the version of this build.
     knows: Cell<Option<u8>>,
-    /// When the cluster was made, on the clock that all hosts share, if they do.
+    /// The cluster's creation time, if the hosts share one clock.
     started: Option<Instant>,
     touched: Touched,
-    /// Lets syncs of its disk wait.
+    /// Controls the duration of disk syncs.
     gate: Gate,
-    /// What its engine does, if it is by script.
+    /// Controls the engine, if the plan has `observed`.
     script: Script,
-    /// Whether its way to DA is cut.
+    /// Whether the connection to DA is cut.
     da_cut: Arc<AtomicBool>,
-    /// How far its wall clock is off, nanoseconds.
+    /// Offset of the wall clock, in nanoseconds.
     skew: Cell<i64>,
-    /// Its wall clock does not run at its own rate any more.
+    /// Whether the wall clock has been corrected and no longer drifts.
     disciplined: Cell<bool>,
-    /// What its node counts in this life.
+    /// The metrics of the current boot.
     metrics: RefCell<Option<Rc<Metrics>>>,
-    /// The progress of its engine, whichever engine is wired in.
+    /// The progress of the engine, whichever engine is wired in.
     executions: Executions,
     delays: Delays,
-    /// Whether its sequencer is the built-in one, whose queue is in the store.
+    /// Whether the node uses the built-in sequencer, which keeps its queue in the store.
     uses_stored_queue: Cell<bool>,
     /// Number of clients that wait for an outcome in this boot.
     open_waits: RefCell<Rc<Cell<usize>>>,
-    /// Between Raft and its supervisor.
+    /// The relay that can delay Raft's leadership notifications to the supervisor.
     relay: Rc<RefCell<Option<Addr<Relay>>>>,
     lives: Cell<u64>,
-    /// Lines of its audit that lives before this one have written.
+    /// Number of audit lines that earlier boots have written.
     audited_before: Cell<usize>,
-    /// Damaged records that lives before this one have read.
+    /// Number of damaged records that earlier boots have read.
     damage_before: Cell<u64>,
-    /// The boot counter of its life, or of the last one.
+    /// The store's boot counter at the most recent start.
     boot: Cell<u64>,
-    /// Its store may be damaged: it may refuse to start, or ask for a person.
+    /// Whether the store may be damaged. If so, the node may refuse to start or require manual intervention.
     damage_expected: Cell<bool>,
     refused_to_start: Cell<bool>,
-    /// Its disk as it was before this life.
+    /// A copy of the disk from before the current boot.
     image: RefCell<Option<Disk>>,
-    /// Whose name it bears, when that is not its own.
+    /// The index of another node whose name this node uses.
     called: Option<usize>,
-    /// It is a single node that nobody reaches.
+    /// Whether the node starts as a standalone node.
     alone: Cell<bool>,
 }
 
@@ -146,22 +146,22 @@ impl Host {
         }
     }
 
-    /// Its next lives are those of a single node that nobody reaches: with another name, and no address.
+    /// Sets whether the node starts as a standalone node, with the default name and no cluster address.
     pub(super) fn stay_alone(&self, alone: bool) {
         self.alone.set(alone);
     }
 
-    /// A machine that is configured as another one is.
+    /// Makes this host use the name of the node `index`.
     pub(super) fn called(self, index: usize) -> Self {
         Self { called: Some(index), ..self }
     }
 
-    /// A copy of its disk as it was before this life.
+    /// Returns a copy of the disk from before the current boot.
     pub(crate) fn image(&self) -> Option<Disk> {
         self.image.borrow().as_ref().map(Disk::copy)
     }
 
-    /// Virtual time since the cluster was made; in its runtime only.
+    /// Returns the virtual time since the cluster was created. Must be called inside the host's runtime.
     fn elapsed(&self) -> Duration {
         match self.started {
             Some(started) => started.elapsed(),
@@ -208,7 +208,7 @@ impl Host {
         self.last.get()
     }
 
-    /// Before a life.
+    /// Prepares the host for the next boot.
     pub(super) fn prepare(&self, power: Power) {
         *self.power.borrow_mut() = power.watched(&self.touched);
         if self.plan.observed {
@@ -219,7 +219,7 @@ impl Host {
         self.up.set(true);
     }
 
-    /// After a life: nothing of it has effects any more.
+    /// Cuts the power, so that the ended boot has no further effects, and drops that boot's handles.
     pub(super) fn ended(&self) {
         let _ = self.tip();
         self.power.borrow().cut();
@@ -246,7 +246,7 @@ impl Host {
         &self.script
     }
 
-    /// It reaches DA, or not.
+    /// Cuts or restores the connection to DA.
     pub(super) fn cut_da(&self, cut: bool) {
         self.da_cut.store(cut, Ordering::Relaxed);
     }
@@ -273,7 +273,7 @@ impl Host {
         self.open_waits.borrow().clone()
     }
 
-    /// Delays the replies of a port from now on. It has an effect only if the plan has `delays_replies`.
+    /// Delays the replies of a port from now on. Has an effect only if the plan has `delays_replies`.
     pub(crate) fn delay(&self, port: Port, by: Duration) {
         self.delays.of(port).set(by);
     }
@@ -294,17 +294,17 @@ impl Host {
         self.refused_to_start.get()
     }
 
-    /// How often its node was started.
+    /// Returns the number of times that the node was started.
     pub(crate) fn lives(&self) -> u64 {
         self.lives.get()
     }
 
-    /// Lines of its audit that lives before this one have written.
+    /// Returns the number of audit lines that earlier boots have written.
     pub(super) fn audited_before(&self) -> usize {
         self.audited_before.get()
     }
 
-    /// Whether its node has read a damaged record in this life, or in the last one.
+    /// Returns whether the node has read a damaged record since its most recent start.
     pub(crate) fn has_read_damage(&self) -> bool {
         self.machine().disk.damage_seen() > self.damage_before.get()
     }
@@ -313,12 +313,11 @@ impl Host {
         self.plan.witness == Some(self.index)
     }
 
-    /// Its place among peers: members tell the others what they tell anybody. Guests and witnesses
-    /// have none.
+    /// Returns the node's peer-to-peer settings. Guests and witnesses have none.
     fn peering(&self) -> Option<Peering> {
         let net = self.plan.p2p.clone().filter(|_| !self.is_witness())?;
         let Bootstrap::Peers(members) = &self.bootstrap else {
-            // Others dial who forms a cluster alone; who joins knows whom to ask.
+            // A sole founder dials no peer. A joining node dials all earlier nodes.
             let dials = (0..self.index).map(name).collect();
             return (self.index < FIRST_GUEST).then(|| Peering { net, id: name(self.index), dials });
         };
@@ -327,7 +326,7 @@ impl Host {
         Some(Peering { net, id: name(self.index), dials })
     }
 
-    /// Its wall clock jumps, and is off by that much from now on.
+    /// Shifts the wall clock. The offset persists across restarts.
     pub(super) fn jump(&self, nanoseconds: i64) {
         self.skew.set(self.skew.get().saturating_add(nanoseconds));
         if let Some(node) = self.node() {
@@ -335,23 +334,23 @@ impl Host {
         }
     }
 
-    /// Most transactions in its queue.
+    /// Returns the maximum number of transactions in the queue.
     pub(super) fn queue_limit(&self) -> i64 {
         i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX)
     }
 
-    /// How fast its clocks run.
+    /// Returns the rate of the host's clocks.
     fn rate(&self) -> Rate {
         Rate { ppm: self.plan.rates_ppm.get(self.index).copied().unwrap_or_default() }
     }
 
-    /// How fast its wall clock runs, which somebody may have put right.
+    /// Returns the rate of the wall clock, which `set_clock` may have corrected.
     fn wall_rate(&self) -> Rate {
         if self.disciplined.get() { Rate::default() } else { self.rate() }
     }
 
-    /// Its wall clock is right, and stays so: it is set by a better one from now on. `elapsed`: since the
-    /// cluster was made.
+    /// Corrects the wall clock and stops its drift, as NTP would. `elapsed` is the time since the cluster was
+    /// created.
     pub(super) fn set_clock(&self, elapsed: Duration) {
         self.jump(self.skew.get().saturating_neg());
         let rate = self.rate();
@@ -367,7 +366,7 @@ impl Host {
         }
     }
 
-    /// Another disk, with whatever is on it.
+    /// Replaces the machine's disk with `disk`.
     pub(super) fn replace_disk(&self, disk: Disk) {
         self.machine.borrow_mut().disk = disk;
     }
@@ -402,14 +401,15 @@ impl Host {
         }
     }
 
-    /// What its supervisor hears of leadership is late, and of several changes it hears the last.
+    /// Starts or stops holding back the leadership notifications to the supervisor. Only the last held
+    /// notification is delivered.
     pub(super) fn late_hints(&self, late: bool) {
         if let Some(relay) = &*self.relay.borrow() {
             relay.do_send(Late(late));
         }
     }
 
-    /// An empty disk with a new identity; the guard's file and the key stay.
+    /// Replaces the disk with an empty disk that has a new identity. The guard file and the key remain.
     pub(super) fn wipe(&self) {
         self.wiped.set(self.wiped.get() + 1);
         let wiped = self.machine.borrow().wiped(self.wiped.get());
@@ -422,7 +422,7 @@ impl Host {
 
     pub(super) fn send(&self, job: Job) {
         if let Some(jobs) = &*self.jobs.borrow() {
-            // A node that is going down answers nothing any more.
+            // A stopping node drops the job.
             let _ = jobs.send(job);
         }
     }
@@ -442,7 +442,7 @@ fn announce_damage(node: &Node) {
     node.announce_alarm("checksum");
 }
 
-/// A life of a node; it ends with a crash.
+/// Runs one boot of a node, until it crashes.
 pub(super) async fn live(host: Rc<Host>) {
     let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
     *host.jobs.borrow_mut() = Some(jobs);

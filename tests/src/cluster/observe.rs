@@ -1,7 +1,7 @@
 //! Attaches the checks to a node's wiring.
 //!
-//! Observers are attached after a test has adjusted the wiring, at the ports of the actors. The checks therefore hold for
-//! any replacement: they never query a stand-in that the test may have removed.
+//! Observers are attached to the actors' ports after a test has adjusted the wiring. The checks therefore
+//! work with any replaced actor, and never query a fake that the test may have removed.
 
 mod durability;
 mod engine;
@@ -34,9 +34,9 @@ pub(super) struct Observers {
     pub(super) power: Power,
     pub(super) disk: Disk,
     pub(super) executions: Executions,
-    /// Receives every signature, whichever signer made it.
+    /// The log that receives every signature, from any signer.
     pub(super) audit: MemoryAudit,
-    /// Receives the relay between Raft and the supervisor, when the node starts.
+    /// The slot that receives the relay between Raft and the supervisor when the node starts.
     pub(super) relay: Rc<RefCell<Option<Addr<Relay>>>>,
 }
 
@@ -47,8 +47,8 @@ impl Observers {
         signer::observe(wiring, &self.audit, &self.power);
     }
 
-    /// Observes proposals and acknowledgements, and lets a history delay leadership notifications. Interceptors of the test
-    /// stay in place.
+    /// Observes proposals and acknowledgements, and lets a history delay leadership notifications. The test's
+    /// own interceptors stay in place.
     pub(super) fn intercept(&self, wiring: &mut Wiring, append_bytes: Option<usize>) {
         let (slot, index, disk) = (self.relay.clone(), self.index, self.disk.clone());
         let inner = wiring.parts.transport.clone();
@@ -110,13 +110,14 @@ fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 
     }));
 }
 
-/// Lets a test adjust the wiring of a history.
+/// Lets a test adjust the wiring of a node in a history.
 ///
-/// The test finds a running DA adapter in `wiring.da`, which it can wrap or replace. If it changes only the adapter's
-/// layer or settings, the node starts a new adapter with those.
+/// The test finds a running DA adapter in `wiring.da`, which it can wrap or replace. If the test leaves the
+/// adapter in place, the node starts a new adapter, so that changes to the DA layer or its settings take
+/// effect.
 ///
-/// If the test discards the simulated engine, state snapshots are switched off: the store does not contain the state of
-/// its replacement.
+/// If the test discards the simulated engine, state snapshots are disabled, because the store does not
+/// contain the state of the replacement engine.
 pub(super) fn adjust_history(wiring: &mut Wiring, adjust: impl FnOnce(&mut Wiring)) {
     let adapter = wiring.parts.da.clone().map(|layer| {
         DaPorts::of(&Da::new(layer, wiring.settings.da.clone(), wiring.metrics.da.clone()).start())

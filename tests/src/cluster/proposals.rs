@@ -1,11 +1,13 @@
-//! Between the producers of a node and its Raft: whoever does not know what became of a block
-//! proposes the same bytes again or none, never another one of its height (hazard A6).
+//! Checks the proposals that a node's producers send to Raft (hazard A6).
+//!
+//! While the outcome of a proposal is unknown, the producer may only repeat the same block. It must not
+//! propose a *sibling*, which is a different block of the same height.
 
 use actix::{Actor, ActorFutureExt, Context, Handler, Recipient, ResponseActFuture, WrapFuture};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
 use baton_messages::types::{Grant, Hash, Height};
 
-/// Hands proposals on and remembers the one whose outcome is not known.
+/// An actor that forwards proposals to Raft, and tracks the proposal whose outcome is unknown.
 pub(super) struct Proposals {
     index: usize,
     to: Recipient<ProposeBlock>,
@@ -36,7 +38,8 @@ impl Handler<ProposeBlock> for Proposals {
         Box::pin(asked.map(move |answer, this, _| {
             let answer = answer.unwrap_or_else(|error| Err(ProposeError::Unknown(error.to_string())));
             if let Some((.., what)) = sibling {
-                // Producers may hear late that the term of their grant is over. Raft knows it, and appends nothing.
+                // A producer may learn late that its term has ended. The sibling is then harmless, because
+                // Raft appends nothing.
                 let is_over =
                     matches!(&answer, Err(ProposeError::NotLeader { term, .. }) if *term > grant.term);
                 assert!(
@@ -48,7 +51,7 @@ impl Handler<ProposeBlock> for Proposals {
             }
             match &answer {
                 Ok(_) | Err(ProposeError::Refused { .. }) => this.doubt = None,
-                // Nothing was appended now: what was in doubt before still is.
+                // Nothing was appended, so an earlier undecided proposal remains undecided.
                 Err(ProposeError::NotLeader { .. } | ProposeError::NoQuorum | ProposeError::NoRoom(_)) => {
                     this.doubt = before;
                 }
@@ -70,14 +73,15 @@ mod tests {
 
     const GRANT: Grant = Grant { term: Term(6) };
 
-    /// A block of height 14; those of different times are siblings.
+    /// Returns a proposal for height 14. Proposals with different times are siblings.
     fn proposal(time: u64) -> ProposeBlock {
         let header = Header { height: Height(14), time: Timestamp(time), ..Header::default() };
         let block = Block::shared(header, Data::default());
         ProposeBlock { grant: GRANT, block, tail: None, forced: ForcedPosition::default() }
     }
 
-    /// Whether it lets a sibling of a block in doubt pass to which Raft says this.
+    /// Returns whether the check allows a sibling of an undecided block if Raft replies to the sibling with
+    /// `answer`.
     fn passes(answer: ProposeError) -> bool {
         sim_run(1, || async move {
             let mut answers = vec![answer, ProposeError::Unknown("raft stopped".to_owned())];

@@ -1,10 +1,11 @@
-//! Between Raft and a supervisor: what it hears of leadership may be late, and of several changes
-//! only the last one arrives.
+//! A relay that can hold back Raft's leadership notifications to the supervisor.
+//!
+//! When the hold ends, only the last notification is delivered.
 
 use actix::{Actor, Context, Handler, Message, Recipient};
 use baton_messages::raft::LeadershipChanged;
 
-/// From now on hints are late, or arrive at once.
+/// Starts (`true`) or stops (`false`) holding back notifications.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub(super) struct Late(pub(super) bool);

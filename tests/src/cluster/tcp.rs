@@ -33,7 +33,7 @@ impl Net for SimTcp {
         TcpListener::bind(address).await.map(Listener)
     }
 
-    /// Nobody but the simulation is on this network.
+    /// Treats every address as private, because only simulated hosts are on this network.
     fn is_private(&self, _: SocketAddr) -> bool {
         true
     }
@@ -51,7 +51,7 @@ impl Listen for Listener {
     }
 }
 
-/// The transport of a node's life, on its host.
+/// Starts the transport for one boot of a node. Must be called on the node's host.
 pub(super) async fn transport(store: &Store, member: &Member, world: World) -> Arc<dyn Transport> {
     let identity = store.identity();
     let config = Config {

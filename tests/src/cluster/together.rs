@@ -1,8 +1,8 @@
-//! All hosts on one runtime, on one virtual clock.
+//! Runs all hosts on one tokio runtime, with one virtual clock.
 //!
-//! Each host has a set of tasks of its own. A crash drops the set with everything it was doing,
-//! wherever that was; a host that sleeps is not polled while its timers run out, which is what
-//! SIGSTOP is. Time jumps to the next timer of anybody: a cluster that waits costs nothing.
+//! Each host has its own task set. A crash drops the set, which cancels every task at its current await
+//! point. A suspended host is not polled while its timers keep expiring, as under SIGSTOP. The clock jumps to
+//! the next timer of any host, so idle time costs nothing to simulate.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -61,7 +61,7 @@ impl Together {
         self.started.elapsed()
     }
 
-    /// Starts a life of a host.
+    /// Starts a new boot of a host, and drops any tasks of the previous boot.
     pub(super) fn start(&mut self, index: usize, life: impl Future<Output = ()> + 'static) {
         let mut tasks = LocalSet::new();
         tasks.unhandled_panic(UnhandledPanic::ShutdownRuntime);
@@ -70,26 +70,25 @@ impl Together {
         self.hosts.insert(index, Host { tasks, asleep: false });
     }
 
-    /// Drops everything that a host was doing.
+    /// Drops all tasks of a host.
     pub(super) fn end(&mut self, index: usize) {
         let host = self.hosts.remove(&index);
         let _entered = self.runtime().enter();
         drop(host);
     }
 
-    /// A host does not run until it is told otherwise.
+    /// Suspends or resumes a host.
     pub(super) fn sleep(&mut self, index: usize, asleep: bool) {
         if let Some(host) = self.hosts.get_mut(&index) {
             host.asleep = asleep;
         }
     }
 
-    /// Runs everybody until something was touched, or until a time. Says whether that time has
-    /// come.
+    /// Runs all hosts until the next effect or the time `until`. Returns whether that time was reached.
     ///
     /// # Panics
     ///
-    /// When a task of a host did.
+    /// Panics if a task of a host panics.
     pub(super) fn run(&mut self, until: Duration) -> bool {
         let Self { runtime, started, hosts, touched } = self;
         let runtime = runtime.as_ref().expect("it is there until the end");
@@ -99,7 +98,7 @@ impl Together {
             let came = poll_fn(|cx| {
                 for (index, host) in hosts.iter_mut().filter(|(_, host)| !host.asleep) {
                     turn_of(Some(*index));
-                    // A host without tasks has nothing to do; it stays.
+                    // The result is ignored, because a host stays registered after its tasks have finished.
                     let _ = Pin::new(&mut host.tasks).poll(cx);
                 }
                 turn_of(None);
@@ -109,7 +108,8 @@ impl Together {
                 time.as_mut().poll(cx).map(|()| true)
             })
             .await;
-            // Whoever has yielded is woken when the runtime goes round: it forgets them with us.
+            // Tokio defers the wake-up of a task that has yielded, and loses it when `block_on` returns.
+            // Yielding once more delivers these wake-ups.
             tokio::task::yield_now().await;
             came
         })
@@ -121,7 +121,7 @@ impl Drop for Together {
         let hosts = std::mem::take(&mut self.hosts);
         if let Some(runtime) = self.runtime.take() {
             {
-                // What is dropped here may set up timers once more.
+                // Destructors may create timers, which requires the runtime context.
                 let _entered = runtime.enter();
                 drop(hosts);
             }

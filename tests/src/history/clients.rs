@@ -1,4 +1,7 @@
-//! Clients: each sends one transaction after another, and stays with a node while it answers.
+//! Simulated clients. Each client sends one transaction at a time, and stays with a node while that node
+//! accepts them.
+//!
+//! A client's session with one node is called a *sitting*.
 
 use std::time::Duration;
 
@@ -8,10 +11,11 @@ use super::draw::Chance;
 use crate::app::Sender;
 use crate::cluster::{Accepting, Cluster};
 
-/// How long a client waits before it goes to another node.
+/// How long a client waits for a reply before it switches to another node.
 const PATIENCE_MS: u64 = 1_000;
 
-/// Appends `bytes` dots to a transaction's text. Large transactions share one key, so that the state stays small.
+/// Appends `bytes` dots to a transaction's text. Callers use one key for all large transactions, so that the
+/// state stays small.
 pub(super) fn padded(text: String, bytes: u64) -> String {
     text + &".".repeat(usize::try_from(bytes).unwrap_or_default())
 }
@@ -24,7 +28,7 @@ struct Client {
     sent_there: u64,
     waits: Option<(u64, Accepting)>,
     next_ms: u64,
-    /// What it sent last, and how high the chain was at least by then.
+    /// The last transaction sent, and a lower bound on the chain height at that time.
     before: Option<(Tx, Height)>,
 }
 
@@ -33,7 +37,7 @@ pub(super) struct Clients {
     clients: Vec<Client>,
     every_ms: u64,
     sittings: u64,
-    /// They post nothing for now.
+    /// Whether the clients are paused.
     silent: bool,
 }
 
@@ -57,12 +61,12 @@ impl Clients {
         }
     }
 
-    /// They post nothing until this is taken back.
+    /// Pauses or resumes all clients.
     pub(super) const fn silence(&mut self, silent: bool) {
         self.silent = silent;
     }
 
-    /// When somebody has something to do next.
+    /// Returns the next time at which a client acts.
     pub(super) fn next_ms(&self) -> u64 {
         if self.silent {
             return u64::MAX;
@@ -70,7 +74,7 @@ impl Clients {
         self.clients.iter().map(|client| client.next_ms).min().unwrap_or(u64::MAX)
     }
 
-    /// A node went down: who sat there goes elsewhere.
+    /// Disconnects the clients of a stopped node, so that they choose another node.
     pub(super) fn gone(&mut self, node: usize) {
         for client in self.clients.iter_mut().filter(|client| client.node == Some(node)) {
             client.node = None;
@@ -78,7 +82,7 @@ impl Clients {
         }
     }
 
-    /// A new client posts `count` transactions in one request. Each is padded by `bytes`.
+    /// Posts `count` transactions in one request from a new client. Each is padded with `bytes` bytes.
     pub(super) fn burst(&mut self, cluster: &mut Cluster, node: usize, count: u64, bytes: u64) {
         self.sittings += 1;
         let (app, sitting) = (cluster.machine(node).app, self.sittings);
@@ -88,7 +92,7 @@ impl Clients {
         drop(cluster.hand_in_all(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
     }
 
-    /// A new client posts one transaction to every running member, in turn.
+    /// Posts the same transaction from a new client to every running member, at intervals of `apart_ms`.
     pub(super) fn broadcast(&mut self, cluster: &mut Cluster, apart_ms: u64, chance: &mut Chance) {
         let mut members: Vec<usize> =
             cluster.up().filter(|index| !cluster.host(*index).is_witness()).collect();
@@ -137,7 +141,7 @@ impl Clients {
             }
             let Some(node) = client.node else { continue };
             if let Some((tx, since)) = client.before.clone().filter(|_| chance.percent(5)) {
-                // The same once more, wherever: it must not run twice (B5).
+                // Repeat the last transaction, possibly on another node. It must not be executed twice (B5).
                 cluster.machine(node).oracle.repeats(&tx);
                 drop(cluster.hand_in(node, tx, None, Some(since)));
                 continue;

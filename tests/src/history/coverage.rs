@@ -1,36 +1,38 @@
-//! Which situations histories reach: a batch that never comes to one of them tests less than it
-//! seems to.
+//! Counts the *situations* that histories reach.
+//!
+//! A situation is a notable state, such as a torn write. If a batch of histories never reaches a situation,
+//! the code that handles it is untested.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A situation that a batch of histories must have been in.
+/// A notable state that every large batch of histories must reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Situation {
-    /// A crash after a commit and before its signature.
+    /// A leader crashed after a block was committed and before it was signed.
     CrashBetweenCommitAndSign,
-    /// A crash after a signature and before its blob is on DA.
+    /// A leader crashed after a block was signed and before it was on DA.
     CrashBetweenSignAndDa,
-    /// A crash after a blob is on DA and before the log says so.
+    /// A leader crashed after a block was on DA and before the log recorded the submission.
     CrashBetweenDaAndRecord,
-    /// A crash that tore the guard's slot.
+    /// A crash tore a write of the guard.
     TornGuard,
-    /// A crash that left a part of a write.
+    /// A crash left a partial write in the store.
     TornWrite,
-    /// A crash that lost writes.
+    /// A crash lost unsynced writes.
     LostWrites,
-    /// A proposal whose outcome was unknown, and which was committed.
+    /// A proposal with an unknown outcome was committed.
     UnknownCommitted,
-    /// A proposal whose outcome was unknown, and which never was.
+    /// A proposal with an unknown outcome was never committed.
     UnknownNever,
-    /// A leader lost leadership and had it again within a tenth of a second.
+    /// A leader lost leadership and regained it within 100 ms.
     Flap,
-    /// A leader whose tip was two or more blocks behind when it was elected.
+    /// A leader was two or more blocks behind when it was elected.
     LeaderBehind,
-    /// A member went on from a snapshot.
+    /// A member installed a snapshot.
     SnapshotInstalled,
     /// The guard refused a second header for a height.
     GuardRefused,
@@ -40,71 +42,71 @@ pub enum Situation {
     DaFenced,
     /// Raft refused a producer of an older term.
     RaftFenced,
-    /// Apply refused an entry.
+    /// The state machine refused a log entry when applying it.
     VerdictRefused,
-    /// Raft refused a proposal of the executor before it was appended.
+    /// Raft refused a proposal before appending it.
     ProposalRefused,
-    /// The DA layer took blobs and said it did not.
+    /// The DA layer stored blobs but replied with an error.
     FalseError,
     /// A hand-off succeeded.
     HandedOff,
     /// A hand-off was aborted.
     HandOffAborted,
-    /// A leader was cut off with a minority.
+    /// A partition left the leader in the minority.
     LeaderInMinority,
-    /// A damaged record was refused loudly.
+    /// A node detected and reported a damaged record.
     DamageRefused,
-    /// An older copy of a disk was refused.
+    /// Members refused a node that ran on a copied or outdated disk.
     OldDiskRefused,
-    /// A disk was full, and had room again.
+    /// A write failed on a full disk, and space was freed later.
     DiskFull,
     DiskHung,
-    /// A node slept longer than an election takes.
+    /// A node was suspended for longer than an election takes.
     Slept,
-    /// The power went off everywhere at once.
+    /// All nodes lost power at once.
     Blackout,
-    /// No node heard any other for longer than an election takes.
+    /// All nodes were isolated from each other for longer than an election takes.
     Apart,
     /// The membership changed.
     MembersChanged,
-    /// A newer version of entries came into force.
+    /// The cluster switched to a newer log entry version.
     VersionRaised,
     /// Clocks ran at different rates.
     ClocksApart,
-    /// A full node that was behind came level, mostly by what peers gave.
+    /// A full node caught up, mostly from peers.
     FullFromPeers,
-    /// A full node that was behind came level, mostly by what is on DA.
+    /// A full node caught up, mostly from DA.
     FullFromDa,
-    /// A full node came level that had lost blocks in a crash.
+    /// A full node caught up after losing blocks in a crash.
     FullAfterLoss,
-    /// A full node refused what a peer gave.
+    /// A full node refused invalid data from a peer.
     FullRefused,
     /// A full node banned a peer.
     FullBanned,
-    /// A full node found that something forced was left out.
+    /// A full node detected an omitted forced transaction.
     FullStopped,
-    /// A full node's store was opened again after a failure, and had lost blocks.
+    /// A full node's store was reopened after a failure, and had lost blocks.
     FullReopened,
-    /// A light node that was behind came level.
+    /// A light node caught up.
     LightLevel,
-    /// A leader that alone had lost DA was succeeded by one that had not.
+    /// A leader without a connection to DA was replaced by a member that had one.
     DaSucceeded,
-    /// A member that was removed and ran on refused what clients posted.
+    /// A removed member that kept running refused a client's transaction.
     RemovedRefused,
-    /// A crash after a signature and before peers were told, where there are any.
+    /// A leader crashed after a block was signed and before it was gossiped.
     CrashBetweenSignAndGossip,
-    /// A crash after peers were told and before the block is on DA.
+    /// A leader crashed after a block was gossiped and before it was on DA.
     CrashBetweenGossipAndDa,
     /// The peer-to-peer actor refused a producer of an older term.
     P2pFenced,
-    /// What was forced under one leader was left to the next one.
+    /// A transaction that was forced under one leader was still pending under the next leader.
     ForcedAcrossFailover,
-    /// A leader whose guard could not be written was succeeded.
+    /// A leader that could not write its guard was replaced.
     GuardFailed,
 }
 
 impl Situation {
-    /// All of them.
+    /// All situations.
     pub const ALL: [Self; 46] = [
         Self::CrashBetweenCommitAndSign,
         Self::CrashBetweenSignAndDa,
@@ -208,30 +210,30 @@ impl fmt::Display for Situation {
     }
 }
 
-/// How often situations were reached.
+/// The number of times that each situation was reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage(BTreeMap<Situation, u64>);
 
 impl Coverage {
-    /// One more.
+    /// Counts one occurrence of a situation.
     pub fn reached(&mut self, situation: Situation) {
         *self.0.entry(situation).or_default() += 1;
     }
 
-    /// How often a situation was reached.
+    /// Returns how often a situation was reached.
     #[must_use]
     pub fn count(&self, situation: Situation) -> u64 {
         self.0.get(&situation).copied().unwrap_or_default()
     }
 
-    /// Adds what another history reached.
+    /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Self) {
         for (situation, count) in &other.0 {
             *self.0.entry(*situation).or_default() += count;
         }
     }
 
-    /// What was never reached.
+    /// Returns the situations that were never reached.
     #[must_use]
     pub fn missing(&self) -> Vec<Situation> {
         Situation::ALL.into_iter().filter(|situation| self.count(*situation) == 0).collect()

@@ -1,4 +1,4 @@
-//! What is done to a cluster, and how it ends.
+//! Applies deeds (faults and operator actions) to the cluster, and ends each fault when its time is up.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -19,33 +19,33 @@ use crate::cluster::{Sources, address, name};
 use crate::engine::{CALLS, REJECTED};
 use crate::power::Power;
 
-/// The answer to a hand-off, once there is one.
+/// A cell that receives the reply to a hand-off request.
 type HandOffAnswer = Rc<RefCell<Option<Result<Result<HandedOff, HandOffError>, MailboxError>>>>;
 
-/// A hand-off that was asked for.
+/// A hand-off request that awaits its reply.
 pub(super) struct HandingOff {
     to: usize,
-    /// The term in which it was asked for.
+    /// The term at the time of the request.
     term: Term,
-    /// The number of times that the target had been started by then.
+    /// The number of times that the target had been started at the time of the request.
     lives: u64,
     answer: HandOffAnswer,
 }
 
-/// A node that was told to stop.
+/// A cell that receives the result of a node's shutdown.
 type Stopping = Rc<RefCell<Option<Result<(), MailboxError>>>>;
 
-/// An operator that is not heard resumes again after so long.
+/// Interval at which the operator repeats a resume request that had no effect.
 pub(super) const RESUME_AGAIN_MS: u64 = 200;
 
-/// What comes later.
+/// A scheduled action, usually the end of a fault.
 pub(super) enum End {
-    /// A triggered fault strikes.
+    /// Applies a triggered fault.
     Deed(What),
     Delay(usize, Port),
-    /// A node starts again.
+    /// Restarts a node.
     Start(usize),
-    /// A node that is down, or refused, is set up anew.
+    /// Reinstalls a node whose disk is lost, damaged or outdated.
     Anew(usize),
     Rejoin(Vec<usize>),
     RejoinOneWay(usize, usize),
@@ -58,16 +58,17 @@ pub(super) enum End {
     DaOf(usize),
     Guard(usize),
     Resume,
-    /// A node that was told to stop is looked at.
+    /// Polls a node's shutdown. Once the shutdown is complete, the node stays down for this many
+    /// milliseconds.
     Stopped(usize, Stopping, u64),
     Guest(usize),
     WrongCluster(usize),
     FullStarts,
     FullThaws,
     FullDisk,
-    /// The full node's ways are whole again.
+    /// Restores the full node's connections to these sources.
     FullJoins(Sources),
-    /// A peer goes on lying until then.
+    /// Sends a hostile peer's next forged messages, and repeats until `until_ms`.
     Lie {
         id: String,
         lie: Lie,
@@ -75,7 +76,7 @@ pub(super) enum End {
     },
 }
 
-/// What may be lost when the machine goes off.
+/// Converts `Left` to the equivalent setting of the simulated disk.
 pub(super) fn keep(left: Left) -> Keep {
     match left {
         Left::All => Keep::All,
@@ -85,7 +86,7 @@ pub(super) fn keep(left: Left) -> Keep {
     }
 }
 
-/// What a disk is asked to do fails. Here it neither hangs nor is it slow.
+/// Makes disk operations fail as `fault` specifies. Hanging and slow disks are handled by the caller.
 pub(super) fn fail(power: &Power, fault: DiskFault) {
     let io = || StoreError::Io("scripted".to_owned());
     match fault {
@@ -98,9 +99,9 @@ pub(super) fn fail(power: &Power, fault: DiskFault) {
     }
 }
 
-/// The most machines that join while it runs.
+/// Maximum number of machines that join during a history.
 const MOST_JOINED: usize = 2;
-/// A node that is refused is set up anew so long after its start.
+/// Time from the start of a node with a damaged or outdated disk until the operator reinstalls the node.
 const NOTICED_MS: u64 = 1_200;
 
 impl Drive {
@@ -126,7 +127,8 @@ impl Drive {
         self.up(who).filter(|index| !self.cluster.host(*index).is_witness())
     }
 
-    /// A node whose disk the cluster can do without, while no other one is being set up anew.
+    /// Returns the node if the cluster can afford to lose its disk, and no reinstallation or membership
+    /// change is pending.
     fn spare(&self, who: Who) -> Option<usize> {
         let index = self.up(who)?;
         let pending = self.later.values().any(|end| matches!(end, End::Anew(_)));
@@ -150,7 +152,7 @@ impl Drive {
         if after.1 > before.1 {
             self.reached(Situation::LostWrites);
         }
-        // The engine is another process on the same machine.
+        // The engine is a separate process on the same machine, so a power loss also affects its disk.
         machine.engine_disk.crash(match left {
             Left::All => Keep::All,
             _ => Keep::Prefix(self.chance.index(12)),
@@ -160,7 +162,8 @@ impl Drive {
         self.later(down_ms, End::Start(index));
     }
 
-    /// Where in the life of a block a leader ends.
+    /// Records the situations that a crash of this node reaches, such as a leader's crash between commit and
+    /// signature.
     fn crashing(&mut self, index: usize) {
         if self.cluster.host(index).power().last() == Some("guard.tear") {
             self.reached(Situation::TornGuard);
@@ -195,7 +198,7 @@ impl Drive {
         }
     }
 
-    /// `None`: it does not apply.
+    /// Applies a deed. Returns `None` if the deed does not apply in the current state.
     fn act(&mut self, what: &What) -> Option<()> {
         match what {
             What::Crash { node, left, down_ms } => {
@@ -413,7 +416,7 @@ impl Drive {
         }
         let image = self.cluster.host(index).image();
         if let What::Restore { .. } = what {
-            // A disk that was empty then would be a new one with the old name.
+            // A node with an empty copy would only be a new machine with an old name.
             image.as_ref().filter(|image| image.holds_anything())?;
         }
         self.crash(index, Left::All, down_ms, "down");
@@ -434,7 +437,8 @@ impl Drive {
 
     fn members(&mut self, what: &What) -> Option<()> {
         let leader = self.cluster.leader()?;
-        // A learner of an older version would rightly stop when the voters' entries become newer.
+        // Skip clusters with mixed versions: an older learner would correctly stop once the voters switch to
+        // newer entries.
         if self.operator.is_busy() || !self.knows.is_empty() {
             return None;
         }
@@ -458,7 +462,8 @@ impl Drive {
         match what {
             What::Twin { node, for_ms } => {
                 let index = self.spare(*node)?;
-                // Who meets the copy first takes the original for one, for as long as that runs (seed 2477).
+                // A member that sees the copy first treats the original as the copy until the original
+                // restarts (seed 2477). All members must therefore have seen the original.
                 let mut others = (0..self.cluster.len()).filter(|other| *other != index);
                 if !others
                     .all(|other| self.operator.retired.contains(&other) || self.cluster.has_met(other, index))
@@ -504,7 +509,7 @@ impl Drive {
             End::Guard(index) => self.cluster.machine(index).guard.fail(false),
             End::Resume => {
                 self.resume();
-                // Nobody may have led: an operator looks, and says it again.
+                // The request has no effect while there is no leader, so the operator repeats it.
                 if self.is_paused() {
                     self.later(RESUME_AGAIN_MS, End::Resume);
                 }
@@ -565,7 +570,7 @@ impl Drive {
         script.release();
     }
 
-    /// Whether somebody that runs has applied a pause and not its end.
+    /// Returns whether block production is paused according to any running node.
     pub(super) fn is_paused(&self) -> bool {
         let mut nodes = self.cluster.up().filter_map(|index| self.cluster.host(index).node());
         nodes.any(|node| node.reader().pause().is_some())
@@ -577,7 +582,7 @@ impl Drive {
         }
     }
 
-    /// A node that is refused, or refuses itself, is found by a person and set up anew.
+    /// Wipes and restarts a node, as an operator would after finding its disk lost, damaged or outdated.
     fn anew(&mut self, index: usize) {
         self.looked_after(index);
         if self.cluster.is_up(index) {
@@ -585,13 +590,13 @@ impl Drive {
         }
         self.operator.set_up_anew(index, &mut self.cluster);
         if !self.knows.is_empty() {
-            // With the newest version.
+            // The operator installs the newest release.
             self.knows.insert(index, 2);
         }
         self.start(index);
     }
 
-    /// Whether damage and old disks were refused loudly.
+    /// Checks that a node has reported any damaged record that it has read (P8).
     fn looked_after(&mut self, index: usize) {
         let host = self.cluster.host(index);
         if !host.has_read_damage() {
@@ -609,9 +614,9 @@ impl Drive {
         }
     }
 
-    /// F2: leadership is handed to a member whose engine has executed every block.
+    /// Checks that the target of a hand-off had executed every block (F2).
     fn was_fit(&self, to: usize, asked_in: Term, lives: u64, handed: &HandedOff) {
-        // Otherwise it was elected, and nobody chose it.
+        // Any other leader won an ordinary election, and was not chosen by the hand-off.
         if handed.to != name(to) || handed.term != Term(asked_in.0 + 1) {
             return;
         }
@@ -627,7 +632,7 @@ impl Drive {
         );
     }
 
-    /// Takes the answers that have come.
+    /// Processes the replies to hand-offs and invalid requests that have arrived.
     pub(super) fn answers(&mut self) {
         let mut answered = vec![];
         self.handing_off.retain(|asked| match asked.answer.borrow_mut().take() {

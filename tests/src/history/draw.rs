@@ -1,7 +1,10 @@
-//! The history of a seed.
+//! Generates the history of a seed.
 //!
-//! Swarm testing: each history has a few kinds of faults only, each with a frequency of its own.
-//! A history with all of them at once would come nowhere.
+//! This is swarm testing: each history has only a few kinds of faults, each with its own frequency. With all
+//! kinds at once, the cluster would make no progress.
+//!
+//! Many features draw from their own random generator, so that adding a feature does not change the rest of
+//! an existing seed's history.
 
 mod full;
 mod limits;
@@ -15,14 +18,14 @@ use super::{
     Who,
 };
 
-/// How long things are done to a cluster.
+/// Duration of the fault phase.
 const SPAN_MS: u64 = 20_000;
-/// Nothing is done to a cluster that forms.
+/// Initial period without faults, in which the cluster forms.
 const CALM_MS: u64 = 400;
-/// The longest a node is away, now and then.
+/// Maximum downtime of a node.
 const LONGEST_MS: u64 = 1_000_000;
 
-/// What can be chosen for a history.
+/// A kind of deed that a history can enable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Crash,
@@ -70,7 +73,7 @@ const KINDS: [Kind; 20] = [
     Kind::Stale,
 ];
 
-/// Chance that follows from a seed.
+/// A seeded random generator.
 pub(super) struct Chance(StdRng);
 
 impl Chance {
@@ -78,7 +81,7 @@ impl Chance {
         Self(StdRng::seed_from_u64(seed))
     }
 
-    /// A number below another one.
+    /// Returns a number in `0..end`, or zero if `end` is zero.
     pub(super) fn below(&mut self, end: u64) -> u64 {
         self.0.next_u64() % end.max(1)
     }
@@ -91,7 +94,7 @@ impl Chance {
         from + self.below(to.saturating_sub(from) + 1)
     }
 
-    /// Whether something that happens so often in a hundred does.
+    /// Returns true with a probability of `chance` percent.
     pub(super) fn percent(&mut self, chance: u64) -> bool {
         self.below(100) < chance
     }
@@ -100,7 +103,8 @@ impl Chance {
         of[self.index(of.len())]
     }
 
-    /// A duration whose logarithm is spread evenly: short ones are as usual as long ones.
+    /// Returns a roughly log-uniform number in `from..=to`, so that every order of magnitude is equally
+    /// likely.
     fn spread(&mut self, from: u64, to: u64) -> u64 {
         let (mut low, mut steps) = (from.max(1), 0);
         while low < to {
@@ -116,7 +120,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     let mut chance = Chance::new(seed ^ 0x6869_7374_6f72_7900);
     let shape = shape(&mut chance, form);
     let near = limits::near(seed, form);
-    // Versions of before do not know where forced inclusion stands.
+    // The older log entry version cannot record the progress of forced inclusion.
     let forced_ms = if shape.older.is_empty() {
         near.as_ref().map_or(0, |near| near.forced_ms).max(forced_ms(seed))
     } else {
@@ -126,7 +130,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
         full::full(seed, forced_ms).map_or((None, vec![]), |(full, deeds)| (Some(full), deeds));
     let (rates_ppm, snapshots_every) = (rates_ppm(seed, form), snapshots_every(seed));
     let shape = Shape { forced_ms, full, rates_ppm, snapshots_every, ..shape };
-    // Between one and six kinds; rarely none, which shows what a calm cluster does.
+    // Most histories get a few kinds. Some get none, which tests a cluster without faults.
     let kinds: Vec<Kind> = {
         let often = chance.pick(&[5, 15, 25, 35]);
         KINDS.into_iter().filter(|_| chance.percent(often)).collect()
@@ -161,9 +165,10 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
 }
 
-/// What happens now and then beside the kinds of a seed: to all nodes at once, or to an engine that
-/// takes as long as a signature needs to get into the log. It follows from chance of its own: what
-/// else a seed has does not depend on it.
+/// Draws rare deeds, independently of the seed's kinds and from separate generators.
+///
+/// These include faults of all nodes at once, and an engine that takes as long for a block as a signature
+/// needs to reach the log.
 fn now_and_then(seed: u64) -> Vec<Deed> {
     let mut chance = Chance::new(seed ^ 0x6576_6572_7977_6865);
     let mut deeds = vec![];
@@ -189,7 +194,7 @@ fn now_and_then(seed: u64) -> Vec<Deed> {
     deeds
 }
 
-/// A new machine takes a voter's place, while somebody is cut off.
+/// Draws the replacement of a voter by a new machine during a partition.
 fn replaced(seed: u64) -> Vec<Deed> {
     let mut chance = Chance::new(seed ^ 0x7265_706c_6163_6564);
     if !chance.percent(6) {
@@ -208,7 +213,7 @@ fn replaced(seed: u64) -> Vec<Deed> {
     deeds
 }
 
-/// The disk on which a guard lies fails for a while.
+/// Draws a temporary write failure of the leader's guard.
 fn guard_fails(seed: u64) -> Vec<Deed> {
     let mut chance = Chance::new(seed ^ 0x6775_6172_6400);
     if !chance.percent(6) {
@@ -218,7 +223,7 @@ fn guard_fails(seed: u64) -> Vec<Deed> {
     vec![Deed { at_ms: chance.between(CALM_MS, SPAN_MS), what }]
 }
 
-/// A member loses its own way to DA for a while, or several do, one after the other.
+/// Draws up to four outages, each of a single member's connection to DA.
 fn da_of_one(seed: u64) -> Vec<Deed> {
     let mut chance = Chance::new(seed ^ 0x6461_6f66_6f6e_6500);
     if !chance.percent(10) {
@@ -267,22 +272,21 @@ fn shape(chance: &mut Chance, form: Form) -> Shape {
     }
 }
 
-/// In every sixth history members take snapshots of their engines' state, and whoever is far behind continues from
-/// one. By a chance of its own.
+/// Draws the interval of engine state snapshots, or zero. About one history in six has these snapshots, and a
+/// member that is far behind then catches up from one.
 fn snapshots_every(seed: u64) -> u64 {
     let mut chance = Chance::new(seed ^ 0x736e_6170_7368_6f74);
     if chance.percent(16) { chance.spread(10, 40) } else { 0 }
 }
 
-/// Every fifth history has forced inclusion. By a chance of its own, so that nothing else follows from
-/// it.
+/// Draws the interval of forced transactions, or zero. One history in five has forced inclusion.
 fn forced_ms(seed: u64) -> u64 {
     let mut chance = Chance::new(seed ^ 0x666f_7263_6564);
     if chance.percent(20) { chance.spread(100, 1_500) } else { 0 }
 }
 
-/// In every eighth history clocks run faster or slower than time does, by a tenth of a thousandth up to a
-/// tenth. By a chance of its own, too.
+/// Draws the clock drift of each voter, between 0.01 % and 10 % in either direction. About one history in
+/// eight has drifting clocks.
 fn rates_ppm(seed: u64, form: Form) -> Vec<i64> {
     let mut chance = Chance::new(seed ^ 0x7261_7465_7300);
     if !chance.percent(12) {
@@ -295,7 +299,7 @@ fn rates_ppm(seed: u64, form: Form) -> Vec<i64> {
     (0..form.voters()).map(rate).collect()
 }
 
-/// Somebody, the leader more often than others.
+/// Draws a node, with a bias towards the leader.
 fn who(chance: &mut Chance, shape: &Shape) -> Who {
     match chance.below(5) {
         0 | 1 => Who::Leader,
@@ -304,12 +308,12 @@ fn who(chance: &mut Chance, shape: &Shape) -> Who {
     }
 }
 
-/// Long enough for an election, or hardly noticed.
+/// Draws the duration of a fault, from barely noticeable to much longer than an election.
 fn a_while(chance: &mut Chance) -> u64 {
     chance.spread(10, 4_000)
 }
 
-/// From at once to a quarter of an hour; that is rare.
+/// Draws a downtime. It is usually at most four seconds, and rarely up to a quarter of an hour.
 fn down(chance: &mut Chance) -> u64 {
     match chance.below(200) {
         0 => chance.spread(10_000, LONGEST_MS),

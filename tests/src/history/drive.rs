@@ -1,4 +1,8 @@
-//! Running a history: deeds and their ends, clients, the operator, by virtual time.
+//! Runs a history in virtual time.
+//!
+//! The driver applies each deed when it is due, and runs the clients and the operator in between. After
+//! `span_ms` it ends all faults, and checks that the cluster recovers. A failed check panics, and the driver
+//! converts the panic into an `Outcome`.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,13 +28,13 @@ use crate::net::Weather;
 use crate::p2p_net::P2pNet;
 use crate::rate::Rate;
 
-/// Longer than this no history runs, in real time.
+/// Limit on the real time that one history may take.
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// Changes the wiring of a member before each start.
+/// A function that changes a member's wiring before each start.
 type AdjustMember = Box<dyn Fn(usize, &mut Wiring) + Send>;
 
-/// Replacements of actors in a history.
+/// The functions with which a test replaces actors in a history.
 #[derive(Default)]
 pub(super) struct Adjust {
     pub(super) member: Option<AdjustMember>,
@@ -41,12 +45,12 @@ pub(super) fn run(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     let (sender, receiver) = mpsc::channel();
     let history = history.clone();
     let inherit = inherit();
-    #[allow(clippy::disallowed_methods)] // A fresh thread: no state of an earlier run is in its locals.
+    #[allow(clippy::disallowed_methods)] // A new thread has no thread-local state from an earlier run.
     let thread = std::thread::spawn(move || {
         inherit();
         seed_chance(Some(history.seed));
         panics::listen();
-        // Nobody listens any more when it took too long.
+        // The receiver is gone if the run exceeded the time limit.
         let _ = sender.send(in_thread(&history, app, adjust));
     });
     match receiver.recv_timeout(LIMIT) {
@@ -68,7 +72,7 @@ fn in_thread(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     coverage.merge(&drive.coverage);
     let net = drive.cluster.net().clone();
     net.note(format!("{events:?} {broken:?}").as_bytes());
-    // What is dropped after a panic may panic once more; nobody wants to hear it.
+    // Destructors may panic again after a failure. Only the first panic matters.
     let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(drive)));
     Outcome { broken, trace: net.trace().0, coverage, events, virtual_time: at }
 }
@@ -84,7 +88,7 @@ fn lost(text: String) -> Outcome {
     }
 }
 
-/// A failed check begins with the promise it is about.
+/// Describes the run's first panic. The message of a failed check begins with the ID of its promise.
 fn broken(at: Duration) -> Broken {
     let text = panics::first().unwrap_or_else(|| "a panic without words".to_owned());
     let said = text.strip_prefix("assertion `left == right` failed: ").unwrap_or(&text);
@@ -102,7 +106,7 @@ pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A history on its way.
+/// The state of a running history.
 pub(super) struct Drive {
     pub(super) cluster: Cluster,
     pub(super) coverage: Coverage,
@@ -112,22 +116,24 @@ pub(super) struct Drive {
     pub(super) operator: Operator,
     pub(super) triggers: Triggers,
     pub(super) usual: Weather,
-    /// What ends or follows, by time and order.
+    /// Scheduled actions, keyed by due time and insertion order.
     pub(super) later: BTreeMap<(u64, u64), End>,
     order: u64,
-    /// Nodes whose power goes off at an effect, and what follows.
+    /// Nodes that will lose power at an upcoming effect, with their surviving writes and their downtime in
+    /// milliseconds.
     pub(super) doomed: BTreeMap<usize, (Left, u64)>,
     pub(super) handing_off: Vec<HandingOff>,
     pub(super) asked: Vec<Asked>,
     pub(super) refusals: Refusals,
-    /// What goes on at the full node, if there is one.
+    /// The active faults of the full node.
     pub(super) beside: Beside,
-    /// The slowest clock.
+    /// The rate of the slowest clock.
     slowest: Rate,
     pub(super) voters: usize,
-    /// The version of log entries that a node is started with from now on.
+    /// The newest log entry version that each node supports from its next start. Empty unless the history
+    /// mixes versions.
     pub(super) knows: BTreeMap<usize, u8>,
-    /// Whether a node of before is set up anew when its time has come.
+    /// Number of machines that have joined.
     pub(super) joined: usize,
 }
 
@@ -157,7 +163,7 @@ impl Drive {
             rates_ppm: shape.rates_ppm.clone(),
             app,
             p2p: p2p.clone(),
-            // A node of its own may hear who is cut off, or stand on the other side, too.
+            // In half of the histories, the full node can still reach members that a partition has isolated.
             partitions_cut_peers: Chance::new(history.seed ^ 0x7061_7274_6564).percent(50),
             snapshots_every: (shape.snapshots_every > 0).then_some(shape.snapshots_every),
             forced_epoch: (shape.forced_ms > 0).then_some(shape.limits.epoch),
@@ -198,7 +204,7 @@ impl Drive {
         }
     }
 
-    /// How long the node with the slowest clock takes for what takes others so long.
+    /// Scales a duration to the time that it takes on the slowest clock.
     pub(super) fn slowed(&self, ms: u64) -> u64 {
         millis(self.slowest.takes(Duration::from_millis(ms)))
     }
@@ -240,7 +246,8 @@ impl Drive {
         self.note(None, EventKind::RestEnds);
     }
 
-    /// Does what is due, and lets time pass until something else is, or something happens.
+    /// Applies all due deeds and background work. Then advances time until more work is due or a node has an
+    /// effect.
     pub(super) fn turn(&mut self, deeds: &mut std::iter::Peekable<std::slice::Iter<'_, Deed>>, end_ms: u64) {
         let now = self.now_ms();
         while let Some(deed) = deeds.next_if(|deed| deed.at_ms <= now) {
@@ -252,14 +259,15 @@ impl Drive {
         self.cluster.run_until(Duration::from_millis(next.max(now + 1)));
     }
 
-    /// When something is due that is no deed.
+    /// Returns the next time at which background work is due.
     fn next_chore(&self) -> u64 {
         let later = self.later.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
         let operator = if self.operator.is_busy() { self.operator.next_ms() } else { u64::MAX };
         later.min(operator).min(self.clients.next_ms()).min(self.users.next_ms())
     }
 
-    /// What is due that is no deed.
+    /// Runs the due background work: crashes after power losses, triggers, scheduled actions, replies,
+    /// clients and the operator.
     pub(super) fn chores(&mut self) {
         for index in self.cluster.lost_power() {
             if let Some((left, down_ms)) = self.doomed.remove(&index) {

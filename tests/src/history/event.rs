@@ -1,71 +1,72 @@
-//! What happened, one line each.
+//! The events that are recorded while a history runs.
 
 use serde::{Deserialize, Serialize};
 
 use super::What;
 
-/// Something that happened.
+/// One entry in the event log of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// When, virtual milliseconds since the start.
+    /// The time in virtual milliseconds since the start.
     pub at_ms: u64,
-    /// To which node; `None`: to the cluster.
+    /// The affected node, or `None` for the whole cluster.
     pub node: Option<usize>,
     pub what: EventKind,
 }
 
-/// What can happen.
+/// The kind of an event, with its details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EventKind {
-    /// Something was done to the cluster.
+    /// A deed was applied.
     Done { what: What },
-    /// What was done to the cluster is over.
+    /// The effect of a deed ended.
     Over { what: What },
-    /// A node started; its how-many-th life this is.
+    /// A node started, with this boot counter.
     Started { boot: u64 },
-    /// A node ended.
+    /// A node stopped or crashed.
     Ended { reason: String },
-    /// A node was promised a vote.
+    /// A node voted for a candidate.
     Voted { term: u64, candidate: Option<usize> },
-    /// A node leads.
+    /// A node became the leader.
     Leads { term: u64 },
-    /// A node follows a leader.
+    /// A node began to follow a leader.
     Follows { term: u64, leader: Option<usize> },
-    /// A node may produce.
+    /// A node received a grant.
     Granted { term: u64 },
-    /// A node may not produce any more.
+    /// A node's grant ended.
     GrantEnded { term: u64 },
-    /// A block was applied for the first time anywhere.
+    /// A block was applied for the first time on any node.
     Committed { height: u64, term: u64, hash: String, txs: usize },
-    /// A node has applied blocks up to here.
+    /// A node applied the blocks up to this height.
     Applied { height: u64 },
     /// A header was signed.
     Signed { height: u64, term: u64 },
-    /// A header was signed again, because nobody had its signature any more.
+    /// A header was signed again, because its signature had been lost.
     SignedAgain { height: u64 },
-    /// An engine has executed up to here.
+    /// An engine executed the blocks up to this height.
     Executed { height: u64 },
-    /// Blobs up to here were put on DA.
+    /// Headers up to this height were posted to DA.
     Posted { height: u64 },
-    /// The log says that DA holds everything up to here.
+    /// A node learned from the log that all blocks up to this height are on DA.
     Included { height: u64 },
-    /// A node went on from a snapshot.
+    /// A node installed a snapshot.
     Installed { height: u64 },
     /// A node applied the membership in the log entry with this index.
     MembershipApplied { index: u64 },
-    /// A node, or a part of it, refused something: `guard`, `da`, `verdict`, `raft`, `life`.
+    /// A component refused a request or a peer. `by` is `guard`, `verdict` (the state machine), `raft` or
+    /// `full` (the full node).
     Refused { by: String, text: String },
-    /// A hand-off was answered.
+    /// A hand-off request completed.
     HandedOff { ok: bool, text: String },
-    /// A full node that was behind is not any more.
+    /// The full node caught up.
     Level { height: u64 },
-    /// A node asks for a person.
+    /// A node requires manual intervention.
     Alarm { text: String },
-    /// A node's store is in trouble, or out of it.
+    /// A node's store failed (`Some`) or recovered (`None`).
     Trouble { text: Option<String> },
-    /// Nothing more is done; the cluster must come to rest.
+    /// All faults ended, and the recovery phase began.
     RestBegins,
-    /// It has.
+    /// The cluster recovered and passed the final checks.
     RestEnds,
 }

@@ -1,4 +1,6 @@
-//! Users who force transactions through DA: each must be in the chain once, in the order of DA (E7).
+//! Simulates users that force transactions through DA, and checks forced inclusion (E7).
+//!
+//! Each forced transaction must appear in the chain exactly once, in DA order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,23 +14,24 @@ use crate::app::Sender;
 use crate::cluster::Cluster;
 use crate::da::Ledger;
 
-/// DA blocks per epoch, where nothing else is said: here DA makes one for each submission, up to twenty in a second.
+/// Default number of DA blocks per epoch. The fake DA layer makes one block per submission, up to twenty per
+/// second.
 pub(super) const EPOCH: u64 = 20;
 
-/// All users of a history.
+/// The users that force transactions in a history.
 pub(super) struct Users {
     every_ms: u64,
     next_ms: u64,
     posted: Vec<Hash>,
-    /// The term in which the last one was posted, and where on DA that is.
+    /// The leader's term and the DA height at the last post.
     last: (u64, DaHeight),
-    /// What was found in the chain, up to a height.
+    /// The forced transactions that were found in the blocks up to `looked`.
     found: BTreeSet<Hash>,
     looked: Height,
 }
 
 impl Users {
-    /// Users who post that often; zero: never.
+    /// Creates users that post one transaction every `every_ms`. Zero disables posting.
     pub(super) fn new(every_ms: u64) -> Self {
         let next_ms = if every_ms == 0 { u64::MAX } else { every_ms };
         Self {
@@ -41,17 +44,18 @@ impl Users {
         }
     }
 
-    /// When somebody posts next.
+    /// Returns the time of the next post.
     pub(super) const fn next_ms(&self) -> u64 {
         self.next_ms
     }
 
-    /// Nobody posts any more.
+    /// Stops posting.
     pub(super) const fn end(&mut self) {
         self.next_ms = u64::MAX;
     }
 
-    /// Says whether what was posted under one leader is left to the next one.
+    /// Posts a transaction if one is due. Returns whether the previous transaction is still pending after a
+    /// change of leader.
     pub(super) fn step(&mut self, now_ms: u64, cluster: &Cluster) -> bool {
         if now_ms < self.next_ms {
             return false;
@@ -62,7 +66,7 @@ impl Users {
         let Some(leader) = cluster.leader() else { return false };
         let term = cluster.host(leader).vote().map_or(0, |vote| vote.leader_id.term);
         let (before, last) = std::mem::replace(&mut self.last, (term, at));
-        // Everything on DA below the position is in the chain.
+        // The chain contains every forced transaction below this DA height.
         before > 0 && term > before && cluster.reader(leader).forced().da_height <= last
     }
 
@@ -78,17 +82,17 @@ impl Users {
     fn next_blob(&mut self, cluster: &Cluster, text: impl FnOnce(u64) -> String) -> Blob {
         let (machine, number) = (cluster.machine(0), self.posted.len() as u64);
         let tx = machine.app.tx(Sender::Forcing, number, text(number));
-        // The oracle panics if it is in the chain twice.
+        // The oracle panics if the transaction appears in the chain twice.
         machine.oracle.attempt(&tx);
         self.posted.push(tx.hash());
         Blob { namespace: Namespace::of("forced"), data: tx.0 }
     }
 
-    /// Whether everything is in this chain.
+    /// Returns whether this chain contains every forced transaction.
     ///
     /// # Panics
     ///
-    /// When something is there twice, or not in the order of DA.
+    /// Panics if a forced transaction appears twice or out of DA order.
     pub(super) fn are_in(&mut self, reader: &Reader) -> bool {
         let order: BTreeMap<Hash, usize> =
             self.posted.iter().enumerate().map(|(index, hash)| (*hash, index)).collect();
@@ -107,17 +111,19 @@ impl Users {
     }
 }
 
-/// What full nodes are to judge by ev-node's rule (wire section 4.6), from outside: everything forced in an
-/// epoch is in the chain up to the last block that lies on DA within the epoch of grace after it.
+/// An independent implementation of ev-node's forced inclusion rule, against which full nodes are checked.
+///
+/// Each epoch is followed by a grace period of one epoch. A block that reaches DA after the grace period
+/// violates the rule if a transaction forced in that epoch is missing from the chain up to that block.
 pub(super) struct Rule {
     da_start: DaHeight,
-    /// DA blocks in an epoch.
+    /// Number of DA blocks per epoch.
     length: u64,
-    /// What was forced, and where on DA.
+    /// The DA height of each forced transaction.
     forced: BTreeMap<Hash, DaHeight>,
-    /// Where a transaction stands first.
+    /// The height of the first block that contains each transaction.
     stands: BTreeMap<Hash, Height>,
-    /// Where a block is whole on DA, at the earliest.
+    /// The lowest DA height at which both the header and the data of each block are available.
     places: BTreeMap<Height, DaHeight>,
 }
 
@@ -127,7 +133,7 @@ impl Rule {
         let (mut stands, mut places) = (BTreeMap::new(), BTreeMap::new());
         let (headers, data) = (ledger.header_places(), ledger.data_places());
         for height in (reader.initial_height().0..=reader.tip().height.0).map(Height) {
-            // A height that a snapshot covers and whose body is not here yet.
+            // A snapshot covers this height, and the block has not been fetched yet.
             let Ok(Some(block)) = reader.block(height) else { continue };
             for hash in block.txs().iter().map(Tx::hash) {
                 stands.entry(hash).or_insert(height);
@@ -144,16 +150,18 @@ impl Rule {
         Epoch::of(at, self.da_start, self.length)
     }
 
-    /// Whether something that was forced there is missing up to this block, which is at a DA height
-    /// beyond the grace.
+    /// Returns whether the forced transaction `tx` is missing up to block `height`, although that block
+    /// reached DA (at `da`) after the grace period.
     fn is_left_out(&self, tx: &Hash, height: Height, da: DaHeight) -> bool {
         let late = self.forced.get(tx).is_some_and(|at| da.0 > self.epoch(*at).end.0 + self.length);
         late && self.stands.get(tx).is_none_or(|stands| *stands > height)
     }
 
+    /// Checks an omission that a full node has reported.
+    ///
     /// # Panics
     ///
-    /// When somebody found what the rule does not say.
+    /// Panics if the rule does not confirm the omission.
     pub(super) fn check_found(&self, found: &LeftOut) {
         for tx in &found.txs {
             let epoch = self.forced.get(tx).map(|at| self.epoch(*at));
@@ -172,9 +180,11 @@ impl Rule {
         );
     }
 
+    /// Checks the blocks up to `up_to`, which a full node considers final.
+    ///
     /// # Panics
     ///
-    /// When a block up to here, which somebody holds to be final, is one that leaves something out.
+    /// Panics if one of these blocks omits a forced transaction.
     pub(super) fn check_final(&self, up_to: Height) {
         for (height, at) in self.places.range(..=up_to) {
             let left_out = self.forced.keys().find(|tx| self.is_left_out(tx, *height, *at));

@@ -1,17 +1,19 @@
-//! Of how many members a cluster is, which is chosen for a batch and not drawn from a seed.
+//! The size of a simulated cluster. It is chosen for a whole batch of histories, and not drawn from a seed.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// Most voters of a cluster.
+/// Maximum number of voters.
 const MOST: usize = 7;
-/// Fewer voters could do nothing without their one engine.
+/// Minimum number of voters in a cluster with a witness. A smaller cluster would have only one engine, and
+/// could not fail over.
 const LEAST_WITH_WITNESS: usize = 3;
 
-/// How many members form a cluster: `5`, or `3+w` for two and a witness. A witness that is not asked
-/// for is there by chance, in clusters of three and more.
+/// A cluster size, written as `5` for five voters, or as `3+w` for three voters of which one is a witness.
+///
+/// Without `+w`, the seed may still add a witness to a cluster of three or more voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Form {
@@ -20,16 +22,16 @@ pub struct Form {
 }
 
 impl Form {
-    /// Three voters: what a seed means where nothing else is said.
+    /// The default size: three voters.
     pub const USUAL: Self = Self { voters: 3, witness: false };
 
-    /// Members that form the cluster.
+    /// Returns the number of initial voters.
     #[must_use]
     pub const fn voters(self) -> usize {
         self.voters
     }
 
-    /// Whether the last voter has neither engine nor key, where chance says so or not.
+    /// Returns whether the last voter is a witness. `by_chance` is the seed's own choice.
     pub(super) const fn witness(self, by_chance: bool) -> bool {
         self.witness || (by_chance && self.voters >= LEAST_WITH_WITNESS)
     }
@@ -41,7 +43,7 @@ impl Default for Form {
     }
 }
 
-/// It is the form of no cluster.
+/// The error for a string that is not a valid cluster size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is no form of a cluster: a number of voters from 1 to {MOST}, such as 5, or from {LEAST_WITH_WITNESS} with one of them a witness, such as 3+w"

@@ -1,4 +1,4 @@
-//! What is done to the full node beside a cluster, and what must come of it.
+//! Applies faults to a history's full node, and checks that the node recovers.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,52 +18,54 @@ use crate::cluster::{FULL, FULL_NAME, Sources};
 use crate::node::START;
 use crate::p2p_net::P2pNet;
 
-/// A full node beside the cluster.
+/// The configuration of a full node that follows the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FullNode {
-    /// Where it finds blocks.
+    /// The sources from which the node gets blocks.
     pub sources: Sources,
-    /// When it is started first, virtual milliseconds.
+    /// The time of the first start, in virtual milliseconds.
     pub from_ms: u64,
-    /// A light node in its place: it follows headers only.
+    /// Whether the node is a light node, which follows only headers.
     #[serde(default)]
     pub light: bool,
 }
 
-/// What can be done to the full node.
+/// A fault that affects the full node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FullDeed {
-    /// It ends and starts again after a while.
+    /// The node crashes, and restarts later.
     Crash { left: Left, down_ms: u64 },
-    /// It ends instead of an effect to come (the so-and-so-many-th of its disk), and starts again.
+    /// The node crashes just before an upcoming disk operation, and restarts later. `after` counts these
+    /// operations from one.
     CrashAt { after: u64, left: Left, down_ms: u64 },
-    /// Its ways are cut.
+    /// The node's connections to these sources are cut.
     Cut { ways: Sources, for_ms: u64 },
-    /// It does not run for a while (SIGSTOP).
+    /// The node is suspended, as by SIGSTOP.
     Freeze { for_ms: u64 },
-    /// Its disk, which is also that of its engine, misbehaves for a while; its store is opened again with
-    /// so much of what was not synced.
+    /// The disk that the node shares with its engine has a temporary fault. `left` selects the unsynced
+    /// writes that survive when the store is reopened.
     Disk { fault: DiskFault, left: Left, for_ms: u64 },
-    /// A peer comes to it that lies.
+    /// A hostile peer connects to the node.
     Lie { lie: Lie, for_ms: u64 },
-    /// Somebody writes into the chain's namespaces on DA.
+    /// A third party posts forged and invalid blobs to the chain's DA namespaces.
     Scribble,
 }
 
-/// Between two lies of a peer.
+/// Interval between two rounds of gossip from a hostile peer.
 const LIES_EVERY_MS: u64 = 150;
-/// The full node must have everything so soon after everybody else has, and after DA does.
+/// Time limit for the full node to catch up with the members and with DA.
 const LEVEL_MS: u64 = 30_000;
 
-/// What is done to the full node, as far as it goes on.
+/// The state of the full node's active faults.
 pub(super) struct Beside {
     pub(super) told: Told,
     net: Option<P2pNet>,
     liars: usize,
-    /// Its power goes off at an effect, and this follows.
+    /// The surviving writes and the downtime in milliseconds, if the node will lose power at an upcoming
+    /// effect.
     doomed: Option<(Left, u64)>,
-    /// It is cut off from peers.
+    /// Whether the node is cut off from its peers.
     away: bool,
 }
 
@@ -74,7 +76,7 @@ impl Beside {
 }
 
 impl Drive {
-    /// `None`: it does not apply.
+    /// Applies a deed to the full node. Returns `None` if the deed does not apply in the current state.
     pub(super) fn full_deed(&mut self, deed: &FullDeed) -> Option<()> {
         let full = self.cluster.full()?;
         if !full.is_up() && !matches!(deed, FullDeed::Lie { .. } | FullDeed::Scribble) {
@@ -116,14 +118,14 @@ impl Drive {
         Some(())
     }
 
-    /// Liars hear what the chain is.
+    /// Updates the hostile peers' copy of the chain from the leader.
     fn learn(&self) {
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
         let signer = self.cluster.machine(leader).signer();
         self.beside.told.learn(&self.cluster.reader(leader), &signer);
     }
 
-    /// A lying peer goes on, or goes.
+    /// Sends a hostile peer's next round of gossip, or disconnects the peer once `until_ms` is reached.
     pub(super) fn lie_on(&mut self, id: String, lie: Lie, until_ms: u64) {
         let Some(net) = self.beside.net.clone() else { return };
         if self.now_ms() >= until_ms {
@@ -163,14 +165,14 @@ impl Drive {
         self.later(down_ms, End::FullStarts);
     }
 
-    /// Its disk works again.
+    /// Ends the full node's disk fault.
     pub(super) fn full_disk_is_well(&mut self) {
         if let Some(full) = self.cluster.full() {
             full.power().heal();
         }
     }
 
-    /// Whether its power has gone off at an effect.
+    /// Crashes the full node if a scheduled power loss has occurred.
     pub(super) fn look_after_full(&mut self) {
         let off = self.cluster.full().is_some_and(|full| full.is_up() && full.power().is_off());
         if off && let Some((left, down_ms)) = self.beside.doomed {
@@ -178,7 +180,7 @@ impl Drive {
         }
     }
 
-    /// Nothing is done to it any more, and what was done is over.
+    /// Ends all faults of the full node, and starts the node if it is down.
     pub(super) fn full_faults_end(&mut self) {
         let Some(full) = self.cluster.full() else { return };
         full.power().disarm();
@@ -190,7 +192,7 @@ impl Drive {
         self.cluster.start_full();
     }
 
-    /// L1: the full node has what its sources have.
+    /// Waits until the full node has caught up to `goal` (L1).
     pub(super) fn full_is_level(&mut self, goal: Height) {
         if self.cluster.full().is_none() {
             return;
@@ -200,8 +202,10 @@ impl Drive {
         });
     }
 
-    /// The highest height up to this one whose time has come. A leader whose clock was ahead has made
-    /// blocks of the future, which no node that follows takes before.
+    /// Returns the highest height up to `goal` whose block time is not in the future.
+    ///
+    /// A leader with a fast clock produces blocks with future timestamps, and a full node does not accept
+    /// those blocks yet.
     fn past(&self, goal: Height) -> Height {
         let now = START.plus(self.cluster.elapsed());
         let readers: Vec<_> = self.cluster.up().map(|index| self.cluster.reader(index)).collect();
@@ -220,9 +224,11 @@ impl Drive {
         Height(past)
     }
 
-    /// E7: it has stopped where something forced was left out, and nowhere else. A proposer that was away
-    /// for longer than the grace of an epoch leaves out what was forced meanwhile, by ev-node's rule, when it
-    /// posts what it had made before (docs/adr/0018-forced-inclusion-after-an-outage.md).
+    /// Checks that the full node has stopped at an omitted forced transaction, and nowhere else (E7).
+    ///
+    /// Even an honest cluster can violate ev-node's rule. After an outage longer than the grace period, the
+    /// leader posts older blocks that lack the transactions forced in the meantime. See
+    /// `docs/adr/0018-forced-inclusion-after-an-outage.md`.
     fn full_judged_rightly(&mut self) {
         let Some(full) = self.cluster.full().filter(|full| full.judges_forced()) else { return };
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
@@ -236,8 +242,8 @@ impl Drive {
         rule.check_final(full.included());
     }
 
-    /// L1, P5: in the end it has everything that its sources have, and the state that the next header
-    /// says.
+    /// Checks that the full node catches up with its sources (L1), and that its state root matches the next
+    /// header (P5).
     pub(super) fn full_comes_to_rest(&mut self) {
         let Some(full) = self.cluster.full() else { return };
         let goal = match full.sources().peers {

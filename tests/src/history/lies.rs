@@ -1,4 +1,5 @@
-//! What hostile peers give to a full node instead of the chain, and what anybody may write onto DA.
+//! Forged data for testing a full node: replies and gossip of hostile peers, and blobs that anyone could post
+//! to DA.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,31 +17,31 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::Machine;
 
-/// How a peer lies.
+/// The misbehaviour of a hostile peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Lie {
-    /// The true newest header and, when it is asked for a range, headers of the chain up to the last one:
-    /// that is another one with the signature of the true one.
+    /// The peer reports the real head. In a range of headers, it alters the last header and keeps the
+    /// original signature.
     Forged,
-    /// The same, signed by another key in the proposer's name.
+    /// The peer signs altered headers with another key, under the proposer's address.
     OtherKey,
-    /// True headers, and more transactions than they commit to.
+    /// The peer sends real headers, but adds a transaction to the data.
     OtherData,
-    /// A chain that is far longer than it is; nothing of it is there.
+    /// The peer claims a much longer chain, and serves no ranges.
     Ahead,
-    /// Bytes that are nothing.
+    /// The peer sends bytes that cannot be decoded.
     Garbage,
-    /// The newest header, and none of those before it.
+    /// The peer serves the newest header, but no earlier headers.
     Withheld,
-    /// No answers.
+    /// The peer never replies.
     Silent,
-    /// Far more than was asked for.
+    /// The peer sends far more items than requested.
     TooMuch,
 }
 
 impl Lie {
-    /// All of them.
+    /// All kinds of misbehaviour.
     pub const ALL: [Self; 8] = [
         Self::Forged,
         Self::OtherKey,
@@ -53,16 +54,16 @@ impl Lie {
     ];
 }
 
-/// Heights by which a chain is said to be longer than it is.
+/// Number of blocks by which `Lie::Ahead` overstates the chain.
 const AHEAD: u64 = 1_000;
-/// An answer takes so long: liars are quicker than honest peers.
+/// Reply delay of a hostile peer, which is faster than an honest peer.
 const ANSWERS_IN: Duration = Duration::from_millis(1);
 
-/// The chain as liars know it. Clones are the same.
+/// Builds forgeries from a copy of the real chain. Clones share that copy.
 #[derive(Clone)]
 pub(super) struct Told {
     known: Arc<Mutex<Known>>,
-    /// Whose key liars have.
+    /// An unrelated machine, whose key signs the forgeries.
     stranger: Machine,
 }
 
@@ -81,7 +82,7 @@ impl Told {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads on in the chain of a member.
+    /// Copies the new signed blocks from a member's store.
     pub(super) fn learn(&self, reader: &Reader, signer: &Signer) {
         let mut known = self.known();
         let next = known.headers.last_key_value().map_or(1, |(height, _)| height + 1);
@@ -93,14 +94,14 @@ impl Told {
         }
     }
 
-    /// The stranger signs in the name of the proposer.
+    /// Signs a header with the unrelated key, under the proposer's address.
     fn sign(&self, header: Header, signer: &Signer) -> SignedHeader {
         let [payload, _] = header.signature_payloads();
         let signer = Signer { address: signer.address.clone(), ..self.stranger.signer() };
         SignedHeader { header, signature: self.stranger.sign(&payload), signer }
     }
 
-    /// Another header in the place of a true one.
+    /// Returns the header that a hostile peer sends in place of `signed`.
     fn other(&self, lie: Lie, signed: &SignedHeader) -> SignedHeader {
         let later = Timestamp(signed.header.time.0 + 1);
         let header = Header { time: later, ..signed.header.clone() };
@@ -115,7 +116,7 @@ impl Told {
         }
     }
 
-    /// A block after the newest one, which nobody has made.
+    /// Forges a header that extends the newest block.
     fn next(&self, lie: Lie) -> Option<SignedHeader> {
         let known = self.known();
         let (_, newest) = known.headers.last_key_value()?;
@@ -131,7 +132,7 @@ impl Told {
         })
     }
 
-    /// What a liar answers, and when; `None`: never.
+    /// Returns a hostile peer's reply and its delay, or `None` if the peer does not reply.
     pub(super) fn answer(
         &self,
         lie: Lie,
@@ -144,7 +145,7 @@ impl Told {
         let known = self.known();
         let newest = known.headers.last_key_value().map_or(0, |(height, _)| *height);
         let (from, amount) = match request {
-            // Who lies here is asked nothing more.
+            // A peer that forged its head would receive no further requests.
             HeaderRequest::Head if lie == Lie::Forged => return answer_true(&known, service, newest),
             HeaderRequest::Head => (newest, 1),
             HeaderRequest::Range { .. } if matches!(lie, Lie::Withheld | Lie::Ahead) => {
@@ -155,7 +156,7 @@ impl Told {
         };
         let amount = if lie == Lie::TooMuch { amount.saturating_mul(3).saturating_add(3) } else { amount };
         let heights = from..from.saturating_add(amount.min(2_000));
-        // A chain of headers hangs together up to the last one: that one is not the chain's.
+        // Only the last header is forged, so that the range still links up.
         let last = newest.min(heights.end.saturating_sub(1));
         let items: Vec<HeaderResponse> = heights
             .filter_map(|height| {
@@ -175,7 +176,7 @@ impl Told {
         Some((ANSWERS_IN, Ok(items)))
     }
 
-    /// What a liar gossips.
+    /// Returns the messages that a hostile peer gossips.
     pub(super) fn gossip(&self, lie: Lie) -> Vec<(Service, Bytes)> {
         let header = |signed| P2pSignedHeader { signed, da_height_hint: 0 }.encode();
         let mut gossip = vec![];
@@ -206,7 +207,7 @@ impl Told {
         gossip.into_iter().map(|(service, bytes)| (service, bytes.into())).collect()
     }
 
-    /// What anybody may write into the chain's namespaces.
+    /// Returns forged and invalid blobs for the chain's DA namespaces.
     pub(super) fn scribbled(&self) -> Vec<Blob> {
         let blob = |namespace, data: Vec<u8>| Blob { namespace: Namespace::of(namespace), data: data.into() };
         let mut blobs = vec![blob("headers", vec![0xff; 60]), blob("data", vec![0xff; 60])];
@@ -222,7 +223,7 @@ impl Told {
     }
 }
 
-/// The newest that there is, as it is.
+/// Returns an honest reply with the newest header or data.
 fn answer_true(
     known: &Known,
     service: Service,
@@ -239,7 +240,7 @@ fn answer_true(
     Some((ANSWERS_IN, Ok(vec![answer])))
 }
 
-/// Other data in the place of the true ones.
+/// Returns the data that a hostile peer sends in place of `data`.
 fn other_data(lie: Lie, data: &P2pData) -> P2pData {
     let mut data = data.clone();
     if lie == Lie::OtherData {

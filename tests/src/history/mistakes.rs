@@ -1,4 +1,6 @@
-//! Trials in which an operator makes a mistake. Baton must refuse it, and the chain must continue afterwards.
+//! Trials in which an operator makes a mistake after the cluster has recovered.
+//!
+//! Baton must refuse the mistake, and the chain must continue afterwards.
 
 use std::time::Duration;
 
@@ -13,9 +15,9 @@ use crate::cluster::name;
 
 /// Percentage of histories with each trial.
 const PERCENT: u64 = 7;
-/// Time after which a leader considers a silent member unreachable: two election timeouts, and a margin.
+/// Time after which a leader considers a member unreachable: two election timeouts and a margin.
 const UNREACHABLE_MS: u64 = 400;
-/// Time for which a node runs with a bad guard. It covers one round of the notary and one repeated guard check.
+/// How long a node runs with a bad guard. This covers one round of the notary and one repeated guard check.
 const BAD_GUARD_MS: u64 = 2_000;
 /// Time limit for a reply to a membership change, and for new blocks.
 const REPLY_MS: u64 = 12_000;
@@ -32,7 +34,8 @@ impl Drive {
         }
     }
 
-    /// I12: with one of three voters down, every change that needs the two others is refused.
+    /// Checks that, with one of three voters down, the leader refuses every change that would lose the quorum
+    /// (I12).
     fn unsafe_membership_changes(&mut self, leader: usize) {
         let others: Vec<usize> = self.voters_up().into_iter().filter(|index| *index != leader).collect();
         let voters = self.cluster.membership().map(|members| members.membership().voter_ids().count());
@@ -45,10 +48,10 @@ impl Drive {
             (MemberChange::Remove(name(leader)), true, None),
             (MemberChange::Demote(name(leader)), true, None),
             (MemberChange::Replace { old: name(live), new: name(down) }, true, None),
-            // Two voters need `force`.
+            // Shrinking to two voters requires `force`.
             (MemberChange::Remove(name(down)), false, None),
             (MemberChange::Demote(name(down)), false, None),
-            // A safe change, but based on another version of the membership.
+            // This change is safe, but names the wrong membership version.
             (MemberChange::Demote(name(down)), true, Some(LogIndex(u64::MAX))),
         ];
         for (change, force, version) in changes {
@@ -66,14 +69,15 @@ impl Drive {
         self.start(down);
     }
 
-    /// P2: a member whose guard is missing signs nothing and creates no new guard.
+    /// Checks that a member with a missing guard signs nothing and creates no new guard (P2).
     fn missing_guard(&mut self, leader: usize) {
         if let Some(slots) = self.run_with_guard(leader, &Slots::Missing) {
             assert!(slots == Slots::Missing, "P2: n{leader} created a new guard for a chain that has blocks");
         }
     }
 
-    /// P2: a sole voter signs nothing with an old copy of its guard, because its store may be an old copy too.
+    /// Checks that a sole voter signs nothing with an old copy of its guard (P2). Its store could be an old
+    /// copy too.
     fn old_guard(&mut self, leader: usize) {
         for other in self.voters_up().into_iter().filter(|index| *index != leader) {
             let change =
@@ -87,7 +91,7 @@ impl Drive {
             return;
         }
         let old = self.cluster.machine(leader).guard.slots();
-        // Two signatures can be outside the log. The copy must be older than those.
+        // Up to two signatures can be outside the log. The copy must be older than both.
         self.blocks("L1: no block by a sole voter", REPLY_MS);
         self.blocks("L1: no block by a sole voter", REPLY_MS);
         if let Some(slots) = self.run_with_guard(leader, &old) {
@@ -98,15 +102,17 @@ impl Drive {
         }
     }
 
-    /// Restarts a member with another guard for a while, then with its own again. Returns the final content of the other
-    /// guard, or `None` if the member does not use the machine's guard.
+    /// Runs a member with the guard contents `slots` for a while, then restores its own guard.
+    ///
+    /// Returns the final contents of the temporary guard, or `None` if the member does not use the machine's
+    /// guard.
     fn run_with_guard(&mut self, index: usize, slots: &Slots) -> Option<Slots> {
         let guard = self.cluster.machine(index).guard;
         if guard.slots() == Slots::Missing {
             return None;
         }
         self.crash(index, Left::All, u64::MAX / 2, "its guard is replaced");
-        // The last signatures of the ended boot are checked against its own guard.
+        // Check the last signatures now, while the original guard is still in place.
         self.cluster.check_signatures(index);
         let own = guard.slots();
         guard.replace(slots.clone());

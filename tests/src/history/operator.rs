@@ -1,4 +1,7 @@
-//! The person who sets nodes up anew that were lost, and looks after the membership.
+//! A simulated operator that reinstalls lost nodes and repairs the membership.
+//!
+//! A reinstalled node has a new identity. The operator removes the old identity, waits until the node has
+//! joined as a learner, and promotes it.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -10,40 +13,40 @@ use baton_storage::memory::Keep;
 
 use crate::cluster::{Cluster, name};
 
-/// Between two looks.
+/// Interval between the operator's checks.
 const EVERY_MS: u64 = 100;
 
-/// A change of the membership that somebody was asked for.
+/// A membership change that awaits its reply.
 struct Changing {
     at: usize,
-    /// Who begins another life has forgotten it.
+    /// The node's number of starts at the time of the request. A restart loses the request.
     lives: u64,
     answered: Rc<RefCell<Option<()>>>,
 }
 
-/// What must be done about the membership.
+/// The operator's pending work.
 #[derive(Default)]
 pub(super) struct Operator {
-    /// Machines that shall be voters again with the disk they have now.
+    /// Reinstalled machines that are not yet voters again.
     anew: BTreeSet<usize>,
-    /// Machines that do not belong to the cluster any more; they stay off.
+    /// Machines that were removed from the cluster, and are never restarted.
     pub(super) retired: BTreeSet<usize>,
     changing: Option<Changing>,
     next_ms: u64,
 }
 
 impl Operator {
-    /// Whether something is still to be done.
+    /// Returns whether any work is pending.
     pub(super) fn is_busy(&self) -> bool {
         !self.anew.is_empty() || self.changing.is_some()
     }
 
-    /// When it looks again.
+    /// Returns the time of the next check.
     pub(super) const fn next_ms(&self) -> u64 {
         self.next_ms
     }
 
-    /// A node that is down comes back with an empty disk and becomes a voter again.
+    /// Wipes the disk of a stopped node, and schedules the node's promotion to voter.
     pub(super) fn set_up_anew(&mut self, index: usize, cluster: &mut Cluster) {
         cluster.write_off(index);
         cluster.expect_damage(index, false);
@@ -51,7 +54,8 @@ impl Operator {
         self.anew.insert(index);
     }
 
-    /// Asks for a change at a node, without waiting.
+    /// Requests a membership change from the node `at`, without waiting. Does nothing while another change is
+    /// pending.
     pub(super) fn change(&mut self, at: usize, change: MemberChange, force: bool, cluster: &mut Cluster) {
         if self.changing.is_some() {
             return;
@@ -59,7 +63,7 @@ impl Operator {
         let lives = cluster.host(at).lives();
         let answered = cluster.begin(at, move |node| async move {
             let message = ChangeMembers { change, version: None, force };
-            // Refusals are looked at again at the next look.
+            // The next check retries a refused change if it is still needed.
             let _ = node.ports().cluster.change.send(message).timeout(Duration::from_secs(10)).await;
         });
         self.changing = Some(Changing { at, lives, answered });
@@ -90,11 +94,11 @@ impl Operator {
             } else if membership.nodes().any(|(other, _)| *other == id) {
                 return self.change(leader, MemberChange::Promote(vec![name(index)]), true, cluster);
             }
-            // Otherwise it asks to join by itself.
+            // Otherwise the node is not a member yet, and requests to join on its own.
         }
     }
 
-    /// Machines that were taken out of the membership are switched off.
+    /// Stops the machines that were removed from the membership.
     pub(super) fn retire(&mut self, cluster: &mut Cluster) {
         let Some(membership) = cluster.membership() else { return };
         for index in 0..cluster.len() {

@@ -1,23 +1,23 @@
-//! What a panic in a history's thread said.
+//! Captures the message of the first panic in a history's thread.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Once;
 
 thread_local! {
-    /// The first panic of this thread, while it is listened to.
+    /// The first panic message of this thread. The outer `Option` is `None` while capturing is off.
     static FIRST: RefCell<Option<Option<String>>> = const { RefCell::new(None) };
-    /// The node whose turn it is on this thread.
+    /// The node that this thread is currently polling.
     static NODE: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// It is a node's turn, or nobody's.
+/// Records which node is being polled, so that a panic message can name the node.
 pub(crate) fn turn_of(node: Option<usize>) {
     NODE.set(node);
 }
 
 static HOOK: Once = Once::new();
 
-/// From now on the first panic of this thread is kept, and none of its panics are printed.
+/// Starts capturing the first panic of this thread, and stops printing its panics.
 pub(super) fn listen() {
     HOOK.call_once(|| {
         let before = std::panic::take_hook();
@@ -44,7 +44,7 @@ pub(super) fn listen() {
     NODE.set(None);
 }
 
-/// What the first panic since `listen` said.
+/// Returns the message of the first panic since `listen` was called.
 pub(super) fn first() -> Option<String> {
     FIRST.with_borrow(|first| first.clone().flatten())
 }

@@ -1,4 +1,4 @@
-//! Faults are over: what must come then (L1 to L5).
+//! The recovery phase of a history: ends all faults, and checks the liveness promises (L1 to L5).
 
 use std::time::Duration;
 
@@ -13,31 +13,32 @@ use crate::app::Sender;
 use crate::cluster::name;
 use crate::net::Weather;
 
-/// Two blocks must come so soon after the last fault: twenty election time-outs, and the longest
-/// pause between two attempts to open a store again.
+/// Time limit for two new blocks after the faults end: twenty election timeouts, plus the maximum backoff for
+/// reopening a store.
 const FIRST_BLOCK_MS: u64 = 3_000 + 2_000;
-/// Everybody must have everything so soon afterwards, also who was set up anew.
+/// Time limit for all nodes to catch up, including reinstalled nodes.
 pub(super) const LEVEL_MS: u64 = 30_000;
-/// Whoever heard no leader before the faults ended may still stand: for two of the longest election
-/// time-outs. What comes of that is the faults'.
+/// Grace period for elections that the faults caused: two maximum election timeouts. A member that missed
+/// heartbeats during the faults may still start an election in this time.
 const STOOD_MS: u64 = 300;
-/// A pause must be over so soon: the operator says so again whenever it is in force.
+/// Time limit for a pause to end. The operator repeats the resume request while the pause lasts.
 const RESUMED_MS: u64 = 2_000;
-/// Everybody must be fit to lead again so soon afterwards: the longest that a watch holds on.
+/// Time limit for all voters to become eligible again. This is the longest time for which a health check
+/// keeps reporting a past fault.
 const FIT_MS: u64 = 3_000;
-/// Every member takes a client's transaction, and says that it is executed, so soon.
+/// Time limit for every member to accept a client's transaction and report it as executed.
 const SERVED_MS: u64 = 2_000;
 /// Time limit for the outcomes of all accepted transactions, once the clients have stopped.
 const OUTCOMES_MS: u64 = 10_000;
-/// DA must have everything so soon afterwards.
+/// Time limit for DA to include all blocks.
 const DRAINED_MS: u64 = 15_000;
-/// Everything forced must be in the chain so soon afterwards: an epoch, and what spills over.
+/// Time limit for all forced transactions to be committed: one epoch, plus time for the backlog.
 const FORCED_MS: u64 = 30_000;
-/// New blocks that must come at full rate.
+/// Number of blocks that must be produced at the full rate.
 const BLOCKS: u64 = 10;
-/// After so long a broken line would have changed the leader.
+/// Time within which a broken connection would have caused an election.
 const BROKEN_MS: u64 = 50;
-/// Every so-many-th history hands leadership over at the end.
+/// Seeds that are multiples of this number end with a hand-off.
 const HAND_OFF_EVERY: u64 = 4;
 
 impl Drive {
@@ -45,7 +46,8 @@ impl Drive {
         self.faults_end();
         let block_time = history.shape.block_time_ms;
         let before = self.cluster.reached_heights().0;
-        // The first may have been on its way before; the second shows that somebody is fit to lead.
+        // The first block may have been in flight already. Only the second block proves that a leader is
+        // producing.
         let second = before.next().next();
         self.wait("L1: no new block", FIRST_BLOCK_MS, |drive| drive.cluster.reached_heights().0 >= second);
         self.wait("L1: not everybody has everything", LEVEL_MS, |drive| {
@@ -53,8 +55,8 @@ impl Drive {
             operator.retire(cluster);
             !operator.is_busy() && drive.is_level()
         });
-        // What an operator wants is no fault: a pause whose entry was on its way when everybody was told
-        // to go on is lifted first.
+        // A pause is not a fault, but it would fail the next checks. Its log entry may have been in flight
+        // during the first resume request.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
         self.pass(self.slowed(STOOD_MS));
         self.full_rate(block_time);
@@ -66,7 +68,7 @@ impl Drive {
         });
         self.full_is_level(drained);
         self.wait("L1: somebody is not fit to lead again", FIT_MS, |drive| {
-            // Whose store is open again is fit until it has heard what it lacks.
+            // A node with a reopened store reports itself as eligible until it learns that it is behind.
             drive.is_level() && drive.voters_up().into_iter().all(|index| drive.can_lead(index))
         });
         self.wait("P7: included blocks do not become final on every member", FIT_MS, |drive| {
@@ -81,7 +83,8 @@ impl Drive {
                 .membership()
                 .is_some_and(|members| members.membership().get_joint_config().len() == 1)
         });
-        // A queue that clients keep full refuses others, and nothing is wrong with that.
+        // Clients can keep a small queue full, and the node then correctly refuses new transactions. Drain
+        // the queues first.
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
         self.clients.silence(is_small);
         if is_small {
@@ -115,7 +118,7 @@ impl Drive {
         self.cluster.settle();
     }
 
-    /// Nothing is done any more, and what was done is over.
+    /// Cancels all scheduled faults, and ends all active faults.
     fn faults_end(&mut self) {
         self.doomed.clear();
         self.triggers.armed.clear();
@@ -132,7 +135,7 @@ impl Drive {
                 End::Anew(index) => self.end(End::Anew(index)),
                 End::Lie { id, lie, .. } => self.lie_on(id, lie, 0),
                 End::Guest(guest) | End::WrongCluster(guest) => self.cluster.end_guest(guest),
-                // It has got its signal, and may be in the middle of it.
+                // The node may be in the middle of its shutdown.
                 End::Stopped(index, ..) => self.crash(index, Left::All, 0, "told to stop"),
                 _ => {}
             }
@@ -157,15 +160,16 @@ impl Drive {
         self.resume();
     }
 
-    /// Lets time pass, without deeds, until something holds.
+    /// Advances time without deeds until `holds` returns true. Panics with `what` if that takes longer than
+    /// `within_ms`.
     pub(super) fn wait(&mut self, what: &str, within_ms: u64, mut holds: impl FnMut(&mut Self) -> bool) {
-        // What is promised is promised by the clock of who does it.
+        // A node meets its time limits by its own clock, which may be slow.
         let within_ms = self.slowed(within_ms);
         let since = self.now_ms();
         let mut resumed = since;
         while !holds(self) {
             let waited = self.now_ms() - since;
-            // The entry of a pause may have been on its way when everybody was told to go on.
+            // The log entry of a pause may have been in flight during the last resume request.
             if self.now_ms() >= resumed + RESUME_AGAIN_MS && self.is_paused() {
                 resumed = self.now_ms();
                 self.resume();
@@ -175,7 +179,8 @@ impl Drive {
         }
     }
 
-    /// Whether everybody that runs has what anybody has, and nobody lacks a body.
+    /// Returns whether every running node is at most one block behind the tip, and has no missing block
+    /// bodies.
     fn is_level(&self) -> bool {
         let tip = self.cluster.reached_heights().0;
         self.cluster.up().all(|index| {
@@ -184,7 +189,7 @@ impl Drive {
         })
     }
 
-    /// Lets time pass without deeds.
+    /// Advances time without deeds.
     pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now_ms() + ms;
         self.wait("L1: time does not pass", ms + 1_000, |drive| drive.now_ms() >= until);
@@ -203,7 +208,7 @@ impl Drive {
         members.filter(serves).collect()
     }
 
-    /// L1: whichever member a client asks, it is served.
+    /// Checks that every member with an engine serves a client's transaction (L1).
     fn everybody_serves(&mut self) {
         let members = self.serving_members();
         let ask = |index: usize| {
@@ -216,16 +221,16 @@ impl Drive {
         });
     }
 
-    /// L1: the chain goes on at full rate.
+    /// Checks that blocks are produced at the full rate (L1).
     fn full_rate(&mut self, block_time: u64) {
         let height = self.cluster.reached_heights().0;
         let wanted = Height(height.0 + BLOCKS);
-        // One more than the blocks, for the one that is on its way, and half of one for luck.
+        // Allow one more block time for the block in flight, and half a block time as a margin.
         let within = block_time * (BLOCKS + 1) + block_time / 2;
         self.wait("L1: no blocks at full rate", within, |drive| drive.cluster.reached_heights().0 >= wanted);
     }
 
-    /// L5: connections between the leader and one member break, and nothing changes.
+    /// Checks that a broken connection between the leader and one voter causes no election (L5).
     fn broken_line(&mut self) {
         let term = |drive: &Self| {
             drive
@@ -243,10 +248,10 @@ impl Drive {
         assert_eq!(before, term(self), "L5: a broken line to n{other} ended the term of n{leader}");
     }
 
-    /// L4: a hand-off misses no slot.
+    /// Checks that a hand-off does not delay block production (L4).
     fn hand_off(&mut self, block_time: u64) {
         let block_time = self.slowed(block_time);
-        // The time that counts begins with a block.
+        // Start the measurement right after a block.
         let before = self.cluster.reached_heights().0;
         self.wait("L1: no new block", FIRST_BLOCK_MS, |drive| drive.cluster.reached_heights().0 > before);
         let Some(leader) = self.cluster.leader() else { return };

@@ -1,5 +1,8 @@
-//! What a producer of an older term still wants, and what nobody agreed on: asked for on purpose,
-//! because the real producers rarely are that late.
+//! Sends invalid requests to the leader's signer, DA adapter, peer-to-peer actor and Raft, and checks that
+//! each is refused.
+//!
+//! The requests carry an outdated grant, an uncommitted block or a forged signature. Real producers are
+//! rarely late enough to send an outdated grant, so these defences would otherwise be untested.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,14 +27,15 @@ use super::drive::Drive;
 use crate::cluster::Cluster;
 use crate::node::Node;
 
-/// What one sink answered: the situation it shows, or what is wrong with it.
+/// The verdict on one reply: the situation that the reply demonstrates (if any), or a description of the
+/// violation.
 type Answer = Result<Option<Situation>, String>;
-/// Sinks that were asked, and what they answered.
+/// A cell that receives the verdicts on one round of invalid requests.
 pub(super) type Asked = Rc<RefCell<Option<Vec<Answer>>>>;
 
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// A block that nobody agreed on: as this one, a moment later.
+/// Returns an uncommitted block of the same height as `block`, with a slightly later timestamp.
 fn sibling(block: &Block) -> Arc<Block> {
     let (header, data) = (block.header().clone(), block.data().clone());
     at(Timestamp(header.time.0 + 1), header, data)
@@ -46,7 +50,8 @@ fn at(time: Timestamp, mut header: Header, mut data: Data) -> Arc<Block> {
     Block::shared(header, data)
 }
 
-/// Two blocks that could follow the tip, but for their parent's time and for another parent.
+/// Returns two invalid successors of the tip: one with the same timestamp as the tip, and one with the wrong
+/// parent hash.
 async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
     let reader = node.reader();
     let tip = reader.block(reader.tip().height).ok()??;
@@ -58,7 +63,7 @@ async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
     Some([at(time, header, data.clone()), Block::shared(elsewhere, data)])
 }
 
-/// Distance of a height that the chain cannot reach while the requests are under way.
+/// A height offset that the chain cannot reach while the requests are in flight.
 const FAR: u64 = 1_000;
 
 /// Returns an error if a request that must be refused succeeded.
@@ -66,7 +71,8 @@ fn refused<T, E, M>(reply: &Result<Result<T, E>, M>, violation: &str) -> Answer 
     if matches!(reply, Ok(Ok(_))) { Err(violation.to_owned()) } else { Ok(None) }
 }
 
-/// P2: the signer signs nothing that is not tied to its guard. `block` is the last block that it signed.
+/// Checks that the signer refuses every request that its guard does not justify (P2). `block` is the last
+/// block that the signer signed.
 async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signer) -> Vec<Answer> {
     let changed = |change: &dyn Fn(&mut Header)| {
         let (mut header, mut data) = (block.header().clone(), block.data().clone());
@@ -110,7 +116,7 @@ async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signe
     answers
 }
 
-/// P7: the log records no signature of another header, and no DA progress beyond the chain.
+/// Checks that the log refuses the signature of an unknown header, and DA progress beyond the tip (P7).
 async fn mislead_log(node: &Node, grant: Grant) -> Vec<Answer> {
     let (tip, da) = (node.tip().height, node.reader().da_progress());
     let far = Height(tip.0 + FAR);
@@ -126,13 +132,14 @@ async fn mislead_log(node: &Node, grant: Grant) -> Vec<Answer> {
     answers
 }
 
-/// Entries that apply refused. What a producer with a grant proposes extends the tip, because it
-/// knows everything that is committed (E2, E14, A6): only what was asked for here is refused.
+/// Checks that the state machine refuses no entries other than the invalid requests of this module.
+///
+/// A producer with a grant knows every committed block, so its proposals always extend the tip (E2, E14, A6).
 #[derive(Default)]
 pub(super) struct Refusals {
-    /// By node: how many may be refused.
+    /// The number of refusals that are allowed, by node.
     asked: BTreeMap<usize, u64>,
-    /// By node: how many were in this life, and in all.
+    /// The number of refusals in the current boot and in total, by node.
     refused: BTreeMap<usize, (u64, u64)>,
 }
 
@@ -153,11 +160,12 @@ impl Refusals {
     }
 }
 
-/// Entries of one question that apply may refuse.
+/// Maximum number of log entries that the state machine may refuse per round of invalid requests.
 const REFUSED: u64 = 3;
 
 impl Drive {
-    /// Asks the sinks of a node that leads. `None`: it does not lead long enough.
+    /// Sends a round of invalid requests to the leader. Returns `None` if the leader has not yet signed in
+    /// its term, or if that is the first term.
     pub(super) fn ask_sinks(&mut self, leader: usize) -> Option<()> {
         let host = self.cluster.host(leader);
         let term = host.vote().map(|vote| vote.leader_id.term)?;
@@ -167,7 +175,8 @@ impl Drive {
             Audit::Signed { height, term, .. } => Some((height, term)),
             _ => None,
         });
-        // It has signed under this term, in this life: its guard has seen it.
+        // The guard must know the current term, so the leader must have signed in this term since its last
+        // start.
         let seen = self.cluster.signed_under(leader);
         let (height, _) = signed.filter(|(_, under)| *under == seen && seen.0 == term && term > 1)?;
         let block = self.cluster.reader(leader).block(height).ok().flatten()?;
@@ -224,7 +233,7 @@ impl Drive {
                 }
                 _ => Ok(None),
             });
-            // What apply lets pass is looked at like any other block.
+            // If the state machine accepts one of these blocks, the regular block checks catch it.
             for almost in almost_next(&node).await.into_iter().flatten() {
                 let _ = propose.send(proposal(now, almost)).timeout(WITHIN).await;
             }

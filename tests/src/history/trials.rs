@@ -1,4 +1,6 @@
-//! One more fault while everything else is well: nobody may wait for it to pass (L3).
+//! Trials: single faults that are injected after the cluster has recovered.
+//!
+//! The cluster must keep working while the fault lasts (L3).
 
 use std::time::Duration;
 
@@ -12,30 +14,33 @@ use super::{DiskFault, History, Situation};
 use crate::app::Sender;
 use crate::cluster::name;
 
-/// A leader whose disk hangs is succeeded so soon: its watch, a hand-over in vain, an election.
+/// Time limit for replacing a leader whose disk hangs. It covers detection, a failed hand-off and an
+/// election.
 const DISK_MS: u64 = 3_000;
-/// A leader whose engine hangs is succeeded so soon: the limit of a call, and a hand-over.
+/// Time limit for replacing a leader whose engine hangs. It covers the call timeout and a hand-off.
 const ENGINE_MS: u64 = 2_000 + 2_500;
-/// A leader that lost and regained leadership unseen makes blocks again so soon.
+/// Time limit for new blocks after a leader has lost and regained leadership without its supervisor noticing.
 const FLAP_MS: u64 = 2_500;
-/// A leader that alone has lost DA is succeeded, and what waited is on DA, so soon: its watch, which
-/// is a quarter of this, a question to the others, a hand-over, and the backlog.
+/// Time limit for replacing a leader that has lost its connection to DA, and for posting the backlog.
+/// Detection takes a quarter of this time. The rest covers querying the other members, a hand-off and the
+/// backlog.
 const DA_MS: u64 = 20_000;
-/// A leader that cannot sign is succeeded, and what waited is signed, so soon.
+/// Time limit for replacing a leader that cannot sign, and for signing the backlog.
 const GUARD_MS: u64 = 5_000;
-/// Whether a member is removed is answered so soon.
+/// Time limit for the reply to a member's removal.
 const REMOVED_MS: u64 = 12_000;
-/// Who is removed knows it so soon: the longest election time-out, and a few heartbeats.
+/// Time within which a member learns of its removal: the maximum election timeout and a few heartbeats.
 const TOLD_MS: u64 = 1_000;
-/// Of a hundred histories so many have this second trial, and as many that.
+/// Percentage of histories with each kind of second trial.
 const SECOND_OFTEN: u64 = 8;
-/// Blocks that must come meanwhile.
+/// Number of blocks that must be produced during a fault.
 const BLOCKS: u64 = 3;
-/// How often Raft is asked for a transfer that a block on its way keeps from happening.
+/// Maximum number of attempts to transfer leadership. A block in flight can make an attempt fail.
 const ATTEMPTS: usize = 30;
 
 impl Drive {
-    /// Which one follows from the seed; histories in between are tried with something else.
+    /// Runs the trial that the seed selects. Seeds that are multiples of four have the hand-off check
+    /// instead.
     pub(super) fn trial(&mut self, history: &History) {
         let Some(leader) = self.cluster.leader().filter(|_| self.voters_up().len() >= 3) else { return };
         match history.seed % 4 {
@@ -54,7 +59,7 @@ impl Drive {
         }
     }
 
-    /// Some have another one, by a chance of its own.
+    /// Runs a second trial in some histories. A separate generator selects the trial.
     pub(super) fn second_trial(&mut self, history: &History) {
         let Some(leader) = self.cluster.leader().filter(|_| self.voters_up().len() >= 3) else { return };
         let drawn = Chance::new(history.seed ^ 0x7365_636f_6e64).below(100);
@@ -67,7 +72,8 @@ impl Drive {
         }
     }
 
-    /// L3: the guard may lie on a disk of its own. Nothing is signed without it, and others have theirs.
+    /// Checks that another member takes over if the leader cannot write its guard (L3). The guard may be on a
+    /// separate disk, so it can fail while the store works.
     fn loses_guard(&mut self, leader: usize) {
         if self.heir(leader).is_none() {
             return;
@@ -82,7 +88,7 @@ impl Drive {
         guard.fail(false);
     }
 
-    /// L3: the others have their own ways to DA, and blocks come there (docs/adr/0019).
+    /// Checks that blocks still reach DA if only the leader loses its connection to DA (L3, ADR 19).
     fn loses_da(&mut self, leader: usize) {
         if self.heir(leader).is_none() {
             return;
@@ -97,7 +103,8 @@ impl Drive {
         self.cluster.cut_da(leader, false);
     }
 
-    /// P3: nobody will ever take what a member accepts that is none any more, however well it runs.
+    /// Checks that a removed member that keeps running refuses transactions, because no leader would ever
+    /// receive them (P3).
     fn removed_runs_on(&mut self, leader: usize) {
         let Some(out) = self.heir(leader) else { return };
         let id = self.cluster.id_of(out);
@@ -106,11 +113,11 @@ impl Drive {
         self.wait("L1: nobody leads", REMOVED_MS, |drive| drive.cluster.membership().is_some());
         let members = self.cluster.membership();
         if members.is_none_or(|members| members.nodes().any(|(member, _)| *member == id)) {
-            // The others may not be able to do without it.
+            // The leader may refuse the removal if the cluster needs this member.
             return;
         }
         let oracle = self.cluster.machine(out).oracle;
-        // What it had accepted stays there: that was forced.
+        // The removal was forced, so the member's accepted transactions may be lost.
         oracle.lost(out);
         self.pass(self.slowed(TOLD_MS));
         let tx = self.cluster.machine(out).app.tx(Sender::Refused, 0, "removed=1".to_owned());
@@ -129,13 +136,14 @@ impl Drive {
         });
     }
 
-    /// Another voter that could lead.
+    /// Returns another running voter that is not a witness.
     fn heir(&self, leader: usize) -> Option<usize> {
         let heir = |index: &usize| *index != leader && !self.cluster.host(*index).is_witness();
         self.voters_up().into_iter().find(heir)
     }
 
-    /// Whether it is fit to lead; a witness never is.
+    /// Returns whether a node is eligible or is a witness. A witness passes because it can never become
+    /// eligible.
     pub(super) fn can_lead(&self, index: usize) -> bool {
         self.cluster.host(index).is_witness() || self.cluster.is_fit(index)
     }
@@ -152,7 +160,8 @@ impl Drive {
         self.wait(what, within_ms, |drive| drive.cluster.reached_heights().0.0 >= wanted);
     }
 
-    /// Somebody else leads in between, and the supervisor hears of the end only (E14).
+    /// Moves leadership away and back, while the leader's supervisor is notified only of the final state.
+    /// Production must then resume (E14).
     fn flap(&mut self, leader: usize) {
         let Some(other) = self.heir(leader) else { return };
         self.cluster.late_hints(leader, true);
@@ -164,7 +173,8 @@ impl Drive {
         self.blocks("L3: no block after leadership was lost and regained unseen", FLAP_MS);
     }
 
-    /// Whether Raft moved leadership, sooner or later.
+    /// Repeats a leadership transfer until it succeeds or the attempts run out. Returns whether `to` is the
+    /// leader.
     fn moved(&mut self, from: usize, to: usize) -> bool {
         for _ in 0..ATTEMPTS {
             if self.cluster.leader() == Some(to) {

@@ -1,7 +1,7 @@
 //! Faults that follow an event within milliseconds.
 //!
-//! A fault at a random time rarely meets a node that has just voted, installed a snapshot or reopened its store. A
-//! [`What::On`] deed waits for such an event, and then strikes the node that had it.
+//! A fault at a random time rarely hits a node that has just voted, installed a snapshot or reopened its
+//! store. A [`What::On`] deed waits for such an event, and then strikes the node on which the event occurred.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use super::deeds::End;
 use super::drive::Drive;
 use super::{DiskFault, EngineFault, EventKind, Left, What, Who};
 
-/// An event of a member that a fault can wait for.
+/// A kind of event on a member that can trigger a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Trigger {
@@ -43,12 +43,12 @@ impl Trigger {
     }
 }
 
-/// The fault that strikes the member that had a [`Trigger`].
+/// The fault that strikes the member on which a [`Trigger`] occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Strike {
     Crash(Left),
-    /// The member is cut off from all others.
+    /// The member is cut off from all other members.
     Isolate,
     Freeze,
     Disk(DiskFault),
@@ -79,7 +79,7 @@ pub(super) struct Armed {
     pub(super) for_ms: u64,
 }
 
-/// The faults that are waiting, and the number of events that were compared with them.
+/// The armed faults, and the number of events that have been matched against them.
 #[derive(Debug, Default)]
 pub(super) struct Triggers {
     pub(super) armed: Vec<Armed>,

@@ -1,4 +1,4 @@
-//! A history as a picture: roles, terms, blocks and deeds over time, as SVG.
+//! Draws the run of a history as an SVG timeline of roles, terms, blocks and deeds.
 
 use std::fmt::Write;
 
@@ -13,14 +13,14 @@ const RIGHT: f64 = 20.0;
 const TOP: f64 = 64.0;
 const ROW: f64 = 18.0;
 const LANE: f64 = 44.0;
-/// The time in which things are done has at least this part of the width.
+/// Minimum fraction of the width that the fault phase gets.
 const SPAN_PART: f64 = 0.8;
-/// About the width of a letter.
+/// Approximate width of a letter.
 const LETTER: f64 = 6.2;
-/// Deeds beyond so many rows are drawn over each other.
+/// Maximum number of rows for deeds. Further deeds overlap.
 const MOST_ROWS: usize = 16;
 
-/// What a node is.
+/// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
     Down,
@@ -28,7 +28,7 @@ enum Role {
     Leads,
 }
 
-/// A stretch of time on a node's lane.
+/// A period in which a node's role and term do not change.
 struct Stretch {
     from_ms: u64,
     to_ms: u64,
@@ -36,8 +36,8 @@ struct Stretch {
     term: u64,
 }
 
-/// A picture of what happened: a lane per node with its roles and terms, the blocks above, and
-/// what was done above those.
+/// Returns the timeline as SVG. From top to bottom, it shows the deeds, the blocks, and one lane per node
+/// with its roles and terms.
 #[must_use]
 pub fn timeline(history: &History, outcome: &Outcome) -> String {
     Picture::new(history, outcome).draw()
@@ -57,7 +57,7 @@ impl<'a> Picture<'a> {
         Self { history, outcome, end_ms: last.max(broken).max(1), svg: String::new() }
     }
 
-    /// A rest that takes long, because something never comes, gets a small part of the width.
+    /// Maps a time to an x coordinate. A long recovery phase, such as one that timed out, is compressed.
     fn x(&self, at_ms: u64) -> f64 {
         let (at, end) = (at_ms.min(self.end_ms) as f64, self.end_ms as f64);
         let span = (self.history.span_ms as f64).clamp(1.0, end);
@@ -133,7 +133,7 @@ impl<'a> Picture<'a> {
         }
     }
 
-    /// A line about every tenth of the time, at a round number.
+    /// Draws grid lines at round times, about ten for the fault phase.
     fn axis(&mut self, top: f64, bottom: f64) {
         let wanted = self.history.span_ms.min(self.end_ms) / 10;
         let steps = [10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 60_000, 300_000];
@@ -151,7 +151,8 @@ impl<'a> Picture<'a> {
         }
     }
 
-    /// The deeds of this history that were done, each with a row where it has room.
+    /// Assigns each deed that was due during the run to a row with free space. Returns pairs of deed index
+    /// and row.
     fn deed_rows(&self) -> Vec<(usize, usize)> {
         let mut free: Vec<f64> = vec![];
         let mut rows = vec![];
@@ -282,7 +283,7 @@ impl<'a> Picture<'a> {
         self.bar((x, y + 26.0), (end - x, 4.0), "fill='#2e9e52'", &title);
     }
 
-    /// Where deeds end, and where the promise was broken.
+    /// Marks the end of the fault phase and the time of the broken promise.
     fn marks(&mut self, top: f64, bottom: f64) {
         let rest = self.outcome.events.iter().find(|event| event.what == EventKind::RestBegins);
         if let Some(rest) = rest {
@@ -322,7 +323,7 @@ impl<'a> Picture<'a> {
     }
 }
 
-/// Blocks of different terms.
+/// Block colours, which cycle by term.
 const COLOURS: [&str; 6] = ["#1f6fc0", "#c05a00", "#1b7f3b", "#8a3fb0", "#a08000", "#008a90"];
 
 fn escaped(text: &str) -> String {

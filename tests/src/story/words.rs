@@ -1,11 +1,11 @@
-//! Events and deeds in words.
+//! Formats events and deeds as short text.
 
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::history::{EventKind, What};
 
-/// What happened, in a few words.
+/// Describes an event in a few words.
 pub(super) fn event_text(what: &EventKind) -> String {
     match what {
         EventKind::Done { what } => deed_text(what),
@@ -38,17 +38,17 @@ pub(super) fn event_text(what: &EventKind) -> String {
         EventKind::Trouble { text: None } => "out of trouble".to_owned(),
         EventKind::RestBegins => "nothing more is done: rest".to_owned(),
         EventKind::RestEnds => "at rest, everything holds".to_owned(),
-        #[allow(unreachable_patterns)] // Kinds that are added are told by their names.
+        #[allow(unreachable_patterns)] // New kinds of events fall back to their serialised names.
         other => plain(other),
     }
 }
 
-/// What was done, in a few words.
+/// Describes a deed in a few words.
 pub(super) fn deed_text(what: &What) -> String {
     plain(what)
 }
 
-/// The name of a deed alone.
+/// Returns the name of a deed, without its parameters.
 pub(super) fn deed_name(what: &What) -> String {
     match serde_json::to_value(what) {
         Ok(Value::String(name)) => spaced(&name),
@@ -57,11 +57,11 @@ pub(super) fn deed_name(what: &What) -> String {
     }
 }
 
-/// How long a deed lasts, as it says itself; nothing for one that is over at once.
+/// Returns a deed's `for_ms` or `down_ms`, or zero if it has neither.
 pub(super) fn lasts_ms(what: &What) -> u64 {
     let Ok(Value::Object(fields)) = serde_json::to_value(what) else { return 0 };
     let inner = fields.values().next().and_then(Value::as_object);
-    // What is done to a full node is one deeper.
+    // The parameters of a full node's deed are nested one level deeper.
     let inner = match inner.map(|inner| (inner.len(), inner.values().next())) {
         Some((1, Some(Value::Object(deeper)))) => Some(deeper),
         _ => inner,
@@ -70,7 +70,7 @@ pub(super) fn lasts_ms(what: &What) -> u64 {
     lasts.and_then(Value::as_u64).unwrap_or_default()
 }
 
-/// Plain data in words: `crash node leader, left nothing, down 300 ms`.
+/// Formats serialisable data as words, such as `crash down 300 ms, left nothing, leader`.
 fn plain(data: &impl Serialize) -> String {
     match serde_json::to_value(data) {
         Ok(Value::Object(fields)) if fields.len() == 1 => {

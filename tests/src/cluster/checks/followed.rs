@@ -1,5 +1,7 @@
-//! What must hold of a full node after every effect: it has what the cluster committed, signed by the
-//! chain's key, and within a life it never goes back.
+//! Checks the full node after every effect.
+//!
+//! The node must store only committed blocks that are signed with the chain's key. Its tip must not decrease
+//! unless it restarts or reopens its store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,31 +15,32 @@ use crate::cluster::full::{FULL, Full};
 use crate::cluster::host::Host;
 use crate::history::{EventKind, Situation};
 
-/// A full node that is so far behind when it starts has something to catch up with.
+/// Minimum lag at startup, in blocks, for which a catch-up is recorded as a situation.
 const BEHIND: u64 = 10;
-/// A block that a full node has is committed, as far as anybody knows, so soon: a member whose power
-/// goes off while it tells of a block is not looked at any more.
+/// Time within which a block of the full node must be observed as committed on a member. The delay is needed
+/// because a member can lose power while gossiping a block, before the checks have seen its commit.
 const KNOWN_MS: u64 = 5_000;
 
-/// What was seen of the full node.
+/// The state of the full node at its last check.
 #[derive(Debug, Default)]
 pub(super) struct Followed {
     lives: u64,
     tip: Height,
     included: Height,
     executed: u64,
-    /// Heights whose block has not been compared with a member's, and since when.
+    /// Heights whose blocks have not yet been compared with the cluster's, with the time when each first
+    /// appeared.
     open: BTreeMap<Height, u64>,
-    /// What it has lost in a crash, or when its store was opened again.
+    /// Whether the node has lost blocks in a crash or when its store was reopened.
     lost: bool,
-    /// How often its store was opened again in place.
+    /// Number of times that the store was reopened.
     generation: u64,
-    /// What it had when its store was opened: that is on its disk for good.
+    /// The durable tip at the time when the store was opened.
     floor: Height,
-    /// Where its engine was said to be when its store was opened. The engine may have lost some of that:
-    /// it counts from the next change.
+    /// The engine's height metric at the time when the store was opened. The engine may have lost blocks, so
+    /// the metric is ignored until it changes.
     stale: Option<u64>,
-    /// Where it began in this life, if that was behind.
+    /// The progress of the catch-up, if the node started behind the cluster.
     behind: Option<Behind>,
     invalid: u64,
     banned: u64,
@@ -50,18 +53,18 @@ struct Behind {
     crashed: bool,
 }
 
-/// What the cluster has.
+/// The cluster's chain, against which the full node is compared.
 pub(super) struct Chain<'a> {
     pub(super) committed: &'a BTreeMap<Height, Hash>,
     pub(super) hosts: &'a [Rc<Host>],
 }
 
 impl Followed {
-    /// Looks at the full node.
+    /// Checks the full node.
     ///
     /// # Panics
     ///
-    /// When a promise is broken.
+    /// Panics if a promise is broken.
     pub(super) fn step(&mut self, full: &Full, chain: &Chain<'_>, notes: &mut Notes) {
         let Some(node) = full.node() else { return };
         let reader = node.reader();
@@ -71,7 +74,7 @@ impl Followed {
             self.begins(full, chain, generation);
             notes.note(Some(FULL), || EventKind::Started { boot: full.lives() });
         } else if self.generation != generation {
-            // Of what was not synced, a store that is opened again after a failure has what is left.
+            // A store that is reopened after a failure may have lost unsynced blocks.
             let (before, floor, invalid, banned) = (self.tip, self.floor, self.invalid, self.banned);
             assert!(tip >= floor, "P4: the full node had {floor} when its store was opened, and has {tip}");
             self.begins(full, chain, generation);
@@ -82,7 +85,7 @@ impl Followed {
             }
         }
         assert!(tip >= self.tip, "P1: the full node had {}, and has {tip} in the same life", self.tip);
-        // Where it continued from a snapshot it has no blocks below.
+        // A node that started from a snapshot has no blocks below the snapshot.
         let mut grown = self.tip.max(reader.initial_height().previous()).max(reader.pruned());
         while grown < tip {
             grown = grown.next();
@@ -112,7 +115,7 @@ impl Followed {
         self.situations(full, chain, notes);
     }
 
-    /// A new life begins where its disk says, and a store that is opened again.
+    /// Resets the tracked state after a restart or a reopened store.
     fn begins(&mut self, full: &Full, chain: &Chain<'_>, generation: u64) {
         let Some(node) = full.node() else { return };
         let lives = full.lives();
@@ -126,22 +129,22 @@ impl Followed {
             lost: self.lost || lost,
             behind: (ahead >= tip.0 + BEHIND).then_some(behind),
             generation,
-            // Blocks may have come since it was opened, and are not on the disk for good.
+            // Blocks may have arrived since the store was opened, and those are not durable yet.
             floor: full.machine().disk.durable_tip(),
             stale: u64::try_from(node.metrics.engine.height.get()).ok(),
-            // All of it is looked at again: the disk may have kept something else.
+            // All blocks are checked again, because the disk may now hold different data.
             ..Self::default()
         };
     }
 
-    /// P1, I6: the same header and data as everybody's, and the chain's signature over it.
+    /// Checks that each new block has the cluster's header and data, and a valid signature (P1, I6).
     fn compare(&mut self, full: &Full, chain: &Chain<'_>, now_ms: u64) {
         let Some(node) = full.node().filter(|_| !self.open.is_empty()) else { return };
         let reader = node.reader();
         let signer = full.machine().signer();
         let mut done = BTreeSet::new();
         for (height, since) in &self.open {
-            // A store whose power is off, or that is in trouble, says nothing.
+            // Reads fail while the node has no power or its store has failed.
             let Ok(Some(header)) = reader.header(*height) else { continue };
             let Some(committed) = chain.committed.get(height) else {
                 assert!(
@@ -161,9 +164,10 @@ impl Followed {
             assert_eq!(block.is_none(), full.is_light(), "P1: a light node has no bodies, a full node all");
             let others = chain.hosts.iter().filter_map(|host| host.node());
             let theirs = others.filter_map(|node| node.reader().block(*height).ok().flatten()).next();
-            // Who went on from a snapshot and those who are down do not have it.
+            // The block may be unavailable, because members are down or have installed a snapshot.
             if let (Some(theirs), Some(block)) = (theirs, block) {
-                // Where it joined by a snapshot and read the first blocks from DA, it made up empty data itself.
+                // A node that joined from a snapshot and read early blocks from DA has built the data of
+                // empty blocks itself.
                 let is_same = *theirs == *block
                     || (reader.pruned() > Height(0) && block.txs().is_empty() && theirs.txs().is_empty());
                 assert!(is_same, "P1: the full node has other data at height {height}");
@@ -173,7 +177,7 @@ impl Followed {
         self.open.retain(|height, _| !done.contains(height));
     }
 
-    /// P7: what is final for it is on DA.
+    /// Checks that every block that the full node considers final is on DA (P7).
     fn finality(&mut self, full: &Full) {
         let included = full.included();
         assert!(
@@ -236,8 +240,8 @@ impl Followed {
         self.banned = banned;
     }
 
-    /// P1, P7: what is on its disk in the end is the chain, without a gap, and what is final is on DA,
-    /// data too.
+    /// Checks the full node's disk at the end of a run (P1, P7). The disk must hold the committed chain
+    /// without gaps, and the data of every final block must be on DA.
     pub(super) fn rest(&self, full: &Full, committed: &BTreeMap<Height, Hash>) {
         let open: Vec<_> = self.open.keys().collect();
         assert!(open.is_empty(), "P1: the full node has {open:?}, of which nobody knows");

@@ -1,4 +1,4 @@
-//! The logs of all members: what Raft promises of them.
+//! Checks Raft's safety properties on the logs of all members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -11,35 +11,36 @@ use openraft::storage::RaftLogReader;
 
 use crate::cluster::host::Host;
 
-/// An entry: its term and its record.
+/// The term and the encoded record of a log entry.
 type Entry = (u64, Bytes);
 
-/// Every entry that was ever in any log.
+/// Every entry that has appeared in any member's log.
 #[derive(Debug, Default)]
 pub(super) struct Logs {
-    /// By index and term: the record, and the term of the entry before.
+    /// The record of each entry and the term of the preceding entry, by index and term.
     entries: BTreeMap<(u64, u64), (Bytes, Option<u64>)>,
-    /// What was decided at each index.
+    /// The committed entry at each index.
     decided: BTreeMap<u64, Entry>,
-    /// The last change of membership that was decided, and which lives the members were in.
+    /// The index of the last committed membership entry, with each host's number of starts and running state
+    /// at that time.
     changing: Option<(u64, Vec<(u64, bool)>)>,
-    /// Members whose disk is gone.
+    /// Members whose disks are lost.
     pub(super) lost: BTreeSet<MemberId>,
 }
 
-/// How far the log of one life was looked at.
+/// The state of one member's log at its last check.
 #[derive(Debug, Default)]
 pub(super) struct SeenLog {
-    /// The term of each entry that it holds.
+    /// The term of each entry, by index.
     terms: BTreeMap<u64, u64>,
     applied: u64,
-    /// The disk's writes when it was looked at.
+    /// The disk's write count at the last check.
     writes: Option<u64>,
     went_back: bool,
 }
 
 impl SeenLog {
-    /// It begins with what its disk holds: what was not synced may be gone.
+    /// Resets the state after a restart, in which unsynced entries may have been lost.
     pub(super) fn restarted(&mut self) {
         self.went_back = true;
         self.writes = None;
@@ -64,18 +65,19 @@ impl Logs {
             if entry.is_some_and(|entry| entry.0 == term.0) {
                 self.applied(host, hosts, applied.0, seen);
             } else {
-                // It went on from a snapshot; its log, if there is one still, is none of it.
+                // The member has installed a snapshot. Any remaining log entries do not belong to the applied
+                // state.
                 seen.applied = applied.0;
             }
         }
     }
 
-    /// Log matching: entries of one index and term are the same, and so is everything before.
+    /// Checks log matching: entries with the same index and term are equal, and so are all earlier entries.
     fn matching(&mut self, host: &Host, last: u64, seen: &mut SeenLog) {
         seen.terms.split_off(&(last + 1));
         let entry = |index| host.with_machine(|machine| machine.disk.entry(index, false));
         let mut index = last;
-        // What is in memory only is not looked at yet.
+        // Skip entries that exist only in memory so far.
         let mut found = entry(index);
         while found.is_none() && index > 0 && !seen.terms.contains_key(&index) && last - index < 64 {
             index -= 1;
@@ -102,7 +104,8 @@ impl Logs {
         }
     }
 
-    /// What is decided never changes, a quorum of voters holds it durably, and nobody goes back.
+    /// Checks that a committed entry never changes, and that a quorum has durably stored it. A member's
+    /// applied index may decrease only after a restart.
     fn applied(&mut self, host: &Host, hosts: &[Rc<Host>], applied: u64, seen: &mut SeenLog) {
         let Some(node) = host.node() else { return };
         if applied < seen.applied {
@@ -134,7 +137,7 @@ impl Logs {
         let Some(node) = host.node() else { return };
         let membership = node.reader().membership();
         if membership.log_id().is_some_and(|log| log.index > index) {
-            // It was decided under the membership before, which is not known any more.
+            // The entry was committed under an earlier membership, which is no longer known.
             return;
         }
         let holds = |id: &MemberId| {
@@ -147,14 +150,15 @@ impl Logs {
         let held: Vec<(usize, usize)> =
             sets.iter().map(|voters| (voters.iter().filter(|id| holds(id)).count(), voters.len())).collect();
         let decided = |(held, of): &(usize, usize)| held * 2 > *of;
-        // I12: while the membership changes, of the voters before and of those after it. The latter are enough once
-        // they were entered alone, which may be so already and not be applied here.
+        // I12: a joint membership needs quorums of both the old and the new voters. The new voters suffice
+        // once the final membership is in a log, which can happen before this member applies it.
         let since = membership.log_id().map_or(0, |log| log.index);
         let lives: Vec<(u64, bool)> = hosts.iter().map(|host| (host.lives(), host.is_up())).collect();
         if since == index {
             self.changing = Some((index, lives.clone()));
         }
-        // Who had its end in memory only may be gone since.
+        // If a host has stopped or restarted since then, it may have lost a final membership that was only in
+        // memory.
         let is_known = self.changing.as_ref() == Some(&(since, lives));
         let may_be_over = index > since && (!is_known || Self::is_change_over(hosts, since));
         let enough = held.iter().all(decided) || (held.last().is_some_and(decided) && may_be_over);
@@ -166,7 +170,8 @@ impl Logs {
         );
     }
 
-    /// Whether some log has the end of the change of membership that this entry began, in memory at least.
+    /// Returns whether any log contains the final entry of the membership change that began at index `begun`.
+    /// An entry in memory counts.
     fn is_change_over(hosts: &[Rc<Host>], begun: u64) -> bool {
         let is_end = |entry: &RaftEntry| match &entry.payload {
             Payload::Membership(membership) => membership.get_joint_config().len() == 1,
@@ -184,7 +189,7 @@ impl Logs {
         host.with_machine(|machine| machine.disk.holds(*index, decided))
     }
 
-    /// Leader completeness: the leader of a newer term than any before holds what was decided.
+    /// Checks leader completeness: the leader of the newest term has every committed entry.
     pub(super) fn complete(&self, host: &Host) {
         let Some((index, decided)) = self.decided.last_key_value() else { return };
         let Some(node) = host.node() else { return };

@@ -1,12 +1,12 @@
-//! What happened, kept for who wants to know.
+//! Records the events of a run, and the situations (notable states that tests should cover) that it reaches.
 
 use crate::history::{Coverage, Event, EventKind, Situation};
 
-/// Events and situations; nothing is kept until it is on.
+/// A recorder of events and situations. It records nothing until `begin` is called.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
     on: bool,
-    /// The time of what is noted.
+    /// The timestamp for new events, in virtual milliseconds.
     pub(crate) now_ms: u64,
     events: Vec<Event>,
     coverage: Coverage,
@@ -38,7 +38,7 @@ impl Notes {
         self.events.get(count..).unwrap_or_default()
     }
 
-    /// Takes everything.
+    /// Removes and returns all events and the coverage.
     pub(crate) fn take(&mut self) -> (Vec<Event>, Coverage) {
         (std::mem::take(&mut self.events), std::mem::take(&mut self.coverage))
     }

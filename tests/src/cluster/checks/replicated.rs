@@ -1,5 +1,7 @@
-//! What follows from the log alone is the same on every member (P5): after each entry, whether a member applied the
-//! entries before it or continued from a snapshot, and in every snapshot.
+//! Checks that all members derive the same state from the log (P5).
+//!
+//! States are compared after each log entry and in each snapshot. It must not matter whether a member applied
+//! the earlier entries or installed a snapshot.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +11,16 @@ use bytes::Bytes;
 
 use crate::cluster::host::Host;
 
-/// The state of the cluster, as the first member that was seen with it had it.
+/// The expected states, each with the index of the first member on which it was observed.
 #[derive(Debug, Default)]
 pub(super) struct States {
-    /// After each entry.
+    /// The state after each log entry.
     after: BTreeMap<LogIndex, (usize, Replicated)>,
-    /// In the snapshot up to each entry.
+    /// The head of each snapshot, by the last log index that the snapshot covers.
     heads: BTreeMap<u64, (usize, Head)>,
 }
 
-/// What a member had when it was looked at last.
+/// The state of one member at its last check.
 #[derive(Debug, Default)]
 pub(super) struct SeenState {
     applied: Option<(LogIndex, Term)>,
@@ -26,7 +28,8 @@ pub(super) struct SeenState {
 }
 
 impl States {
-    /// Compares a member that has applied something since with the others.
+    /// Compares a member's state with the expected state, if the member has applied entries since the last
+    /// check.
     pub(super) fn step(&mut self, host: &Host, seen: &mut SeenState) {
         let Some(node) = host.node() else { return };
         let applied = node.reader().applied();

@@ -1,7 +1,8 @@
-//! Checks what a member would find after a crash at this moment (P3, P4).
+//! Checks the state that a member would recover if it crashed at this moment (P3, P4).
 //!
-//! A real crash rarely falls into the short time in which a disk is inconsistent. This check opens a copy of the disk
-//! several times per second, with some of the unsynced writes lost, and does not disturb the member.
+//! A real crash rarely hits the short window in which a disk is inconsistent. This check therefore opens a
+//! copy of the disk several times per second, with some of the unsynced writes lost. The member itself keeps
+//! running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,8 @@ use futures::FutureExt;
 use crate::cluster::host::Host;
 use crate::cluster::observe::is_durable;
 
-/// Time between two checks of a member. It is no multiple of the block time, so that the checks meet every phase of a block.
+/// Time between two checks of a member. It is not a multiple of the block time, so that the checks hit every
+/// phase of a block.
 const INTERVAL_MS: u64 = 330;
 
 /// The state of this check for one member.
@@ -22,9 +24,9 @@ const INTERVAL_MS: u64 = 330;
 pub(super) struct Progress {
     next_ms: u64,
     count: usize,
-    /// Height up to which all blocks were found on the disk, durably.
+    /// Height up to which all blocks are verified and durable.
     verified: Height,
-    /// The store's generation and number of gaps at the last check. A change causes a check at once.
+    /// The store's generation and number of gaps at the last check. A change triggers an immediate check.
     epoch: (u64, usize),
 }
 
@@ -97,7 +99,8 @@ impl Restarted<'_> {
         assert!(holds, "{promise}: after a crash ({:?}), n{} {}", self.keep, self.host.index(), problem());
     }
 
-    /// The vote and every entry that the member counts as durable survive, and the applied state has its log entry.
+    /// Checks that the vote and every entry that the member considers durable survive. The last applied entry
+    /// must be in the log or in the snapshot.
     fn check_log(&self, running: &Store) {
         let (before, after) = (running.log().vote(), self.store.log().vote());
         let term = |vote: Option<baton_storage::raft_types::Vote>| vote.map(|vote| vote.leader_id.term);
@@ -121,7 +124,7 @@ impl Restarted<'_> {
         });
     }
 
-    /// The state in memory equals the state on the disk.
+    /// Checks that the state in memory equals the state on disk.
     fn check_state(&self, running: &Reader) {
         let reader = self.store.reader();
         let difference = running.replicated().difference(&reader.replicated());
@@ -132,8 +135,8 @@ impl Restarted<'_> {
         self.require(before == after, "P4", || format!("signs alone above {after:?}, not {before:?}"));
     }
 
-    /// Each block above `from` is the committed one, or is known to be missing. Returns the height up to which the disk has
-    /// every block.
+    /// Checks that each block above `from` is the committed block, or lies in a known gap. Returns the height
+    /// up to which the disk has every block.
     fn check_blocks(&self, from: Height, committed: &BTreeMap<Height, Hash>) -> Height {
         let reader = self.store.reader();
         let (gaps, tip) = (reader.gaps(), reader.tip().height);
@@ -149,7 +152,8 @@ impl Restarted<'_> {
         gaps.iter().map(|(first, _)| first.previous()).min().unwrap_or(tip)
     }
 
-    /// The queue has every accepted transaction that is not committed, and none that could be sequenced twice.
+    /// Checks that the queue has every accepted, uncommitted transaction, and no transaction that could be
+    /// sequenced twice.
     fn check_queue(&self, txs: &TxIndex) {
         let queue = self.store.queue();
         let queued = queue.load().expect("the copy is not damaged");

@@ -41,7 +41,7 @@ fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &
     };
     let durable_term = || disk.durable_vote().map_or(0, |vote| vote.term);
     match codec::decode(reply) {
-        // Heartbeats travel in another class, and do not count towards a quorum.
+        // Heartbeats use another message class, and do not count towards a quorum.
         Ok(Answer::Append(Appended::Success)) if class == Class::Append => {
             let Some(Call::Append(append)) = call() else { return };
             let Some(id) = append.entries.last().map(|entry| entry.id).or(append.previous) else { return };
@@ -104,7 +104,8 @@ impl Transport for CheckedTransport {
     }
 }
 
-/// Checks that Raft restarts only on a durable log: openraft counts every entry that it finds at its start as synced.
+/// Checks that Raft restarts only on a durable log, because openraft treats every entry that it finds at
+/// startup as synced.
 pub(super) fn check_restarts(
     port: Recipient<RaftHealthChanged>,
     index: usize,

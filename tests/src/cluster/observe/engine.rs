@@ -1,6 +1,7 @@
 //! Records the replies of any engine, and checks the requests that it receives (P5, P7).
 //!
-//! The built-in engine actor is observed at its `Execution`, and a replaced one at its ports.
+//! For the built-in engine actor, the observer wraps its `Execution`. For a replaced actor, the observer taps
+//! its ports.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +20,8 @@ use baton_storage::{Backend, Reader, StateExport};
 
 use crate::tap::tap;
 
-/// Number of blocks with recorded results. The sequencer caches more blocks, so it must have each of these results.
+/// Number of blocks with recorded results. The sequencer's cache is larger, so it must contain each of these
+/// results.
 const RESULT_BLOCKS: u64 = 60;
 
 #[derive(Debug, Default)]
@@ -69,7 +71,7 @@ impl Executions {
         self.state().reached
     }
 
-    /// Returns the highest height that the engine was asked to make final, or has reported as final.
+    /// Returns the highest height that was passed to `SetFinal`, or that the engine has reported as final.
     pub(crate) fn finalized(&self) -> Height {
         self.state().finalized
     }
@@ -81,7 +83,8 @@ impl Executions {
         state.included = state.included.max(height);
     }
 
-    /// Returns the reason why a client must not have received this outcome as *executed*, if there is one (P3).
+    /// Returns the reason why reporting this outcome as *executed* was wrong, or `None` if it was correct
+    /// (P3).
     pub(crate) fn refutes(&self, Outcome { place, result }: &Outcome) -> Option<String> {
         let state = self.state();
         if place.height > state.reached {
@@ -136,7 +139,7 @@ impl Observer {
         let Ok(executed) = reply else { return };
         let mut state = self.executions.state();
         state.move_to(executed.height);
-        // An engine may answer a repeated request without results.
+        // An engine may reply to a repeated request without results.
         if !executed.results.is_empty() {
             state.results.insert(executed.height, executed.results.clone());
         }

@@ -15,7 +15,8 @@ pub(super) fn observe(wiring: &mut Wiring, audit: &MemoryAudit, power: &Power) {
         wiring.parts.signer = Some(parts);
     }
     let Some(ports) = &mut wiring.signer else { return };
-    // A replacement does not know the power switch. Without power, its replies are dropped.
+    // A replaced signer ignores the simulated power state, so its replies are dropped here after a power
+    // loss.
     let record = |audit: &MemoryAudit, power: &Power| {
         let (audit, power) = (audit.clone(), power.clone());
         move |is_signed: bool, event: Event| {

@@ -1,5 +1,5 @@
-//! The full node of a seed, and what is done to it: by a chance of its own, so that nothing else of the
-//! seed follows from it.
+//! Draws the full node of a seed and its faults. A separate generator keeps the rest of the history
+//! unchanged.
 
 use super::{CALM_MS, Chance, SPAN_MS, left};
 use crate::cluster::Sources;
@@ -7,9 +7,9 @@ use crate::history::full::{FullDeed, FullNode};
 use crate::history::lies::Lie;
 use crate::history::{Deed, DiskFault, Left, What};
 
-/// Of a hundred histories so many have a full node.
+/// Percentage of histories with a full node.
 const OFTEN: u64 = 15;
-/// It is away for so long at the most.
+/// Maximum duration of a fault of the full node.
 const LONGEST_MS: u64 = 4_000;
 
 pub(super) fn full(seed: u64, forced_ms: u64) -> Option<(FullNode, Vec<Deed>)> {
@@ -24,7 +24,7 @@ pub(super) fn full(seed: u64, forced_ms: u64) -> Option<(FullNode, Vec<Deed>)> {
     let every = chance.spread(600, 4_000);
     let mut deeds = vec![];
     if sources.peers && chance.percent(60) {
-        // Whoever has much to catch up with is worth most to a liar.
+        // A hostile peer has the most opportunities while the node is catching up after its first start.
         let what = What::Full(FullDeed::Lie { lie: chance.pick(&Lie::ALL), for_ms: LONGEST_MS });
         deeds.push(Deed { at_ms: from_ms.max(CALM_MS), what });
     }
@@ -36,19 +36,20 @@ pub(super) fn full(seed: u64, forced_ms: u64) -> Option<(FullNode, Vec<Deed>)> {
     }
     let (light, failures) = beside(seed);
     deeds.extend(failures.into_iter().filter(|deed| deed.at_ms > from_ms));
-    // A light node judges nothing of what users force.
+    // A light node cannot verify forced inclusion.
     Some((FullNode { sources, from_ms, light: light && forced_ms == 0 }, deeds))
 }
 
-/// What came to full nodes later, by yet another chance: whether it is a light node, and how its disk
-/// fails.
+/// Draws whether the node is a light node, and its disk faults. Both use a second generator, so that they do
+/// not change the other draws.
 fn beside(seed: u64) -> (bool, Vec<Deed>) {
     let mut chance = Chance::new(seed ^ 0x6265_7369_6465);
     let light = chance.percent(25);
     let mut deeds = vec![];
     if chance.percent(30) {
         for _ in 0..=chance.below(3) {
-            // It syncs nothing of what it follows: what it loses, it reads again.
+            // No sync faults: the node does not sync the blocks that it follows, and fetches lost blocks
+            // again.
             let fault = chance.pick(&[DiskFault::Full, DiskFault::Write, DiskFault::Written]);
             let left = chance.pick(&[Left::All, Left::Nothing, Left::Nothing, Left::Prefix(2)]);
             let what = What::Full(FullDeed::Disk { fault, left, for_ms: chance.spread(10, LONGEST_MS) });
@@ -71,7 +72,7 @@ fn deed(chance: &mut Chance, sources: Sources) -> FullDeed {
     }
 }
 
-/// One of its ways or all of them.
+/// Draws one or all of the node's sources.
 fn ways(chance: &mut Chance, sources: Sources) -> Sources {
     match sources {
         Sources { peers: true, da: true } => {

@@ -1,24 +1,30 @@
-//! Histories that reach limits: those of the usual settings are beyond what happens in twenty seconds.
+//! Draws histories that reach limits. The default limits are too high to be reached in twenty seconds.
 //!
-//! Short replay windows and members that are away for longer, small queues, short epochs, disks slower than elections,
-//! hand-offs to members whose engines are slow, pauses that end while a member is away. One decision says whether a seed has any
-//! of it, by chance of its own.
+//! Such a history can have:
+//!
+//! - a short replay window, and members that are away for longer than the window
+//! - small queues and short epochs
+//! - disk syncs that take longer than an election
+//! - hand-offs to members with slow engines
+//! - a pause that ends while a member is away
+//!
+//! One draw from a separate generator decides whether a seed gets any of these.
 
 use super::{CALM_MS, Chance, SPAN_MS};
 use crate::history::{Deed, DiskFault, EngineFault, Form, Left, Limits, What, Who};
 
-/// Of a hundred histories so many reach limits.
+/// Percentage of histories that reach limits.
 const OFTEN: u64 = 16;
-/// Chosen so that the seeds that `tests/seeds.txt` had before keep their histories, and those that find planted bugs which
-/// few others find.
+/// The salt of the generator. Its value leaves two groups of seeds unchanged: the older seeds in
+/// `tests/seeds.txt`, and the seeds that find rarely reached planted bugs.
 const CHANCE: u64 = 0x006c_696d_6975_46a9;
 
-/// What is special in a history that reaches limits.
+/// The settings and deeds that make a history reach limits.
 pub(super) struct Near {
     pub(super) limits: Limits,
-    /// As in `Shape`; zero: as the seed has it anyway.
+    /// Time between two forced transactions. Zero keeps the seed's own value.
     pub(super) forced_ms: u64,
-    /// Log entries between two snapshots, and behind one.
+    /// Overrides for `Shape::snapshot_after` and `Shape::keep_entries`.
     pub(super) log: Option<(u64, u64)>,
     pub(super) deeds: Vec<Deed>,
 }
@@ -52,7 +58,7 @@ pub(super) fn near(seed: u64, form: Form) -> Option<Near> {
     Some(Near { limits, forced_ms, log, deeds })
 }
 
-/// A member comes back when the replay window no longer reaches what it has seen.
+/// Draws an absence of a member that lasts longer than the replay window.
 fn away_for_longer(chance: &mut Chance, limits: &Limits) -> Vec<Deed> {
     let window_ms = limits.replay_window.min(50) * 100;
     let for_ms = chance.between(window_ms, window_ms + 3_000);
@@ -63,12 +69,12 @@ fn away_for_longer(chance: &mut Chance, limits: &Limits) -> Vec<Deed> {
         _ => What::Crash { node, left: chance.pick(&[Left::All, Left::Nothing]), down_ms: for_ms },
     };
     let at_ms = chance.between(CALM_MS, SPAN_MS / 2);
-    // Another leader than the one it knew makes it forward at once what it holds.
+    // The returning member finds a new leader, and therefore forwards its queue at once.
     let hand_off = What::HandOff { to: Who::Follower(chance.index(2)) };
     vec![Deed { at_ms, what }, Deed { at_ms: at_ms + window_ms / 2, what: hand_off }]
 }
 
-/// A pause begins while a member is there, and ends while it is away: it may hear of the end by a snapshot only.
+/// Draws a pause that ends while a member is cut off. The member may learn of the end only from a snapshot.
 fn paused_while_away(chance: &mut Chance) -> Vec<Deed> {
     let (at_ms, paused_ms) = (chance.between(1_000, SPAN_MS / 2), chance.between(300, 900));
     let cut = What::Partition { away: vec![Who::Follower(chance.index(2))], for_ms: 5_000 };
@@ -78,7 +84,8 @@ fn paused_while_away(chance: &mut Chance) -> Vec<Deed> {
     ]
 }
 
-/// The disks of all members are slow together: a sync takes from a block time's fifth to more than an election time-out.
+/// Draws a period in which all disks are slow. A sync takes between a fifth of the block time and more than
+/// an election timeout.
 fn slow_disks(chance: &mut Chance, form: Form) -> Vec<Deed> {
     let (at_ms, for_ms) = (chance.between(CALM_MS, SPAN_MS / 2), chance.between(2_000, 8_000));
     let each = chance.pick(&[20, 30, 50, 80, 200]);
@@ -89,7 +96,7 @@ fn slow_disks(chance: &mut Chance, form: Form) -> Vec<Deed> {
     (0..form.voters()).map(slow).collect()
 }
 
-/// Leadership is to go to a member whose engine takes nearly as long for a block as there is between two, or longer.
+/// Draws hand-offs to members whose engines need from half a block time to more than a block time per call.
 fn slow_successors(chance: &mut Chance, form: Form) -> Vec<Deed> {
     let mut deeds = vec![];
     for _ in 0..chance.between(2, 5) {

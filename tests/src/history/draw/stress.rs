@@ -1,12 +1,12 @@
-//! Draws unusual workloads, late replies and faults that are tied to events or to each other.
+//! Draws unusual workloads, late replies, and faults that are tied to events or to each other.
 //!
-//! Each feature is in a fraction of the histories, independently of the others.
+//! Each feature appears in a fraction of the histories, independently of the other features.
 
 use super::{CALM_MS, Chance, SPAN_MS, a_while, left};
 use crate::history::{Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
 
-/// Seeds that get none of these features. They keep the histories for which `tests/seeds.txt` and the table of planted
-/// bugs list them.
+/// Seeds that get none of these features. `tests/seeds.txt` and the table of planted bugs list these seeds,
+/// so their histories must not change.
 pub(super) const PINNED: [u64; 67] = [
     0, 1, 2, 3, 4, 5, 7, 8, 14, 18, 20, 24, 26, 29, 31, 33, 40, 47, 52, 55, 57, 74, 78, 100, 107, 150, 172,
     191, 197, 215, 306, 323, 346, 371, 372, 388, 404, 499, 530, 557, 603, 727, 739, 819, 896, 897, 943, 972,
@@ -14,7 +14,7 @@ pub(super) const PINNED: [u64; 67] = [
     57044, 65019, 74830,
 ];
 
-/// Size limit of an append in histories with a small one. The largest block fits, but not many of them.
+/// The reduced size limit of an append request. It fits the largest block, but only a few such blocks.
 const SMALL_APPEND_BYTES: u64 = 16_000;
 
 /// Each feature, with the percentage of histories that have it.
@@ -89,7 +89,7 @@ pub(super) fn deeds(seed: u64, shape: &mut Shape) -> Vec<Deed> {
     deeds
 }
 
-/// Chains of faults: a first fault causes events, and each event triggers the next fault.
+/// Draws chains of faults: a first fault causes events, and each event triggers the next fault.
 fn triggered_faults(draw: &mut Draw<'_>) {
     use Trigger::{
         Elected, GrantEnded, Granted, Signed, SnapshotInstalled, Started, StoreFailed, StoreReopened, Voted,
@@ -119,7 +119,7 @@ fn triggered_faults(draw: &mut Draw<'_>) {
     }
 }
 
-/// Replies to the executor arrive late, some after its timeout of two seconds.
+/// Draws late replies to the executor. Some arrive after its timeout of two seconds.
 fn late_replies(draw: &mut Draw<'_>) {
     for _ in 0..draw.chance.between(1, 4) {
         let (at_ms, port) =
@@ -134,7 +134,7 @@ fn late_replies(draw: &mut Draw<'_>) {
     }
 }
 
-/// More transactions than fit into a block, an append or the engine.
+/// Draws bursts with more transactions than a block, an append request or the engine can take.
 fn bursts(draw: &mut Draw<'_>) {
     if draw.chance.percent(60) {
         draw.shape.tuning.append_bytes = Some(SMALL_APPEND_BYTES);
@@ -156,7 +156,7 @@ fn bursts(draw: &mut Draw<'_>) {
     }
 }
 
-/// Clients send each transaction to every member, while one disk is slower than a block.
+/// Draws transactions that clients send to every member, while one member's disk is slow.
 fn broadcasts(draw: &mut Draw<'_>) {
     for _ in 0..draw.chance.between(1, 3) {
         let (at_ms, node) = (draw.time(2_000), draw.member());
@@ -169,7 +169,8 @@ fn broadcasts(draw: &mut Draw<'_>) {
     }
 }
 
-/// A follower with queued transactions receives nothing for longer than the replay window.
+/// Draws an outage in which a follower with queued transactions receives nothing for longer than the replay
+/// window.
 fn outlived_window(draw: &mut Draw<'_>) {
     draw.shape.limits.replay_window = 20;
     if draw.chance.percent(60) {
@@ -188,7 +189,7 @@ fn outlived_window(draw: &mut Draw<'_>) {
     draw.arm(at_ms, Trigger::SnapshotInstalled);
 }
 
-/// A member is promoted and demoted repeatedly, and each change is interrupted by a fault.
+/// Draws repeated promotions and demotions of a member, each interrupted by a fault.
 fn interrupted_membership_changes(draw: &mut Draw<'_>) {
     let node = Who::Node(draw.shape.voters + draw.shape.learners);
     draw.add(CALM_MS, What::Join);
@@ -199,7 +200,7 @@ fn interrupted_membership_changes(draw: &mut Draw<'_>) {
     }
 }
 
-/// While a member is away, a node that it has never seen joins, becomes a voter and takes the lead.
+/// Draws a member's downtime during which a new node joins, becomes a voter and takes over leadership.
 fn cluster_changes_while_away(draw: &mut Draw<'_>) {
     let (at_ms, newcomer) = (SPAN_MS - 5_000, Who::Node(draw.shape.voters + draw.shape.learners));
     let away = What::Crash { node: Who::Follower(0), left: left(&mut draw.chance), down_ms: 4_500 };
@@ -211,7 +212,7 @@ fn cluster_changes_while_away(draw: &mut Draw<'_>) {
     }
 }
 
-/// A leader with unsynced entries transfers leadership, and the request never arrives.
+/// Draws a leadership transfer whose request is lost, while the leader has unsynced entries.
 fn failed_hand_off(draw: &mut Draw<'_>) {
     let (at_ms, for_ms) = (draw.time(3_000), 600 + a_while(&mut draw.chance) / 2);
     let fault = draw.chance.pick(&[DiskFault::Hang, DiskFault::Slow(500)]);
