@@ -1,11 +1,13 @@
-//! A leader that signs ahead, as with blocks of a millisecond or two.
+//! Simulates a leader that signs ahead, as it does at block times of one or two milliseconds.
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use baton::wiring::{Between, RaftPorts, Wiring};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
 
-/// Sets `signs_ahead`. A simulated signer takes no time, so some blocks are proposed as if the last signature had not
-/// been ready: from then on two signatures are outside the log.
+/// Enables `signs_ahead` and removes the attached signature from every fifth proposal.
+///
+/// The simulated signer takes no time, so its signature is always ready for the next proposal. Removing it
+/// imitates a slow signer, which leaves two signatures outside the log.
 pub fn sign_ahead(wiring: &mut Wiring) {
     wiring.settings.executor.signs_ahead = true;
     let inner = wiring.proposals.take();
@@ -14,26 +16,26 @@ pub fn sign_ahead(wiring: &mut Wiring) {
             Some(Between(inner)) => inner(ports),
             None => ports,
         };
-        RaftPorts { propose: Hasty(ports.propose.clone()).start().recipient(), ..ports }
+        RaftPorts { propose: SignatureDropper(ports.propose.clone()).start().recipient(), ..ports }
     }));
 }
 
-struct Hasty(Recipient<ProposeBlock>);
+struct SignatureDropper(Recipient<ProposeBlock>);
 
-impl Actor for Hasty {
+impl Actor for SignatureDropper {
     type Context = Context<Self>;
 }
 
-impl Handler<ProposeBlock> for Hasty {
+impl Handler<ProposeBlock> for SignatureDropper {
     type Result = ResponseFuture<Result<Committed, ProposeError>>;
 
     fn handle(&mut self, mut message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
         if message.block.height().0 % 5 == 2 {
             message.tail = None;
         }
-        let asked = self.0.send(message);
+        let reply = self.0.send(message);
         Box::pin(
-            async move { asked.await.unwrap_or_else(|error| Err(ProposeError::Unknown(error.to_string()))) },
+            async move { reply.await.unwrap_or_else(|error| Err(ProposeError::Unknown(error.to_string()))) },
         )
     }
 }

@@ -1,19 +1,19 @@
-//! A test in a process of its own.
+//! Runs a test in its own process.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
-/// Says to the test that it was started again.
+/// Environment variable that is set in the test's child process.
 const ALONE: &str = "BATON_TEST_ALONE";
 
-/// Whether the calling test has its process for itself. If not, it has run again in a process of its own when
-/// this returns, and the caller has nothing left to do.
+/// Returns `true` if the calling test already runs in its own process.
 ///
-/// `test` is the name as `cargo test` prints it.
+/// Otherwise runs the test in a child process and returns `false`. The caller should then return. `test` is
+/// the name as printed by `cargo test`.
 ///
 /// # Panics
 ///
-/// When the test fails there, or there is no test of this name.
+/// Panics if the test fails in the child process, or if no test has this name.
 #[must_use]
 pub fn is_alone(test: &str) -> bool {
     if std::env::var_os(ALONE).is_some() {
@@ -24,13 +24,13 @@ pub fn is_alone(test: &str) -> bool {
     false
 }
 
-/// Runs a test by a command that starts this program.
+/// Runs one test in a child process. `command` must start the current test binary.
 pub(crate) fn run_again(command: &mut Command, test: &str) {
     let command = command.args([test, "--exact", "--nocapture"]).stdin(Stdio::null());
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let told = String::from_utf8_lossy(&output.stdout);
-    print!("{told}");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "in a process of its own, signal {:?}: {said}", output.status.signal());
-    assert!(told.contains("1 passed"), "no test has this name: {test}\n{told}");
+    let stdout_text = String::from_utf8_lossy(&output.stdout);
+    print!("{stdout_text}");
+    let stderr_text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "in a process of its own, signal {:?}: {stderr_text}", output.status.signal());
+    assert!(stdout_text.contains("1 passed"), "no test has this name: {test}\n{stdout_text}");
 }

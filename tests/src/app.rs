@@ -1,4 +1,4 @@
-//! What executes the blocks of a simulated chain: the key-value app, or an app of yours.
+//! The app that executes a simulated chain: the built-in key-value app, or a custom one.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,44 +10,48 @@ use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
 use bytes::Bytes;
 
-/// Who sends a transaction: each sends one after the other, the next one only when the last was accepted.
+/// The origin of a transaction. Each sender submits its next transaction only after the previous one was
+/// accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Sender {
-    /// A client while it stays with one node; no two have one number.
+    /// A client's session with one node. Each session has a unique number.
     Sitting(u64),
-    /// Whoever asks this node at the end whether it serves.
+    /// The client that checks, at the end of a run, that the node with this index accepts transactions.
     Asking(usize),
-    /// Whoever forces transactions through DA.
+    /// The client that forces transactions through DA.
     Forcing,
-    /// Somebody whose transaction is refused before anybody runs it.
+    /// A client whose transaction is refused before execution.
     Refused,
 }
 
-/// An app for a history: the engine that every node runs, full nodes too, what its clients send, and what must hold in
-/// the end.
+/// An app under simulation. It provides the engine of all members and full nodes, the clients' transactions,
+/// and a final check of the state.
 pub trait SimApp: Send + Sync + 'static {
-    /// Opens the engine over its state, empty at first. It is opened again after each crash, with what was left.
+    /// Opens the engine on `state`, which is initially empty. Called again after each crash, with the
+    /// surviving state.
     ///
     /// # Errors
     ///
-    /// As an engine that cannot go on.
+    /// Returns an error if the engine cannot start from this state.
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError>;
 
-    /// The transaction of this number, from zero, of a sender. `text` is another one each time: an app that takes texts may
-    /// use it.
+    /// Builds the transaction of `sender` with the zero-based sequence `number`.
+    ///
+    /// `text` is unique for each call. An app with text transactions can use it as is.
     fn tx(&self, sender: Sender, number: u64, text: String) -> Tx;
 
-    /// Looks at what a node has executed, once everything is at rest. Nobody uses the state afterwards.
+    /// Checks a node's state at the end of a run. The state is not used afterwards, so the check may modify
+    /// it.
     ///
     /// # Panics
     ///
-    /// When the state is not what the chain makes of it.
+    /// Panics if the state is not the result of executing `chain`.
     fn check(&self, state: Arc<dyn Backend>, chain: &Reader) {
         let _ = (state, chain);
     }
 }
 
-/// The app of a chain. Clones are the same.
+/// A shared handle to a chain's app.
 #[derive(Clone)]
 pub struct ChainApp {
     app: Arc<dyn SimApp>,
@@ -55,7 +59,7 @@ pub struct ChainApp {
 }
 
 impl ChainApp {
-    /// This one.
+    /// Wraps a custom app.
     #[must_use]
     pub fn new(app: impl SimApp) -> Self {
         Self { app: Arc::new(app), is_key_value: false }
@@ -87,7 +91,7 @@ impl fmt::Debug for ChainApp {
     }
 }
 
-/// The built-in app.
+/// The built-in key-value app.
 struct KeyValue;
 
 impl SimApp for KeyValue {

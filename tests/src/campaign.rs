@@ -1,5 +1,7 @@
-//! Many histories: in chunks that can be taken up again, on several threads, with what they
-//! reached and broke.
+//! Campaigns: runs of many seeded histories on several threads.
+//!
+//! A campaign proceeds in chunks of seeds and can be resumed after an interruption. It collects coverage and
+//! failures.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{Coverage, Form, History, Outcome};
 
-/// Seeds that are run, or not, as a whole.
+/// Number of seeds per chunk. Progress is recorded only for complete chunks.
 pub const CHUNK: u64 = 25;
 
 /// A seed that broke a promise.
@@ -21,18 +23,18 @@ pub const CHUNK: u64 = 25;
 pub struct Failure {
     pub seed: u64,
     pub promise: String,
-    /// What was seen.
+    /// Description of the violation.
     pub text: String,
 }
 
-/// What a range of seeds came to so far.
+/// The accumulated results of a range of seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// Seeds that were run.
+    /// Number of seeds run.
     pub seeds: u64,
-    /// Their virtual time, milliseconds.
+    /// Total virtual time, in milliseconds.
     pub virtual_ms: u64,
-    /// The processor time they took, milliseconds.
+    /// Total CPU time, in milliseconds.
     pub cpu_ms: u64,
     /// The situations that were reached.
     pub coverage: Coverage,
@@ -60,26 +62,25 @@ impl Tally {
         self.failures.sort_by_key(|failure| failure.seed);
     }
 
-    /// Virtual seconds per second of one core.
+    /// Returns the simulation speed, in virtual seconds per CPU second.
     #[must_use]
     pub fn rate(&self) -> f64 {
         self.virtual_ms as f64 / self.cpu_ms.max(1) as f64
     }
 
-    /// The virtual time of all of them, in hours.
+    /// Returns the total virtual time in hours.
     #[must_use]
     pub fn virtual_hours(&self) -> f64 {
         self.virtual_ms as f64 / 3_600_000.0
     }
 }
 
-/// The processor time of this process so far, milliseconds.
+/// Returns the CPU time that this process has used, in milliseconds.
 #[must_use]
 pub fn processor_ms() -> u64 {
     let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let after_name = text.rsplit(')').next().unwrap_or_default();
-    // The state is a letter; utime and stime are the 12th and 13th word after the name, in
-    // hundredths of a second.
+    // `utime` and `stime` are the 12th and 13th fields after the process name, in hundredths of a second.
     let words = after_name.split_whitespace().skip(11).take(2);
     words.filter_map(|word| word.parse::<u64>().ok()).sum::<u64>() * 10
 }
@@ -88,58 +89,58 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A range of seeds of one version, with what is done of it. It is a file between two runs.
+/// A range of seeds and the progress through it. Saved to a file between runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Campaign {
-    /// The version that runs: results of several versions are not added up.
+    /// The code version under test. Results of different versions are never merged.
     pub commit: String,
-    /// Of how many members the clusters are.
+    /// The shape of the simulated clusters.
     #[serde(default)]
     pub form: Form,
     pub seeds: Range<u64>,
-    /// The chunks that are done, by their first seed.
+    /// Number of seeds in each completed chunk, keyed by the chunk's first seed.
     done: BTreeMap<u64, u64>,
-    /// What they came to.
+    /// Results of the completed chunks.
     pub tally: Tally,
 }
 
-/// Why a campaign cannot be taken up again.
+/// An error while loading or saving a campaign.
 #[derive(Debug, thiserror::Error)]
 pub enum CampaignError {
     /// The file cannot be read or written.
     #[error("{0}: {1}; name another file with --state")]
     Io(String, std::io::Error),
-    /// It is no campaign.
+    /// The file does not contain a valid campaign.
     #[error("{0} does not hold a campaign ({1}); name another file with --state, or remove it")]
     Format(String, serde_json::Error),
-    /// It is another one.
+    /// The file contains a campaign with a different version, cluster shape or seed range.
     #[error(
         "{path} is about seeds {found:?} of clusters of {form}, version {commit}; name another file with --state, or remove it"
     )]
     Other {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// Its seeds.
+        /// The seed range in the file.
         found: Range<u64>,
-        /// Of how many members its clusters are.
+        /// The cluster shape in the file.
         form: Form,
-        /// Its version.
+        /// The code version in the file.
         commit: String,
     },
 }
 
 impl Campaign {
-    /// One of which nothing is done.
+    /// Creates a campaign with no completed chunks.
     #[must_use]
     pub fn new(commit: &str, form: Form, seeds: Range<u64>) -> Self {
         Self { commit: commit.to_owned(), form, seeds, done: BTreeMap::new(), tally: Tally::default() }
     }
 
-    /// Takes up what a file holds; begins when there is none.
+    /// Resumes the campaign saved at `path`, or creates a new one if the file does not exist.
     ///
     /// # Errors
     ///
-    /// When the file cannot be read, or holds something else.
+    /// Returns an error if the file is unreadable or invalid, or belongs to a different campaign.
     pub fn take_up(path: &Path, commit: &str, form: Form, seeds: Range<u64>) -> Result<Self, CampaignError> {
         let name = || path.display().to_string();
         let text = match std::fs::read_to_string(path) {
@@ -158,11 +159,11 @@ impl Campaign {
         Ok(found)
     }
 
-    /// Writes it, whole or not at all.
+    /// Saves the campaign to `path` atomically.
     ///
     /// # Errors
     ///
-    /// When it cannot be written.
+    /// Returns an error if the file cannot be written.
     pub fn keep(&self, path: &Path) -> Result<(), CampaignError> {
         let failed = |error| CampaignError::Io(path.display().to_string(), error);
         let mut next = path.as_os_str().to_owned();
@@ -173,31 +174,32 @@ impl Campaign {
         std::fs::rename(&next, path).map_err(failed)
     }
 
-    /// The chunks that are left.
+    /// Returns the chunks that have not been completed.
     fn left(&self) -> Vec<Range<u64>> {
         let starts = self.seeds.clone().step_by(usize::try_from(CHUNK).unwrap_or(usize::MAX));
         let chunk = |start: u64| start..(start + CHUNK).min(self.seeds.end);
         starts.filter(|start| !self.done.contains_key(start)).map(chunk).collect()
     }
 
-    /// Whether every seed was run.
+    /// Returns whether every seed has been run.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.left().is_empty()
     }
 
-    /// Runs what is left on so many threads. `told` hears of each chunk that is done, and may end
-    /// the run by an error; `failed` of each seed that broke a promise.
+    /// Runs the remaining chunks on `threads` threads.
+    ///
+    /// Calls `failed` for each seed that breaks a promise, and `on_chunk` after each completed chunk.
     ///
     /// # Errors
     ///
-    /// What `told` returns.
-    #[allow(clippy::disallowed_methods)] // Each history has a thread of its own; these wait for them.
+    /// Stops and returns the error if `on_chunk` fails.
+    #[allow(clippy::disallowed_methods)] // The workers only wait: each history runs in its own thread.
     pub fn run<E: Send>(
         &mut self,
         threads: usize,
         failed: impl Fn(&History, &Outcome) + Sync,
-        mut told: impl FnMut(&Self) -> Result<(), E>,
+        mut on_chunk: impl FnMut(&Self) -> Result<(), E>,
     ) -> Result<(), E> {
         let (form, mut left) = (self.form, self.left());
         left.reverse();
@@ -232,7 +234,7 @@ impl Campaign {
                 self.tally.merge(tally);
                 let before = std::mem::replace(&mut cpu_ms, processor_ms());
                 self.tally.cpu_ms += cpu_ms - before;
-                ended = told(self);
+                ended = on_chunk(self);
                 if ended.is_err() {
                     left.lock().unwrap_or_else(PoisonError::into_inner).clear();
                     break;
@@ -313,16 +315,16 @@ mod tests {
     #[test]
     fn every_seed_is_run_once_whatever_the_number_of_threads() {
         let mut campaign = Campaign::new("v1", Form::USUAL, 0..3);
-        let mut told = 0;
+        let mut chunks_done = 0;
         let ended = campaign.run(
             2,
             |_, _| {},
             |_| {
-                told += 1;
+                chunks_done += 1;
                 Ok::<(), ()>(())
             },
         );
-        assert_eq!((ended, told, campaign.tally.seeds), (Ok(()), 1, 3));
+        assert_eq!((ended, chunks_done, campaign.tally.seeds), (Ok(()), 1, 3));
         assert!(campaign.is_done() && campaign.tally.virtual_ms > 3 * 20_000);
         assert!(campaign.to_string().contains("3 of 3"), "{campaign}");
     }

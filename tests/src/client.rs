@@ -1,43 +1,44 @@
-//! What the clients were told, and whether the chain keeps it.
+//! Records the replies that clients received, and checks them against the chain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use baton_messages::types::{Hash, Place, Tx};
 
-/// The strongest thing a client was told about a transaction.
+/// The strongest acknowledgement that a client received for a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ack {
-    /// Nothing: it may be in the chain or not.
+    /// No acknowledgement. The transaction may or may not be in the chain.
     Unknown,
-    /// It is in a durable queue.
+    /// The transaction is in a durable queue.
     Accepted,
-    /// It is in the chain, here.
+    /// The transaction is committed at this position.
     Committed(Place),
 }
 
-/// Everything about one transaction.
+/// The record of one transaction.
 #[derive(Debug)]
 struct Attempt {
     tx: Tx,
     ack: Ack,
-    /// The nodes that said it is in their durable queue.
+    /// The nodes that acknowledged the transaction as accepted.
     accepted_by: BTreeSet<usize>,
-    /// It was handed in more than once: any of them may be the one that stands.
+    /// Whether the transaction was submitted more than once. If so, its order is not checked, because any of
+    /// the submissions may be the committed one.
     repeated: bool,
 }
 
 #[derive(Debug, Default)]
-struct Memory {
+struct Records {
     attempts: BTreeMap<Hash, Attempt>,
-    /// What one client handed in at one node in one of its lives, each after the one before was
-    /// accepted.
+    /// The node and the transactions of each sitting. A sitting is a client's session with one node during
+    /// one boot. The client submits each transaction after the previous one was accepted.
     sittings: BTreeMap<u64, (usize, Vec<Hash>)>,
-    /// The places that clients were told, in the order of telling.
+    /// The positions reported to clients, in the order of the replies.
     places: Vec<Place>,
 }
 
-impl Memory {
+impl Records {
     fn attempt(&mut self, tx: &Tx) -> &mut Attempt {
         let fresh =
             || Attempt { tx: tx.clone(), ack: Ack::Unknown, accepted_by: BTreeSet::new(), repeated: false };
@@ -45,37 +46,37 @@ impl Memory {
     }
 }
 
-/// Remembers every attempt of every client.
+/// A shared record of all client submissions and their acknowledgements.
 #[derive(Clone, Debug, Default)]
-pub struct Oracle(Arc<Mutex<Memory>>);
+pub struct Oracle(Arc<Mutex<Records>>);
 
 impl Oracle {
-    fn lock(&self) -> MutexGuard<'_, Memory> {
+    fn lock(&self) -> MutexGuard<'_, Records> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A client is about to send this.
+    /// Records that a client is about to submit `tx`.
     pub fn attempt(&self, tx: &Tx) {
         self.lock().attempt(tx);
     }
 
-    /// A client was told this.
+    /// Records an acknowledgement from node 0.
     ///
     /// # Panics
     ///
-    /// When it contradicts what a client was told before.
+    /// Panics if the transaction was acknowledged earlier as committed at a different position.
     pub fn told(&self, tx: &Tx, ack: Ack) {
         self.told_by(0, tx, ack);
     }
 
-    /// As `told`, by this node.
+    /// Records an acknowledgement from `node`.
     ///
     /// # Panics
     ///
-    /// As `told`.
+    /// Panics if the transaction was acknowledged earlier as committed at a different position.
     pub fn told_by(&self, node: usize, tx: &Tx, ack: Ack) {
-        let mut memory = self.lock();
-        let attempt = memory.attempt(tx);
+        let mut records = self.lock();
+        let attempt = records.attempt(tx);
         if let (Ack::Committed(before), Ack::Committed(now)) = (attempt.ack, ack) {
             assert_eq!(before, now, "P3: a transaction was said to be committed in two places");
         }
@@ -86,30 +87,32 @@ impl Oracle {
             attempt.ack = ack;
         }
         if let Ack::Committed(place) = ack {
-            memory.places.push(place);
+            records.places.push(place);
         }
     }
 
-    /// A client hands this in once more.
+    /// Records that a client submits `tx` again.
     pub fn repeats(&self, tx: &Tx) {
         self.lock().attempt(tx).repeated = true;
     }
 
-    /// A client has handed this in at a node, after everything of the same sitting was accepted.
+    /// Appends `tx` to a sitting, which is a client's session with `node`. All earlier transactions of the
+    /// sitting must have been accepted.
     pub fn sat(&self, sitting: u64, node: usize, tx: &Tx) {
         self.lock().sittings.entry(sitting).or_insert((node, vec![])).1.push(tx.hash());
     }
 
-    /// A node's disk is lost, and its queue with it: what only this node had accepted may be gone.
+    /// Records the loss of a node's disk and queue. Transactions that only this node had accepted are no
+    /// longer required to be in the chain.
     pub fn lost(&self, node: usize) {
-        let mut memory = self.lock();
-        for attempt in memory.attempts.values_mut() {
+        let mut records = self.lock();
+        for attempt in records.attempts.values_mut() {
             attempt.accepted_by.remove(&node);
             if attempt.ack == Ack::Accepted && attempt.accepted_by.is_empty() {
                 attempt.ack = Ack::Unknown;
             }
         }
-        memory.sittings.retain(|_, (at, _)| *at != node);
+        records.sittings.retain(|_, (at, _)| *at != node);
     }
 
     /// Returns the transactions that a node has accepted, and whose commit no client has seen yet.
@@ -118,29 +121,29 @@ impl Oracle {
         self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()
     }
 
-    /// The places that clients were told, after the first so many.
+    /// Returns the positions reported to clients, skipping the first `seen`.
     #[must_use]
     pub fn places_since(&self, seen: usize) -> Vec<Place> {
         self.lock().places.get(seen..).unwrap_or_default().to_vec()
     }
 
-    /// Everything and what was told.
+    /// Returns every submitted transaction with its acknowledgement.
     #[must_use]
     pub fn all(&self) -> Vec<(Tx, Ack)> {
         self.lock().attempts.values().map(|attempt| (attempt.tx.clone(), attempt.ack)).collect()
     }
 
-    /// Compares with the chain: where each transaction stands, how often, in which order.
+    /// Checks the recorded replies against `places`, the positions of all transactions in the chain.
     ///
     /// # Panics
     ///
-    /// When a promise is broken.
+    /// Panics if a transaction was never submitted, or is duplicated, lost, misplaced or out of order.
     pub fn check(&self, places: &BTreeMap<Hash, Vec<Place>>) {
-        let memory = self.lock();
+        let records = self.lock();
         for hash in places.keys() {
-            assert!(memory.attempts.contains_key(hash), "P3: the chain holds {hash}, nobody sent it");
+            assert!(records.attempts.contains_key(hash), "P3: the chain holds {hash}, nobody sent it");
         }
-        for (hash, Attempt { tx, ack, .. }) in &memory.attempts {
+        for (hash, Attempt { tx, ack, .. }) in &records.attempts {
             let found = places.get(hash).map_or(&[][..], Vec::as_slice);
             assert!(found.len() <= 1, "P3: {tx:?} is in the chain {} times: {found:?}", found.len());
             match ack {
@@ -151,11 +154,11 @@ impl Oracle {
                 }
             }
         }
-        for (node, sitting) in memory.sittings.values() {
-            let once = |hash: &&Hash| memory.attempts.get(*hash).is_some_and(|attempt| !attempt.repeated);
-            let stand = |hash: &Hash| Some((places.get(hash)?.first()?, &memory.attempts.get(hash)?.tx));
-            let stand: Vec<(&Place, &Tx)> = sitting.iter().filter(once).filter_map(stand).collect();
-            for pair in stand.windows(2) {
+        for (node, sitting) in records.sittings.values() {
+            let once = |hash: &&Hash| records.attempts.get(*hash).is_some_and(|attempt| !attempt.repeated);
+            let placed = |hash: &Hash| Some((places.get(hash)?.first()?, &records.attempts.get(hash)?.tx));
+            let placed: Vec<(&Place, &Tx)> = sitting.iter().filter(once).filter_map(placed).collect();
+            for pair in placed.windows(2) {
                 let [(before, first), (after, second)] = pair else { continue };
                 assert!(
                     (before.height, before.index) < (after.height, after.index),

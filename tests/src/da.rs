@@ -1,4 +1,5 @@
-//! A DA layer in memory: strict about what the protocol forbids, and it can be away.
+//! An in-memory DA layer that panics on protocol violations and can simulate outages, delays and false
+//! errors.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,17 +16,17 @@ use uuid::Uuid;
 
 use crate::power::Power;
 
-/// A header that came onto DA.
+/// A header that was included on DA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Posted {
     pub height: Height,
     pub hash: Hash,
-    /// The storage of the machine that posted it; nil: nobody said.
+    /// Storage ID of the machine that posted the header, or nil if unknown.
     pub poster: Uuid,
 }
 
 #[derive(Debug)]
-struct Later {
+struct PendingSubmission {
     at: Instant,
     number: u64,
     poster: Uuid,
@@ -38,14 +39,14 @@ struct Inner {
     headers: BTreeMap<Height, Hash>,
     /// Every header in the order of arrival, duplicates included.
     posted: Vec<Posted>,
-    /// What lies there for a height, whole: whoever posts it again posts the same bytes.
+    /// Hash of the blob for each namespace and block height. A repeated post must have the same bytes.
     bytes: BTreeMap<(Namespace, Height), Hash>,
-    /// Taken, but in no block yet.
-    later: Vec<Later>,
-    /// The block of everything that was taken, by the number it was given.
+    /// Submissions that were received but are not in a DA block yet.
+    pending: Vec<PendingSubmission>,
+    /// DA height of each included submission, keyed by submission number.
     included: BTreeMap<u64, DaHeight>,
-    taken: u64,
-    away: bool,
+    submissions: u64,
+    unavailable: bool,
     slow: Duration,
     late: Duration,
     false_error: bool,
@@ -53,26 +54,26 @@ struct Inner {
 }
 
 impl Inner {
-    /// Makes blocks of what is due.
-    fn settle(&mut self, now: Instant) {
-        let (due, later) = std::mem::take(&mut self.later).into_iter().partition(|later| later.at <= now);
-        self.later = later;
-        let due: Vec<Later> = due;
-        for Later { number, poster, blobs, .. } in due {
+    /// Creates a DA block for each pending submission that is due.
+    fn include_due(&mut self, now: Instant) {
+        let (due, pending) = std::mem::take(&mut self.pending).into_iter().partition(|pending| pending.at <= now);
+        self.pending = pending;
+        let due: Vec<PendingSubmission> = due;
+        for PendingSubmission { number, poster, blobs, .. } in due {
             self.include(number, poster, blobs);
         }
     }
 
     fn include(&mut self, number: u64, poster: Uuid, blobs: Vec<Blob>) {
         for blob in &blobs {
-            self.look(poster, blob);
+            self.check_blob(poster, blob);
         }
         self.blocks.push(blobs);
         self.included.insert(number, DaHeight(self.blocks.len() as u64));
     }
 
-    /// I7: one header per height, and the same bytes whoever posts them.
-    fn look(&mut self, poster: Uuid, blob: &Blob) {
+    /// Checks I7: there is one header per height, and all posts for a height have the same bytes.
+    fn check_blob(&mut self, poster: Uuid, blob: &Blob) {
         assert!(!blob.data.is_empty(), "an empty blob was submitted");
         let height = match DaHeaderEnvelope::decode(&blob.data) {
             Ok(envelope) if !envelope.envelope_signature.is_empty() => {
@@ -99,7 +100,7 @@ impl Inner {
     }
 }
 
-/// What is on DA. It outlives every node.
+/// The contents and fault settings of the DA layer. Shared by all nodes, and unaffected by their crashes.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger(Arc<Mutex<Inner>>);
 
@@ -108,63 +109,64 @@ impl Ledger {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One more block with nothing in it.
+    /// Appends an empty DA block.
     pub fn make_block(&self) {
         self.lock().blocks.push(vec![]);
     }
 
-    /// Whether the layer answers.
-    pub fn set_away(&self, away: bool) {
-        self.lock().away = away;
+    /// Sets whether the DA layer is unavailable.
+    pub fn set_away(&self, unavailable: bool) {
+        self.lock().unavailable = unavailable;
     }
 
-    /// Every request takes so much longer.
+    /// Adds `more` to the latency of every request.
     pub fn set_slow(&self, more: Duration) {
         self.lock().slow = more;
     }
 
-    /// What is submitted is in a block so much later, whoever still waits for it.
+    /// Delays the inclusion of each submission by `late`. The blobs are included even if the submitter stops
+    /// waiting.
     pub fn set_late(&self, late: Duration) {
         self.lock().late = late;
     }
 
-    /// Whether it takes what is submitted and answers with an error (hazard D4).
-    pub fn set_false_error(&self, lie: bool) {
-        self.lock().false_error = lie;
+    /// Sets whether submissions return an error even though their blobs are included (hazard D4).
+    pub fn set_false_error(&self, report_error: bool) {
+        self.lock().false_error = report_error;
     }
 
-    /// It works as it should.
+    /// Clears all injected faults.
     pub fn heal(&self) {
         let mut inner = self.lock();
-        (inner.away, inner.false_error) = (false, false);
+        (inner.unavailable, inner.false_error) = (false, false);
         (inner.slow, inner.late) = (Duration::ZERO, Duration::ZERO);
     }
 
-    /// The highest height whose header is there.
+    /// Returns the highest block height whose header is on DA.
     #[must_use]
     pub fn tip(&self) -> Height {
         self.lock().headers.last_key_value().map_or(Height(0), |(height, _)| *height)
     }
 
-    /// How often it lied.
+    /// Returns the number of false errors so far.
     #[must_use]
     pub fn false_errors(&self) -> u64 {
         self.lock().false_errors
     }
 
-    /// Every header that came after the first so many, in order.
+    /// Returns the included headers in order of arrival, skipping the first `seen`.
     #[must_use]
     pub fn posted_since(&self, seen: usize) -> Vec<Posted> {
         self.lock().posted.get(seen..).unwrap_or_default().to_vec()
     }
 
-    /// The header hash of every height on DA.
+    /// Returns the hash of each header on DA, by block height.
     #[must_use]
     pub fn headers(&self) -> BTreeMap<Height, Hash> {
         self.lock().headers.clone()
     }
 
-    /// The data of every height on DA, by the header's commitment to it.
+    /// Returns the non-empty block data on DA, by block height.
     #[must_use]
     pub fn data(&self) -> BTreeMap<Height, SignedData> {
         let inner = self.lock();
@@ -174,13 +176,13 @@ impl Ledger {
         named.filter(|(_, signed)| !signed.data.txs.is_empty()).collect()
     }
 
-    /// The header hash of a height on DA.
+    /// Returns the hash of the header on DA for `height`.
     #[must_use]
     pub fn header(&self, height: Height) -> Option<Hash> {
         self.lock().headers.get(&height).copied()
     }
 
-    /// Where the first copy of each header is.
+    /// Returns the DA height of the first copy of each header.
     #[must_use]
     pub fn header_places(&self) -> BTreeMap<Height, DaHeight> {
         let mut places = BTreeMap::new();
@@ -194,7 +196,7 @@ impl Ledger {
         places
     }
 
-    /// Where the first copy of each height's data is.
+    /// Returns the DA height of the first copy of each block's data.
     #[must_use]
     pub fn data_places(&self) -> BTreeMap<Height, DaHeight> {
         let mut places = BTreeMap::new();
@@ -207,7 +209,7 @@ impl Ledger {
         places
     }
 
-    /// Everything in a namespace, with its DA height.
+    /// Returns all blobs in `namespace`, each with its DA height.
     #[must_use]
     pub fn places_of(&self, namespace: Namespace) -> Vec<(bytes::Bytes, DaHeight)> {
         let inner = self.lock();
@@ -218,19 +220,19 @@ impl Ledger {
             .collect()
     }
 
-    /// A DA block of somebody else, before all others.
+    /// Inserts a DA block of unchecked third-party blobs before all other blocks.
     pub fn prepend(&self, blobs: Vec<Blob>) {
         self.lock().blocks.insert(0, blobs);
     }
 
-    /// A DA block of somebody else, after all others: its height.
+    /// Appends a DA block of unchecked third-party blobs, and returns its DA height.
     pub fn append(&self, blobs: Vec<Blob>) -> DaHeight {
         let mut inner = self.lock();
         inner.blocks.push(blobs);
         DaHeight(inner.blocks.len() as u64)
     }
 
-    /// Another ledger with the same blobs, each in a block of its own, in another order.
+    /// Returns a new ledger with the same blobs in shuffled order, one per DA block.
     #[must_use]
     pub fn shuffled(&self, seed: u64) -> Self {
         let inner = self.lock();
@@ -240,49 +242,49 @@ impl Ledger {
         Self(Arc::new(Mutex::new(Inner { blocks, headers: inner.headers.clone(), ..Inner::default() })))
     }
 
-    /// How many blobs there are, duplicates counted.
+    /// Returns the number of blobs, including duplicates.
     #[must_use]
     pub fn blobs(&self) -> usize {
         self.lock().blocks.iter().map(Vec::len).sum()
     }
 }
 
-/// The layer as one node sees it.
+/// One node's connection to the simulated DA layer.
 #[derive(Clone, Debug)]
 pub struct FakeDa {
     ledger: Ledger,
     power: Power,
     latency: Duration,
     poster: Uuid,
-    /// Whether this node's way to the layer is cut.
+    /// Whether this node is disconnected from the DA layer.
     cut: Arc<AtomicBool>,
 }
 
 impl FakeDa {
-    /// A view of the ledger that dies with the power.
+    /// Creates a connection to `ledger`. Submissions fail once `power` is off.
     #[must_use]
     pub fn new(ledger: Ledger, power: Power, latency: Duration) -> Self {
         Self { ledger, power, latency, poster: Uuid::nil(), cut: Arc::default() }
     }
 
-    /// The same, over a way that is cut while this says so.
+    /// Makes all requests fail while `cut` is set.
     #[must_use]
     pub fn over(self, cut: Arc<AtomicBool>) -> Self {
         Self { cut, ..self }
     }
 
-    /// The same, for the machine with this storage.
+    /// Sets the storage ID that is recorded with each posted header.
     #[must_use]
     pub fn by(self, poster: Uuid) -> Self {
         Self { poster, ..self }
     }
 
-    async fn reached(&self) -> Result<(), DaError> {
+    async fn round_trip(&self) -> Result<(), DaError> {
         let slow = self.ledger.lock().slow;
         tokio::time::sleep(self.latency + slow).await;
         let mut inner = self.ledger.lock();
-        inner.settle(Instant::now());
-        match inner.away || self.cut.load(Ordering::Relaxed) {
+        inner.include_due(Instant::now());
+        match inner.unavailable || self.cut.load(Ordering::Relaxed) {
             true => Err(DaError::Unavailable("away".to_owned())),
             false => Ok(()),
         }
@@ -292,44 +294,44 @@ impl FakeDa {
 #[async_trait(?Send)]
 impl DaLayer for FakeDa {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
-        self.reached().await?;
+        self.round_trip().await?;
         if !self.power.effect("da.submit") {
             return Err(DaError::Unavailable("no power".to_owned()));
         }
-        let (number, late, lie) = {
+        let (number, late, report_error) = {
             let mut inner = self.ledger.lock();
-            inner.taken += 1;
-            let (number, late) = (inner.taken, inner.late);
+            inner.submissions += 1;
+            let (number, late) = (inner.submissions, inner.late);
             match late.is_zero() {
                 true => inner.include(number, self.poster, blobs.to_vec()),
-                // It comes into a block whatever becomes of who submitted it.
+                // The blobs will be included even if the submitter crashes.
                 false => {
                     let (at, blobs) = (Instant::now() + late, blobs.to_vec());
-                    inner.later.push(Later { at, number, poster: self.poster, blobs });
+                    inner.pending.push(PendingSubmission { at, number, poster: self.poster, blobs });
                 }
             }
-            let lie = inner.false_error;
-            inner.false_errors += u64::from(lie);
-            (number, late, lie)
+            let report_error = inner.false_error;
+            inner.false_errors += u64::from(report_error);
+            (number, late, report_error)
         };
-        // Taken, but the caller may never learn it.
+        // A power failure here loses the reply, but not the blobs.
         if !self.power.effect("da.submitted") {
             return Err(DaError::Unavailable("no power".to_owned()));
         }
-        if lie {
+        if report_error {
             return Err(DaError::Unavailable("a false error".to_owned()));
         }
         if !late.is_zero() {
             tokio::time::sleep(late).await;
         }
         let mut inner = self.ledger.lock();
-        inner.settle(Instant::now());
+        inner.include_due(Instant::now());
         let height = inner.included.get(&number).copied();
         height.ok_or_else(|| DaError::Unavailable("in no block yet".to_owned()))
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
-        self.reached().await?;
+        self.round_trip().await?;
         let inner = self.ledger.lock();
         let index = usize::try_from(height.0).ok().and_then(|height| height.checked_sub(1));
         let block = index.and_then(|index| inner.blocks.get(index));
@@ -375,7 +377,7 @@ impl DaLayer for FakeDa {
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {
-        self.reached().await?;
+        self.round_trip().await?;
         let height = DaHeight(self.ledger.lock().blocks.len() as u64);
         Ok(DaHead { height, time: Timestamp(0) })
     }

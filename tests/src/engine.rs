@@ -1,5 +1,7 @@
-//! An engine by script: the chain's app on a disk of its own, which can be slow, hang, fail,
-//! lose its state or lie. It is strict about what the protocol forbids.
+//! A scriptable engine that wraps the chain's app.
+//!
+//! The engine can be slow, hang, fail, lose its state or return wrong results. It panics on protocol
+//! violations.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,14 +31,14 @@ struct State {
     poison: Option<Tx>,
     other_root_from: Option<Height>,
     restart: Option<Keep>,
-    stays: bool,
+    ignores_rollback: bool,
     pool: Vec<Tx>,
     executed: Vec<Height>,
     rolled_back: Vec<Height>,
     included: Height,
 }
 
-/// What a `FakeEngine` shall do, and what it did. Clones are the same script.
+/// Controls the faults of a `FakeEngine` and records its activity. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Script {
     state: Arc<Mutex<State>>,
@@ -48,7 +50,7 @@ pub(crate) const REJECTED: &str = "rejected:";
 /// Number of transactions per block that a picky engine takes.
 const PICKY_TXS: usize = 2;
 
-/// Every call an engine may be asked for in a running node.
+/// Names of the engine calls that a running node can make.
 pub const CALLS: [&str; 7] =
     ["init_chain", "pending_txs", "filter_txs", "execute_block", "set_final", "position", "rollback"];
 
@@ -57,7 +59,7 @@ impl Script {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Every call takes so long.
+    /// Sets the latency of every call.
     pub fn slow(&self, each: Duration) {
         self.state().slow = each;
     }
@@ -67,44 +69,43 @@ impl Script {
         self.state().picky = picky;
     }
 
-    /// Calls do not return until `release`.
+    /// Blocks all calls until `release` is called.
     pub fn hang(&self) {
         self.state().hanging = true;
     }
 
-    /// Calls return again, also those that hang.
+    /// Stops blocking calls, and resumes the blocked ones.
     pub fn release(&self) {
         self.state().hanging = false;
         self.released.notify_waiters();
     }
 
-    /// These calls fail with `Unavailable`; an empty list ends it.
+    /// Makes the named calls fail with `Unavailable`. An empty list clears the fault.
     pub fn unavailable(&self, calls: &[&'static str]) {
         self.state().unavailable = calls.iter().copied().collect();
     }
 
-    /// A block with this transaction fails deterministically; `None` is the engine after a fix.
+    /// Makes every block that contains this transaction fail deterministically. `None` clears the fault.
     pub fn poison(&self, text: Option<&'static str>) {
         self.state().poison = text.map(|text| Tx(Bytes::from_static(text.as_bytes())));
     }
 
-    /// Roots of this height and above are not what they should be; `None` ends it.
+    /// Makes the engine report wrong state roots from `height` upwards. `None` clears the fault.
     pub fn other_root_from(&self, height: Option<Height>) {
         self.state().other_root_from = height;
     }
 
-    /// Whether it says it has rolled back and has not.
-    pub fn stay_when_rolled_back(&self, stays: bool) {
-        self.state().stays = stays;
+    /// Sets whether the engine ignores rollbacks while reporting success.
+    pub fn stay_when_rolled_back(&self, ignores_rollback: bool) {
+        self.state().ignores_rollback = ignores_rollback;
     }
 
-    /// The engine's process dies before the next call and is started again; what it had not
-    /// synced is lost but for `keep`.
+    /// Crashes and restarts the engine before its next call. `keep` selects the unsynced writes that survive.
     pub fn restart(&self, keep: Keep) {
         self.state().restart = Some(keep);
     }
 
-    /// Puts a transaction into the engine's own pool.
+    /// Adds a transaction to the engine's own pool.
     pub fn into_pool(&self, text: &str) {
         self.state().pool.push(Tx(Bytes::copy_from_slice(text.as_bytes())));
     }
@@ -116,25 +117,25 @@ impl Script {
         state.included = state.included.max(height);
     }
 
-    /// The heights that were executed, in order.
+    /// Returns the executed heights, in order.
     #[must_use]
     pub fn executed(&self) -> Vec<Height> {
         self.state().executed.clone()
     }
 
-    /// The heights it was rolled back to, in order.
+    /// Returns the target height of each rollback, in order.
     #[must_use]
     pub fn rolled_back(&self) -> Vec<Height> {
         self.state().rolled_back.clone()
     }
 }
 
-/// Where an engine keeps its state.
+/// The location of an engine's state.
 #[derive(Clone)]
 enum StateDisk {
-    /// On a disk of its own, of which it loses something when its process dies.
+    /// A separate disk, which loses unsynced writes when the engine crashes.
     Own(Disk),
-    /// In the node's store.
+    /// The node's store.
     Store(Arc<dyn Backend>),
 }
 
@@ -153,19 +154,19 @@ pub struct FakeEngine {
     app: ChainApp,
     reader: Reader,
     script: Script,
-    /// A snapshot is being taken in by this life of its process.
+    /// Whether a snapshot import has begun since the engine's last restart.
     importing: bool,
 }
 
 impl FakeEngine {
-    /// For `Plan::execution`: an engine whose state is on the machine's `engine_disk`.
+    /// Returns a factory for `Plan::execution`. The engine keeps its state on the machine's `engine_disk`.
     #[must_use]
     pub fn by(machine: &Machine, script: &Script) -> MakeEngine {
         let disk = machine.engine_disk.clone();
         Self::at(machine, script, move |_| StateDisk::Own(disk.clone()))
     }
 
-    /// As `by`, with its state in the node's store, where snapshots are taken of it.
+    /// Like `by`, but the engine keeps its state in the node's store, which allows snapshots.
     #[must_use]
     pub fn in_store(machine: &Machine, script: &Script) -> MakeEngine {
         Self::at(machine, script, |store| StateDisk::Store(store.backend()))
@@ -181,7 +182,7 @@ impl FakeEngine {
         })
     }
 
-    async fn pass(&mut self, call: &'static str) -> Result<(), EngineError> {
+    async fn apply_script(&mut self, call: &'static str) -> Result<(), EngineError> {
         let slow = self.script.state().slow;
         if !slow.is_zero() {
             tokio::time::sleep(slow).await;
@@ -214,19 +215,19 @@ impl FakeEngine {
 #[async_trait(?Send)]
 impl Execution for FakeEngine {
     async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError> {
-        self.pass("init_chain").await?;
+        self.apply_script("init_chain").await?;
         self.inner.init_chain(genesis).await
     }
 
     async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError> {
-        self.pass("pending_txs").await?;
+        self.apply_script("pending_txs").await?;
         let txs = std::mem::take(&mut self.script.state().pool);
         self.inner.submit_txs(txs).await.expect("the pool has room");
         self.inner.pending_txs(request).await
     }
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
-        self.pass("filter_txs").await?;
+        self.apply_script("filter_txs").await?;
         let rejected: Vec<bool> =
             request.txs.iter().map(|tx| tx.0.starts_with(REJECTED.as_bytes())).collect();
         let mut statuses = self.inner.filter_txs(request).await?;
@@ -245,7 +246,7 @@ impl Execution for FakeEngine {
         if let Ok(committed) = self.reader.hash(block.height()) {
             assert_eq!(committed, Some(block.hash()), "P5: the engine was given an uncommitted block");
         }
-        self.pass("execute_block").await?;
+        self.apply_script("execute_block").await?;
         let poison = self.script.state().poison.clone();
         if let Some(index) = poison.and_then(|poison| block.txs().iter().position(|tx| *tx == poison)) {
             let index = u32::try_from(index).ok();
@@ -257,7 +258,8 @@ impl Execution for FakeEngine {
         Ok(executed)
     }
 
-    /// A block is built, which takes as long again, or verified with the hint of the leader.
+    /// Uses the leader's hint if it matches the block. Otherwise simulates building the block, which doubles
+    /// the latency.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,
@@ -267,7 +269,7 @@ impl Execution for FakeEngine {
         if sharing.hint().as_ref() == Some(&built) {
             sharing.used();
         } else {
-            self.pass("execute_block").await?;
+            self.apply_script("execute_block").await?;
             sharing.share(built);
         }
         self.execute_block(block).await
@@ -276,7 +278,7 @@ impl Execution for FakeEngine {
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
         let included = self.reader.da_progress().included.max(self.script.state().included);
         assert!(height <= included, "P7: {height} was made final, {included} is included");
-        self.pass("set_final").await?;
+        self.apply_script("set_final").await?;
         self.inner.set_final(height).await
     }
 
@@ -285,20 +287,20 @@ impl Execution for FakeEngine {
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
-        self.pass("position").await?;
+        self.apply_script("position").await?;
         let mut position = self.inner.position().await?;
         position.root = self.root(position.height, position.root);
         Ok(position)
     }
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
-        self.pass("rollback").await?;
-        let stays = {
+        self.apply_script("rollback").await?;
+        let ignores_rollback = {
             let mut state = self.script.state();
             state.rolled_back.push(height);
-            state.stays
+            state.ignores_rollback
         };
-        if stays {
+        if ignores_rollback {
             return self.position().await;
         }
         self.inner.rollback(height).await
@@ -317,7 +319,7 @@ impl Execution for FakeEngine {
         store: &dyn Backend,
         step: ImportStep,
     ) -> Result<ImportProgress, EngineError> {
-        self.pass("import_state").await?;
+        self.apply_script("import_state").await?;
         if step == ImportStep::Begin {
             self.importing = true;
         } else if !self.importing {

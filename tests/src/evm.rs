@@ -1,4 +1,5 @@
-//! An Ethereum chain for histories: transfers between accounts, of which no coin may be lost and no nonce left out.
+//! An Ethereum app for simulated histories. Clients send transfers, and the final check verifies that no coin
+//! is lost and no nonce is skipped.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -16,22 +17,21 @@ use futures::FutureExt;
 
 use crate::app::{Sender, SimApp};
 
-/// The chain id.
-const ID: u64 = 31_337;
+const CHAIN_ID: u64 = 31_337;
 
-/// Accounts with money, more than any history has senders.
+/// Number of funded accounts. Exceeds the number of senders in any history.
 const ACCOUNTS: u64 = 1_024;
 
-/// What each has at first.
+/// Initial balance of each account, in wei.
 const BALANCE: u128 = 1_000_000_000_000_000_000;
 
-/// Where the accounts of senders begin that do not sit with a node.
-const OTHERS: u64 = ACCOUNTS - 64;
+/// First account reserved for senders other than `Sender::Sitting`.
+const FIRST_RESERVED: u64 = ACCOUNTS - 64;
 
-/// Nonces from here on are never reached.
-const NEVER: u64 = 1 << 40;
+/// A nonce that no account ever reaches. Transactions at or above it cannot execute.
+const UNREACHABLE_NONCE: u64 = 1 << 40;
 
-/// Every node runs the EVM, and every client sends transfers.
+/// An app in which every node runs the EVM and every client sends transfers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EvmChain;
 
@@ -50,7 +50,7 @@ fn chain() -> Arc<Chain> {
             .iter()
             .map(|(_, address)| Fund { address: *address, balance: U256::from(BALANCE) })
             .collect();
-        Arc::new(Chain::read(&genesis::new(ID, &funds)).expect("the genesis is valid"))
+        Arc::new(Chain::read(&genesis::new(CHAIN_ID, &funds)).expect("the genesis is valid"))
     });
     Arc::clone(made)
 }
@@ -58,10 +58,10 @@ fn chain() -> Arc<Chain> {
 fn account(sender: Sender) -> usize {
     let number = match sender {
         Sender::Sitting(number) => {
-            assert!(number < OTHERS, "a history has more than {OTHERS} sittings");
+            assert!(number < FIRST_RESERVED, "a history has more than {FIRST_RESERVED} sittings");
             number
         }
-        Sender::Asking(node) => OTHERS + node as u64 % 32,
+        Sender::Asking(node) => FIRST_RESERVED + node as u64 % 32,
         Sender::Forcing => ACCOUNTS - 2,
         Sender::Refused => ACCOUNTS - 1,
     };
@@ -81,15 +81,15 @@ impl SimApp for EvmChain {
 
     fn tx(&self, sender: Sender, number: u64, _: String) -> Tx {
         let from = account(sender);
-        // Some of what is forced cannot run, and stands in its block all the same.
+        // Every third forced transaction cannot execute, but is still included in its block.
         let (nonce, runs) = match sender {
             Sender::Forcing => (number - number / 3, number % 3 != 2),
             _ => (number, true),
         };
-        let nonce = if runs { nonce } else { NEVER + number };
+        let nonce = if runs { nonce } else { UNREACHABLE_NONCE + number };
         let to = keys()[(from * 7 + 1 + usize::try_from(number % 13).expect("it is small")) % keys().len()].1;
         let value = U256::from(1_000 + number);
-        Tx(keys()[from].0.transfer(ID, nonce, to, value, 100_000_000_000).0)
+        Tx(keys()[from].0.transfer(CHAIN_ID, nonce, to, value, 100_000_000_000).0)
     }
 
     fn check(&self, whole: Arc<dyn Backend>, chain: &Reader) {
@@ -106,10 +106,10 @@ impl SimApp for EvmChain {
                 let place = place.map(|place| (place.number, place.index));
                 assert_eq!(place, Some((number, at as u64)), "P5: {hash} is executed twice or has no place");
             }
-            // Where a snapshot brought no body there is nothing to compare.
+            // A node that started from a snapshot lacks older block bodies.
             if let Ok(Some(agreed)) = chain.block(Height(number)) {
                 let runs = |raw: &&Tx| {
-                    tx::decode(&raw.0).is_ok_and(|tx| alloy_consensus::Transaction::nonce(&tx) < NEVER)
+                    tx::decode(&raw.0).is_ok_and(|tx| alloy_consensus::Transaction::nonce(&tx) < UNREACHABLE_NONCE)
                 };
                 let (ran, sent) = (block.txs.len(), agreed.txs().iter().filter(runs).count());
                 assert_eq!(ran, sent, "P3: block {number} has {sent} transactions and {ran} were executed");
@@ -124,13 +124,13 @@ impl SimApp for EvmChain {
         }
         let all = U256::from(BALANCE) * U256::from(ACCOUNTS);
         assert_eq!(sum, all, "P5: {} coins were there, and {sum} are left at block {}", all, head.number);
-        self.take_back(&whole, head.number);
+        self.check_rollback(&whole, head.number);
     }
 }
 
 impl EvmChain {
-    /// Takes the last blocks back, which nobody needs any more: nothing of them may be left.
-    fn take_back(self, state: &Arc<dyn Backend>, head: u64) {
+    /// Rolls back the last three blocks and checks that their receipts are removed.
+    fn check_rollback(self, state: &Arc<dyn Backend>, head: u64) {
         let to = head.saturating_sub(3);
         let mut engine = self.open(Arc::clone(state)).expect("it was open before");
         let position = engine.rollback(Height(to)).now_or_never().expect("it waits for nobody");

@@ -1,4 +1,4 @@
-//! A node that follows a chain, of real actors on a machine that can lose its power.
+//! A simulated full or light node: real actors on a machine that can lose power.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -29,39 +29,41 @@ use crate::p2p_net::Peering;
 use crate::power::Power;
 use crate::run::SimClock;
 
-/// How a following node is started.
+/// Start-up options of a full or light node.
 #[derive(Clone, Debug)]
 pub struct FollowPlan {
-    /// On which machine: one `another` of the chain's, which shares its DA layer.
+    /// The machine to run on. Create it with `Machine::another`, so that it shares the producer's DA layer.
     pub machine: Machine,
-    /// With which power switch.
+    /// The machine's power switch.
     pub power: Power,
-    /// How much may wait in it.
+    /// Limits on the headers and data that wait to be applied.
     pub limits: Limits,
-    /// How long DA takes for an answer.
+    /// Latency of each DA request.
     pub da_latency: Duration,
-    /// Whether DA is read.
+    /// Whether the node reads from DA.
     pub reads_da: bool,
-    /// Whether this node's way to DA is cut.
+    /// Whether the node is disconnected from DA.
     pub da_cut: Arc<AtomicBool>,
-    /// The way to peers, instead of the peer-to-peer actor.
+    /// Ports that replace the peer-to-peer actor.
     pub peers: Option<PeerPorts>,
-    /// The place in the network of its peer-to-peer actor, if it has one.
+    /// The node's identity and seed peers in the simulated network, if it runs a peer-to-peer actor.
     pub peering: Option<Peering>,
-    /// How far the wall clock is ahead of the genesis time, nanoseconds.
+    /// Initial offset of the wall clock from the genesis time, in nanoseconds.
     pub clock_offset: i64,
     /// Whether forced inclusion is checked.
     pub forced: bool,
-    /// Whether headers only are followed.
+    /// Whether the node follows headers only.
     pub light: bool,
-    /// Blocks between two snapshots of the engine's state; `None`: no snapshots are written, taken or served.
+    /// Number of blocks between snapshots of the engine's state. With `None`, snapshots are not written,
+    /// imported or served.
     pub snapshots_every: Option<u64>,
-    /// The network of peers, and this node's name in it: with a peer-to-peer actor of its own.
+    /// A network to join, and the node's name in it. Starts a peer-to-peer actor without seed peers, and
+    /// overrides `peering`.
     pub network: Option<(P2pNet, &'static str)>,
 }
 
 impl FollowPlan {
-    /// A following node on this machine.
+    /// Returns the default plan for `machine`.
     #[must_use]
     pub fn on(machine: Machine, power: Power) -> Self {
         Self {
@@ -82,14 +84,14 @@ impl FollowPlan {
     }
 }
 
-/// Hears that a person is needed.
-struct Alarm(Rc<RefCell<Vec<String>>>);
+/// Records the reasons of integrity stops, which require manual intervention.
+struct AlarmRecorder(Rc<RefCell<Vec<String>>>);
 
-impl Actor for Alarm {
+impl Actor for AlarmRecorder {
     type Context = Context<Self>;
 }
 
-impl Handler<IntegrityStop> for Alarm {
+impl Handler<IntegrityStop> for AlarmRecorder {
     type Result = ();
 
     fn handle(&mut self, message: IntegrityStop, _: &mut Context<Self>) {
@@ -97,11 +99,10 @@ impl Handler<IntegrityStop> for Alarm {
     }
 }
 
-/// A running following node.
+/// A running full or light node.
 pub struct FollowingNode {
-    /// What it is wired to.
+    /// The ports of the node's actors.
     pub wired: FullNode,
-    /// What it counts.
     pub metrics: Metrics,
     power: Power,
     alarms: Rc<RefCell<Vec<String>>>,
@@ -109,12 +110,12 @@ pub struct FollowingNode {
 }
 
 impl FollowingNode {
-    /// Starts a following node; `None` when the power goes off before it runs. It ends with the
-    /// simulation it runs in.
+    /// Starts the node, which runs until the simulation ends. Returns `None` if the power fails during
+    /// start-up.
     ///
     /// # Panics
     ///
-    /// When the store belongs to a node that produces.
+    /// Panics if the store belongs to a producing node.
     pub async fn start(plan: &FollowPlan) -> Option<Self> {
         Self::start_adjusted(plan, |_| {}).await
     }
@@ -128,7 +129,7 @@ impl FollowingNode {
         let store = machine.open();
         machine.disk.set_hook(Some(hook(&plan.power)));
         let alarms: Rc<RefCell<Vec<String>>> = Rc::default();
-        let integrity_stop = Alarm(alarms.clone()).start().recipient();
+        let integrity_stop = AlarmRecorder(alarms.clone()).start().recipient();
         let execution = (!plan.light).then(|| {
             let app = SendOnSameThread(machine.app.open(store.backend()).expect("the app's state opens"));
             Box::new(move || app.take()) as Make<_>
@@ -173,47 +174,47 @@ impl FollowingNode {
         }
     }
 
-    /// The chain, to read.
+    /// Returns a reader for the node's chain.
     #[must_use]
     pub fn reader(&self) -> Reader {
         self.store.reader()
     }
 
-    /// Its last block.
+    /// Returns the node's highest block.
     #[must_use]
     pub fn tip(&self) -> Tip {
         self.reader().tip()
     }
 
-    /// What a person was asked for.
+    /// Returns the reasons of the node's integrity stops.
     #[must_use]
     pub fn alarms(&self) -> Vec<String> {
         self.alarms.borrow().clone()
     }
 
-    /// How it is.
+    /// Returns the observer's view of the node's status.
     ///
     /// # Panics
     ///
-    /// When the observer is gone.
+    /// Panics if the observer has stopped.
     pub async fn observer(&self) -> ObserverView {
         self.wired.observer.send(GetObserverView).await.expect("the observer lives")
     }
 
-    /// How following goes.
+    /// Returns the syncer's progress.
     ///
     /// # Panics
     ///
-    /// When the syncer is gone.
+    /// Panics if the syncer has stopped.
     pub async fn sync(&self) -> SyncView {
         self.wired.sync.send(GetSyncView).await.expect("the syncer lives")
     }
 
-    /// Waits until something holds; `false` when the power goes off before.
+    /// Waits until `holds` returns `true`. Returns `false` if the power fails first.
     ///
     /// # Panics
     ///
-    /// When it takes longer than ten virtual minutes.
+    /// Panics after ten minutes of virtual time.
     pub async fn until(&self, what: &str, mut holds: impl FnMut(&Self) -> bool) -> bool {
         for _ in 0..60_000 {
             if self.power.is_off() {
@@ -228,7 +229,7 @@ impl FollowingNode {
         panic!("no progress: waited ten minutes for {what}; {tip:?}, {sync:?}, {observer:?}");
     }
 
-    /// Waits until a height is here and included.
+    /// Waits until the block at `height` is stored and included. Returns `false` if the power fails first.
     pub async fn reach(&self, height: Height) -> bool {
         self.until("a height", |node| {
             node.tip().height >= height && node.reader().da_progress().included >= height
@@ -292,12 +293,14 @@ fn settings(plan: &FollowPlan) -> Settings {
     }
 }
 
-/// Checks a machine that followed the chain of another one: the same headers and data at every height,
-/// signed, without a gap, and nothing included that DA does not hold.
+/// Checks the follower's chain against the producer's.
+///
+/// The follower must have the same headers and data at every height, with valid signatures and no gaps. Every
+/// block that it counts as included must be on DA.
 ///
 /// # Panics
 ///
-/// When a promise is broken.
+/// Panics if a promise is broken.
 pub fn check_follows(follower: &Machine, producer: &Machine) {
     follower.disk.set_hook(None);
     let (ours, theirs) = (follower.open().reader(), producer.open().reader());

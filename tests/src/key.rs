@@ -1,9 +1,10 @@
-//! The key of simulated chains. Its signatures are real ones, and cost next to nothing.
+//! The signing key of simulated chains. It produces valid Ed25519 signatures at almost no cost.
 //!
-//! What takes time in Ed25519 is a multiplication on the curve for each signature, with a number that must be used
-//! once, because two signatures with the same one give the private key away. Nobody steals this key: it uses one
-//! number for ever. And it says of its signatures that they are right (`keys::vouch`), so that no simulated node has to
-//! find out. Whatever somebody else signed is checked as ever.
+//! The expensive step of signing is one curve multiplication per nonce. This key reuses a single nonce, so it
+//! multiplies only once. Nonce reuse reveals the private key, which is harmless in a simulation.
+//!
+//! The key also registers its signatures as valid with `keys::vouch`, so that simulated nodes skip their
+//! verification. All other signatures are verified as usual.
 
 use std::fmt;
 
@@ -15,18 +16,18 @@ use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use sha2::{Digest, Sha512};
 
-/// A key that follows from a seed.
+/// A signing key derived from a seed.
 #[derive(Clone)]
 pub struct SimKey {
     public: VerifyingKey,
     private: Scalar,
     nonce: Scalar,
-    /// The nonce's point, the first half of every signature.
+    /// The nonce's curve point, which is the first half of every signature.
     point: [u8; 32],
 }
 
 impl SimKey {
-    /// The key of this seed.
+    /// Derives the key from `seed`.
     #[must_use]
     pub fn of(seed: u64) -> Self {
         let key = SigningKey::from_bytes(&secret(seed));

@@ -1,9 +1,9 @@
-//! Simulation library for Baton: a whole node in one thread, on virtual time, from one seed.
+//! Deterministic simulation of Baton: nodes run in one thread, on virtual time, from one seed.
 //!
-//! The real actors, the real openraft and the real storage logic run inside; what is outside
-//! of the process is replaced: the disk by one that loses what was not synced, the guard's file
-//! by one that tears, the DA layer, the clock and the clients by fakes that are strict. The
-//! power can go off between any two effects.
+//! The actors, openraft and the storage logic are the real ones. Everything outside the process is replaced
+//! by a strict fake: the disk, the guard file, the DA layer, the clock and the clients. A simulated power
+//! failure can strike between any two side effects. It loses unsynced data and can tear a write to the guard
+//! file.
 //!
 //! ```
 //! use sim::{Node, Plan, sim_run};
@@ -17,7 +17,7 @@
 //! });
 //! ```
 //!
-//! Any actor can be swapped for another before the node starts:
+//! Any actor can be replaced before the node starts:
 //!
 //! ```
 //! use actix::{Actor, Context};
@@ -92,12 +92,12 @@ pub use run::{SimClock, listed, listed_seeds, seeds, sim_run};
 pub use skip::skip;
 pub use stage::{GRANT, Stage, root_of, tx};
 
-/// The README's code compiles and runs.
+/// Runs the code examples of the README as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 mod readme {}
 
-/// What the page says about simulations compiles and runs.
+/// Runs the code examples of `docs/testing.md` as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/testing.md")]
 mod page {}

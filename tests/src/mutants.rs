@@ -1,5 +1,6 @@
-//! Shows that planted bugs are found: each mutation runs over the same seeds as everything else,
-//! until a promise breaks.
+//! Mutation testing: shows that the simulation finds planted bugs.
+//!
+//! Each mutation runs with the regular seeds until a promise breaks.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -13,15 +14,15 @@ use crate::history::{Broken, Event, History, Outcome};
 use crate::story;
 use crate::threads::broken_order;
 
-/// So many seeds may pass before a mutation must be found.
+/// Number of seeds within which every mutation must be found.
 pub const LIMIT: u64 = 200;
-/// So many crashes are tried where the storage thread is held.
-const ORDERS: u64 = 50;
-/// So many seeds of each mutation are named in a list.
-const LISTED: usize = 8;
+/// Number of crashes tried with a blocked storage thread.
+const ORDER_ATTEMPTS: u64 = 50;
+/// Maximum number of seeds listed per mutation.
+const MAX_LISTED_SEEDS: usize = 8;
 
-/// Short histories that find bugs to which seeds come rarely, by the name of the bug. They are tried first.
-const SHORT: [(&str, &str); 6] = [
+/// Short histories for bugs that random seeds rarely reach, by mutation name. They run before any seed.
+const SHORT_HISTORIES: [(&str, &str); 6] = [
     ("executed at commit", include_str!("mutants/executed-at-commit.json")),
     ("hand off before execution", include_str!("mutants/hand-off-before-execution.json")),
     ("queue without incoming", include_str!("mutants/queue-without-incoming.json")),
@@ -30,18 +31,19 @@ const SHORT: [(&str, &str); 6] = [
     ("window not rebuilt", include_str!("mutants/window-not-rebuilt.json")),
 ];
 
-/// How a mutation was found, or not.
+/// The result of the search for one mutation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hunt {
     /// The planted bug.
     pub mutation: Mutation,
-    /// The first seed that broke a promise, and which; no seed: its short history did.
+    /// The first seed that broke a promise, and the violation. The seed is `None` if a short history or the
+    /// thread-order test found the bug.
     pub found: Option<(Option<u64>, Broken)>,
-    /// The seeds before it whose histories were others with the bug, and broke nothing.
+    /// Earlier seeds whose runs the bug changed without breaking a promise.
     pub unnoticed: Vec<u64>,
 }
 
-/// Bugs of an app are planted in histories of that app.
+/// Returns whether the bug is in the EVM app, and therefore needs histories that run this app.
 fn is_of_an_app(mutation: Mutation) -> bool {
     mutation.place().starts_with("node/evm/")
 }
@@ -55,7 +57,7 @@ fn run(mutation: Mutation, seed: u64) -> Outcome {
     }
 }
 
-/// Runs the history of a seed with a bug planted in it.
+/// Runs the history of `seed` with `mutation` planted.
 fn with(mutation: Mutation, seed: u64) -> Outcome {
     plant(Some(mutation));
     let outcome = run(mutation, seed);
@@ -67,10 +69,10 @@ fn without(mutation: Mutation, seed: u64) -> Arc<Outcome> {
     if is_of_an_app(mutation) { Arc::new(run(mutation, seed)) } else { History::outcome_of(seed) }
 }
 
-/// The table that [`table`] made last.
+/// The most recently saved output of [`table`].
 pub const FOUND: &str = include_str!("mutants/found.md");
 
-/// The seeds that found each mutation in such a table, by its name.
+/// Parses the output of `table`. Returns the seed that found each mutation, by mutation name.
 #[must_use]
 pub fn found_before<'a>(document: &'a str) -> BTreeMap<&'a str, u64> {
     let row = |line: &'a str| {
@@ -81,9 +83,10 @@ pub fn found_before<'a>(document: &'a str) -> BTreeMap<&'a str, u64> {
     document.lines().filter_map(row).collect()
 }
 
-/// What the bug breaks in its short history, if it has one that is unbroken without it.
+/// Runs the mutation's short history, if there is one. Returns the violation, provided that the history
+/// passes without the bug.
 fn found_by_short(mutation: Mutation) -> Option<Broken> {
-    let (_, text) = SHORT.iter().find(|(name, _)| *name == mutation.name())?;
+    let (_, text) = SHORT_HISTORIES.iter().find(|(name, _)| *name == mutation.name())?;
     let history: History = serde_json::from_str(text).expect("a history of this version");
     plant(Some(mutation));
     let changed = history.run();
@@ -91,20 +94,21 @@ fn found_by_short(mutation: Mutation) -> Option<Broken> {
     changed.broken.filter(|_| history.run().broken.is_none())
 }
 
-/// What a bug in the order of threads breaks where the storage thread is held in a sync.
+/// Searches for a thread-ordering bug by blocking the storage thread in a sync. Returns the violation.
 fn found_by_order(mutation: Mutation) -> Option<Broken> {
     if mutation != Mutation::SnapshotOvertakes {
         return None;
     }
     plant(Some(mutation));
-    let broken = (0..ORDERS).find_map(broken_order);
+    let broken = (0..ORDER_ATTEMPTS).find_map(broken_order);
     plant(None);
     broken
 }
 
-/// Looks for a mutation in its short history, where threads overtake each other, and in these seeds, one after the
-/// other. A seed that breaks a promise without it shows nothing. `compares`: histories that the bug changed without
-/// breaking a promise are listed, which takes twice the time.
+/// Searches for a mutation with its short history, then with the thread-order test, then with `seeds`.
+///
+/// Seeds that also fail without the mutation are ignored. If `compares` is set, the result lists the seeds
+/// whose runs the bug changed without breaking a promise. This doubles the run time.
 #[must_use]
 pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: bool) -> Hunt {
     let mut unnoticed = vec![];
@@ -127,7 +131,7 @@ pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: 
     Hunt { mutation, found: None, unnoticed }
 }
 
-/// Where the history of a seed is another one with this bug: the first event that differs.
+/// Describes the first event that differs between the runs of `seed` with and without the mutation.
 #[must_use]
 pub fn difference(mutation: Mutation, seed: u64) -> String {
     let (changed, usual) = (with(mutation, seed), run(mutation, seed));
@@ -142,16 +146,17 @@ pub fn difference(mutation: Mutation, seed: u64) -> String {
     }
 }
 
-/// Looks for all of them on so many threads, each in the seed that `first` has for it before all others; `told` hears of
-/// each. Returned in order.
-#[allow(clippy::disallowed_methods)] // Threads of their own: nothing of a run is left in their locals.
+/// Searches for all `mutations` on `threads` threads, and returns the results sorted by mutation.
+///
+/// `first` maps a mutation's name to the seed to try first. `on_result` is called after each search.
+#[allow(clippy::disallowed_methods)] // Fresh threads have no thread-local state from earlier runs.
 pub fn hunt_all(
     mutations: &[Mutation],
     first: &BTreeMap<&str, u64>,
     seeds: &Range<u64>,
     threads: usize,
     compares: bool,
-    told: impl Fn(&Hunt) + Sync,
+    on_result: impl Fn(&Hunt) + Sync,
 ) -> Vec<Hunt> {
     let (next, hunts) = (AtomicUsize::new(0), Mutex::new(vec![]));
     std::thread::scope(|scope| {
@@ -161,7 +166,7 @@ pub fn hunt_all(
                     let first = first.get(mutation.name()).copied().filter(|seed| seeds.contains(seed));
                     let others = seeds.clone().filter(|seed| Some(*seed) != first);
                     let hunt = hunt(*mutation, first.into_iter().chain(others), compares);
-                    told(&hunt);
+                    on_result(&hunt);
                     hunts.lock().unwrap_or_else(PoisonError::into_inner).push(hunt);
                 }
             });
@@ -172,8 +177,10 @@ pub fn hunt_all(
     hunts
 }
 
-/// After how many seeds each was found, and the promise that it broke; `short`: by a history made for it, or by a held
-/// storage thread.
+/// Formats a Markdown table with the number of seeds needed to find each mutation, and the promise that it
+/// broke.
+///
+/// The entry `short` means that a short history or the thread-order test found the mutation.
 #[must_use]
 pub fn table(hunts: &[Hunt]) -> String {
     let mut text = String::from("| mutation | seeds | broken |\n|---|---|---|\n");
@@ -188,8 +195,11 @@ pub fn table(hunts: &[Hunt]) -> String {
     text
 }
 
-/// The histories that were others with a bug and broke nothing, as a table; empty when there are none. Where a bug was
-/// found nowhere else a check is missing: those come first, each with what differs. `difference` is asked for it.
+/// Formats a Markdown table of the seeds whose runs a bug changed without breaking a promise. Returns an
+/// empty string if there are none.
+///
+/// Bugs that were never found come first, because they indicate a missing check. Their rows include the
+/// output of `difference`.
 #[must_use]
 pub fn unnoticed(hunts: &[Hunt], difference: impl Fn(Mutation, u64) -> String) -> String {
     let mut changed: Vec<&Hunt> = hunts.iter().filter(|hunt| !hunt.unnoticed.is_empty()).collect();
@@ -200,8 +210,8 @@ pub fn unnoticed(hunts: &[Hunt], difference: impl Fn(Mutation, u64) -> String) -
     let mut text =
         String::from("| mutation | found | changed and unbroken | first difference |\n|---|---|---|---|\n");
     for Hunt { mutation, found, unnoticed } in changed {
-        let seeds: Vec<String> = unnoticed.iter().take(LISTED).map(ToString::to_string).collect();
-        let more = if unnoticed.len() > LISTED { ", …" } else { "" };
+        let seeds: Vec<String> = unnoticed.iter().take(MAX_LISTED_SEEDS).map(ToString::to_string).collect();
+        let more = if unnoticed.len() > MAX_LISTED_SEEDS { ", …" } else { "" };
         let (found, first) = match found {
             Some((seed, _)) => (seed.map_or_else(String::new, |seed| format!("seed {seed}")), String::new()),
             None => ("**never**".to_owned(), difference(*mutation, unnoticed[0])),
@@ -244,7 +254,7 @@ mod tests {
     }
     #[test]
     fn each_short_history_finds_its_bug() {
-        for (name, _) in SHORT {
+        for (name, _) in SHORT_HISTORIES {
             let mutation = Mutation::named(name).expect("it is on the list");
             let found = found_by_short(mutation);
             assert!(found.is_some(), "{name}");

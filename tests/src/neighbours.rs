@@ -1,5 +1,6 @@
-//! Peers of a following node, in place of the peer-to-peer actor: one that is honest and has a
-//! machine's chain, and perhaps one that lies.
+//! Fake peers that replace the peer-to-peer actor of a full or light node.
+//!
+//! An honest peer serves the chain from a store. An optional malicious peer serves forged headers and data.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -15,59 +16,61 @@ use baton_messages::types::{Height, Tx};
 use baton_storage::Reader;
 use bytes::Bytes;
 
-/// The peers.
+/// An actor that plays the honest and the malicious peer.
 #[derive(Clone)]
 pub struct Neighbours {
     reader: Reader,
     signer: Signer,
-    /// Every so many items come from one that lies, until it is reported.
-    lies: Option<u64>,
+    /// The malicious peer serves the heights that are multiples of this number, until the node reports a
+    /// peer.
+    forge_every: Option<u64>,
     reported: Rc<RefCell<Vec<ReportPeer>>>,
 }
 
 impl Neighbours {
-    /// Peers that have the chain of this store; every `lies`th item is wrong.
+    /// Creates peers that serve the chain in `reader`. Items are forged at heights that are multiples of
+    /// `forge_every`.
     #[must_use]
-    pub fn of(reader: Reader, signer: Signer, lies: Option<u64>) -> Self {
-        Self { reader, signer, lies, reported: Rc::default() }
+    pub fn of(reader: Reader, signer: Signer, forge_every: Option<u64>) -> Self {
+        Self { reader, signer, forge_every, reported: Rc::default() }
     }
 
-    /// Starts them.
+    /// Starts the actor and returns its ports.
     #[must_use]
     pub fn start_here(&self) -> PeerPorts {
         PeerPorts::of(&self.clone().start())
     }
 
-    /// Who was reported, and why.
+    /// Returns the peer reports that the node has sent.
     #[must_use]
     pub fn reported(&self) -> Vec<ReportPeer> {
         self.reported.borrow().clone()
     }
 
-    /// A header as it is gossiped.
+    /// Returns the header at `height` in its gossip format.
     ///
     /// # Panics
     ///
-    /// When the chain does not have it, signed.
+    /// Panics if the chain has no signed header at this height.
     #[must_use]
     pub fn header(&self, height: Height) -> P2pSignedHeader {
         let signed = self.reader.signed_header(height, &self.signer).expect("readable").expect("signed");
         P2pSignedHeader { signed, da_height_hint: 0 }
     }
 
-    /// Data as they are gossiped.
+    /// Returns the block data at `height` in its gossip format.
     ///
     /// # Panics
     ///
-    /// When the chain does not have them.
+    /// Panics if the chain has no block at this height.
     #[must_use]
     pub fn data(&self, height: Height) -> P2pData {
         let block = self.reader.block(height).expect("readable").expect("there");
         P2pData { data: block.data().clone(), da_height_hint: 0 }
     }
 
-    fn lies_about(&self, height: u64) -> bool {
-        self.reported.borrow().is_empty() && self.lies.is_some_and(|every| height.is_multiple_of(every))
+    fn should_forge(&self, height: u64) -> bool {
+        self.reported.borrow().is_empty() && self.forge_every.is_some_and(|every| height.is_multiple_of(every))
     }
 
     fn range<T>(
@@ -75,14 +78,14 @@ impl Neighbours {
         from: Height,
         count: u64,
         item: impl Fn(Height) -> T,
-        lie: impl Fn(T) -> T,
+        forge: impl Fn(T) -> T,
     ) -> Result<Fetched<T>, FetchError> {
         // The last block may not be signed yet.
         let last = self.reader.tip().height.previous().0.min(from.0 + count - 1);
         let given = (from.0..=last).map(|height| {
             let honest = item(Height(height));
-            match self.lies_about(height) {
-                true => Given { peer: PeerId::from("liar"), item: Arc::new(lie(honest)) },
+            match self.should_forge(height) {
+                true => Given { peer: PeerId::from("liar"), item: Arc::new(forge(honest)) },
                 false => Given { peer: PeerId::from("honest"), item: Arc::new(honest) },
             }
         });
@@ -107,24 +110,24 @@ impl Handler<FetchHead> for Neighbours {
 impl Handler<FetchHeaders> for Neighbours {
     type Result = MessageResult<FetchHeaders>;
 
-    fn handle(&mut self, asked: FetchHeaders, _: &mut Context<Self>) -> Self::Result {
-        let lie = |mut header: P2pSignedHeader| {
+    fn handle(&mut self, request: FetchHeaders, _: &mut Context<Self>) -> Self::Result {
+        let forge = |mut header: P2pSignedHeader| {
             header.signed.header.app_hash = Bytes::from_static(b"a lie");
             header
         };
-        MessageResult(self.range(asked.from, asked.count, |height| self.header(height), lie))
+        MessageResult(self.range(request.from, request.count, |height| self.header(height), forge))
     }
 }
 
 impl Handler<FetchData> for Neighbours {
     type Result = MessageResult<FetchData>;
 
-    fn handle(&mut self, asked: FetchData, _: &mut Context<Self>) -> Self::Result {
-        let lie = |mut data: P2pData| {
+    fn handle(&mut self, request: FetchData, _: &mut Context<Self>) -> Self::Result {
+        let forge = |mut data: P2pData| {
             data.data.txs.push(Tx(Bytes::from_static(b"evil=1")));
             data
         };
-        MessageResult(self.range(asked.from, asked.count, |height| self.data(height), lie))
+        MessageResult(self.range(request.from, request.count, |height| self.data(height), forge))
     }
 }
 

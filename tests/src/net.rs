@@ -1,9 +1,11 @@
-//! The network between simulated members: calls take time, are lost, come twice or late; links are
-//! cut or held, members are gone.
+//! The simulated network between cluster members.
 //!
-//! It implements the seam that the real transport implements, and asks the real transport's rules
-//! who may speak with whom (`baton::cluster`). Delays are drawn from the seed; a call is carried
-//! out by the member that is called, and dies with it.
+//! Messages can be delayed, lost, duplicated or reordered, depending on the seed. A link can be cut, which
+//! drops its messages, or held, which queues them.
+//!
+//! The network implements the same `Transport` trait as the real transport, and applies the same admission
+//! rules (`baton::cluster`). A request runs in a task of the receiving member, so it ends when that member
+//! crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
@@ -22,22 +24,22 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// The newest life of each storage that a member has met.
+/// The latest boot that a member has seen of each peer, by storage ID.
 pub type SeenLives = Arc<Mutex<Seen>>;
 
-/// How the network is.
+/// Network conditions: latency, loss and duplication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weather {
-    /// The shortest way of a message, milliseconds.
+    /// Minimum one-way latency, in milliseconds.
     pub min_ms: u64,
-    /// The longest usual way.
+    /// Maximum one-way latency of messages that are not late, in milliseconds.
     pub max_ms: u64,
-    /// Messages in a thousand that are lost.
+    /// Lost messages per thousand.
     pub lost: u64,
-    /// Requests in a thousand that come twice.
+    /// Duplicated requests per thousand.
     pub twice: u64,
-    /// Messages in a thousand that take far longer: sixteen milliseconds in the median, four
-    /// seconds at the most, log-normal. Others overtake them.
+    /// Late messages per thousand. Their latency is log-normal, with a median of 16 ms and a maximum of 4 s,
+    /// so other messages overtake them.
     pub late: u64,
 }
 
@@ -51,47 +53,47 @@ impl Default for Weather {
 struct Envelope {
     due: Instant,
     caller: Arc<Hello>,
-    /// What the caller knows of other lives.
+    /// The peer boots that the caller has seen.
     seen: SeenLives,
-    /// Whom the caller means.
+    /// Name of the intended recipient.
     name: String,
     storage: Uuid,
     class: Class,
     request: Bytes,
 }
 
-/// The callback for processes that ended, once there is one.
+/// The callback for closed connections, if one is registered.
 type Watcher = Arc<Mutex<Option<Gone>>>;
-/// What arrives at a member.
+/// An item in a member's inbox.
 enum Arrival {
-    Call(Sent),
-    /// All connections to this storage were closed or reset, after so long.
+    Call(InFlight),
+    /// All connections to the member with this storage ID close after the given delay.
     Closed(Uuid, Duration),
 }
 
-/// A request on its way, and where its answer goes; who sent a copy hears no answer.
-type Sent = (Envelope, Option<oneshot::Sender<Answer>>);
-/// What comes back: who answered, and what.
+/// A request in transit and its reply channel. A duplicate has no reply channel.
+type InFlight = (Envelope, Option<oneshot::Sender<Answer>>);
+/// The responder's identity and its response.
 type Answer = Result<(Arc<Hello>, Bytes), CallError>;
 
 struct Inner {
     random: StdRng,
     weather: Weather,
-    /// Who listens, by address.
+    /// Storage ID and inbox of each listening member, by address.
     inboxes: BTreeMap<String, (Uuid, mpsc::UnboundedSender<Arrival>)>,
-    /// Links on which nothing arrives: from, to.
+    /// Links that drop all messages, as (from, to).
     cuts: BTreeSet<(String, String)>,
-    /// Links on which everything waits, and what does.
-    held: BTreeMap<(String, String), Vec<Sent>>,
+    /// Held links and their queued requests.
+    held: BTreeMap<(String, String), Vec<InFlight>>,
     calls: BTreeMap<&'static str, u64>,
     refused: BTreeMap<&'static str, u64>,
-    /// Over everything that was ever sent. Compared within one build only, of which nobody is an adversary.
+    /// Digest of all requests. It is only compared within one build, so a non-cryptographic hash suffices.
     trace: DefaultHasher,
     traced: u64,
     runs: u64,
 }
 
-/// The network. Clones are the same.
+/// A shared handle to the simulated network.
 #[derive(Clone)]
 pub struct Net {
     inner: Arc<Mutex<Inner>>,
@@ -105,7 +107,7 @@ impl std::fmt::Debug for Net {
 }
 
 impl Net {
-    /// A network whose chance comes from a seed.
+    /// Creates a network whose randomness derives from `seed`.
     #[must_use]
     pub fn new(seed: u64, weather: Weather) -> Self {
         let inner = Inner {
@@ -127,39 +129,39 @@ impl Net {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the weather.
+    /// Changes the network conditions.
     pub fn set_weather(&self, weather: Weather) {
         self.lock().weather = weather;
     }
 
-    /// From now on nothing arrives from one at the other.
+    /// Drops all future messages from `from` to `to`.
     pub fn cut_one_way(&self, from: &str, to: &str) {
         self.lock().cuts.insert((from.to_owned(), to.to_owned()));
     }
 
-    /// From now on nothing arrives between the two.
+    /// Drops all future messages between `a` and `b`, in both directions.
     pub fn cut(&self, a: &str, b: &str) {
         self.cut_one_way(a, b);
         self.cut_one_way(b, a);
     }
 
-    /// One link works again, if it was cut.
+    /// Restores the cut link from `from` to `to`.
     pub fn join(&self, from: &str, to: &str) {
         self.lock().cuts.remove(&(from.to_owned(), to.to_owned()));
     }
 
-    /// From now on everything from one to the other waits.
+    /// Queues all future messages from `from` to `to` until the link is released.
     pub fn hold(&self, from: &str, to: &str) {
         self.lock().held.entry((from.to_owned(), to.to_owned())).or_default();
     }
 
-    /// What waits on a link arrives, and what follows does not wait.
+    /// Delivers the messages queued on a held link, and stops holding it.
     pub fn release(&self, from: &str, to: &str) {
         self.lock().release(&(from.to_owned(), to.to_owned()));
         self.released.notify_waiters();
     }
 
-    /// Every link works again.
+    /// Restores all cut links and releases all held links.
     pub fn heal(&self) {
         let mut inner = self.lock();
         inner.cuts.clear();
@@ -171,13 +173,15 @@ impl Net {
         self.released.notify_waiters();
     }
 
-    /// A member is gone: who calls it is refused.
+    /// Removes a member from the network. Further calls to it are refused.
     pub fn gone(&self, address: &str) {
         self.lock().inboxes.remove(address);
     }
 
-    /// All connections between two members are closed or reset. Nothing arrives on links that are cut or held; what
-    /// was sent before arrives before.
+    /// Closes all connections between two members.
+    ///
+    /// Each member is notified after the maximum regular latency, so that earlier messages arrive first. No
+    /// notification crosses a cut or held link.
     pub fn reset(&self, a: &str, b: &str) {
         let inner = self.lock();
         let after = Duration::from_millis(inner.weather.max_ms + 1);
@@ -192,7 +196,7 @@ impl Net {
         }
     }
 
-    /// The process of a member ends: its machine closes all of its connections.
+    /// Closes all connections of a member, as its operating system does when the process exits.
     pub fn close(&self, address: &str) {
         let others: Vec<String> =
             self.lock().inboxes.keys().filter(|other| *other != address).cloned().collect();
@@ -201,32 +205,33 @@ impl Net {
         }
     }
 
-    /// How many calls of each kind were delivered.
+    /// Returns the number of calls made, by class.
     #[must_use]
     pub fn calls(&self) -> BTreeMap<&'static str, u64> {
         self.lock().calls.clone()
     }
 
-    /// How many calls were refused because of who called, or who answered, by the cause.
+    /// Returns the number of calls that the admission rules refused for `cause`.
     #[must_use]
     pub fn refused(&self, cause: Cause) -> u64 {
         self.lock().refused.get(cause.name()).copied().unwrap_or_default()
     }
 
-    /// A digest over everything that was ever sent, in order, and how much that was.
+    /// Returns a digest of all requests in order, and the number of requests.
     #[must_use]
     pub fn trace(&self) -> (Hash, u64) {
         let inner = self.lock();
         (Hash::of(&inner.trace.finish().to_le_bytes()), inner.traced)
     }
 
-    /// Puts something that was seen into the digest.
+    /// Adds an observation to the digest.
     pub(crate) fn note(&self, bytes: &[u8]) {
         self.lock().trace.write(bytes);
     }
 
-    /// Puts a member onto the network. Must be called among its tasks; `boot` is its life, `seen`
-    /// the lives of others that it knows of.
+    /// Connects a member to the network. Must be called in the member's `LocalSet`.
+    ///
+    /// `boot` is the member's boot number. `seen` holds the peer boots that it has seen.
     #[must_use]
     pub fn attach(
         &self,
@@ -253,7 +258,7 @@ impl Net {
             class: 0,
         };
         let own = Arc::new(Mutex::new(Arc::new(hello)));
-        let line = Line {
+        let endpoint = Endpoint {
             net: self.clone(),
             own,
             address: member.address.as_str().into(),
@@ -261,8 +266,8 @@ impl Net {
             serve: Arc::default(),
             gone: Arc::default(),
         };
-        tokio::task::spawn_local(line.clone().listen(receiver));
-        Arc::new(line)
+        tokio::task::spawn_local(endpoint.clone().listen(receiver));
+        Arc::new(endpoint)
     }
 }
 
@@ -284,15 +289,15 @@ impl Inner {
         !self.held.is_empty() && self.held.contains_key(&(from.to_owned(), to.to_owned()))
     }
 
-    /// How long a message takes; `None`: it never arrives.
-    fn way(&mut self, from: &str, to: &str) -> Option<Duration> {
+    /// Draws the latency of a message. Returns `None` if the message is lost.
+    fn latency(&mut self, from: &str, to: &str) -> Option<Duration> {
         let Weather { min_ms, max_ms, lost, late, .. } = self.weather;
         let drawn = self.random.next_u64();
         if self.is_cut(from, to) || drawn % 1000 < lost {
             return None;
         }
         if late > 0 && self.random.next_u64() % 1000 < late {
-            // Sixteen coins: the exponent is as good as normally distributed.
+            // The sum of 16 random bits is approximately normally distributed.
             let exponent = (self.random.next_u64() & 0xffff).count_ones();
             return Some(Duration::from_millis(((1 << exponent) >> 4).max(min_ms)));
         }
@@ -300,13 +305,13 @@ impl Inner {
         Some(Duration::from_millis(min_ms + (drawn >> 32) % spread))
     }
 
-    fn comes_twice(&mut self) -> bool {
+    fn should_duplicate(&mut self) -> bool {
         let twice = self.weather.twice;
         twice > 0 && self.random.next_u64() % 1000 < twice
     }
 
-    /// `false`: nobody listens there.
-    fn send(&mut self, from: &str, to: &str, sent: Sent) -> bool {
+    /// Delivers a request, or queues it if the link is held. Returns `false` if no member listens at `to`.
+    fn send(&mut self, from: &str, to: &str, sent: InFlight) -> bool {
         if self.is_held(from, to) {
             self.held.entry((from.to_owned(), to.to_owned())).or_default().push(sent);
             return true;
@@ -316,15 +321,15 @@ impl Inner {
 
     fn release(&mut self, link: &(String, String)) {
         for sent in self.held.remove(link).unwrap_or_default() {
-            // Whoever was meant may be gone.
+            // The recipient may have stopped in the meantime.
             let _ = self.inboxes.get(&link.1).map(|(_, inbox)| inbox.send(Arrival::Call(sent)));
         }
     }
 }
 
-/// One member's end of the network.
+/// One member's endpoint on the network.
 #[derive(Clone)]
-struct Line {
+struct Endpoint {
     net: Net,
     own: Arc<Mutex<Arc<Hello>>>,
     address: Arc<str>,
@@ -337,7 +342,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A member may speak with another one: the checks of the real transport.
+/// Applies the real transport's admission checks to `peer`, and records its boot.
 fn admit(expected: &Expected<'_>, peer: &Hello, seen: &SeenLives) -> Result<(), Refusal> {
     expected.check(peer)?;
     let mut seen: MutexGuard<'_, Seen> = locked(seen);
@@ -347,7 +352,7 @@ fn admit(expected: &Expected<'_>, peer: &Hello, seen: &SeenLives) -> Result<(), 
     Ok(())
 }
 
-impl Line {
+impl Endpoint {
     fn own(&self) -> Arc<Hello> {
         locked(&self.own).clone()
     }
@@ -360,7 +365,7 @@ impl Line {
     async fn listen(self, mut inbox: mpsc::UnboundedReceiver<Arrival>) {
         while let Some(arrival) = inbox.recv().await {
             match arrival {
-                Arrival::Call(sent) => drop(tokio::task::spawn_local(self.clone().take(sent))),
+                Arrival::Call(sent) => drop(tokio::task::spawn_local(self.clone().serve_request(sent))),
                 Arrival::Closed(storage, after) => {
                     drop(tokio::task::spawn_local(self.clone().closed(storage, after)))
                 }
@@ -376,11 +381,11 @@ impl Line {
         }
     }
 
-    async fn take(self, (envelope, reply): Sent) {
+    async fn serve_request(self, (envelope, reply): InFlight) {
         let Envelope { due, caller, seen, name, storage, class, request } = envelope;
         tokio::time::sleep_until(due).await;
         let own = self.own();
-        // Both ends look before anything is asked.
+        // Both sides check each other's identity before the request is served.
         let (theirs, ours) = (
             Expected { own: &caller, certified: None, name: &name, storage },
             Expected { own: &own, certified: None, name: "", storage: Uuid::nil() },
@@ -400,19 +405,19 @@ impl Line {
             }
         };
         if let Some(reply) = reply {
-            // The caller may have given up.
+            // The caller may have timed out.
             let _ = reply.send(answer);
         }
     }
 
-    async fn called(self, to: Member, class: Class, request: Bytes) -> Result<(Caller, Bytes), CallError> {
+    async fn round_trip(self, to: Member, class: Class, request: Bytes) -> Result<(Caller, Bytes), CallError> {
         let own = self.own();
         let (reply, answered) = oneshot::channel();
         let refused = {
             let mut inner = self.net.lock();
             inner.note(&self.address, &to.address, class, &request);
-            let way = inner.way(&self.address, &to.address);
-            match way {
+            let latency = inner.latency(&self.address, &to.address);
+            match latency {
                 None => {
                     drop(reply);
                     None
@@ -422,8 +427,8 @@ impl Line {
                     let Member { name, storage, .. } = to.clone();
                     let (caller, seen) = (own, self.seen.clone());
                     let envelope = Envelope { due, caller, seen, name, storage, class, request };
-                    if inner.comes_twice()
-                        && let Some(delay) = inner.way(&self.address, &to.address)
+                    if inner.should_duplicate()
+                        && let Some(delay) = inner.latency(&self.address, &to.address)
                     {
                         let copy = Envelope { due: Instant::now() + delay, ..envelope.clone() };
                         inner.send(&self.address, &to.address, (copy, None));
@@ -439,7 +444,7 @@ impl Line {
         }
         let answer = match answered.await {
             Ok(answer) => answer,
-            // Never delivered: nothing is heard of it.
+            // The request or its handler was dropped. Unless the connection is reset, the call times out.
             Err(_) => {
                 let reset = {
                     let inner = self.net.lock();
@@ -458,8 +463,8 @@ impl Line {
             }
             released.await;
         }
-        let way = self.net.lock().way(&to.address, &self.address);
-        match way {
+        let latency = self.net.lock().latency(&to.address, &self.address);
+        match latency {
             Some(delay) => tokio::time::sleep(delay).await,
             None => std::future::pending().await,
         }
@@ -467,7 +472,7 @@ impl Line {
     }
 }
 
-impl Transport for Line {
+impl Transport for Endpoint {
     fn call(
         &self,
         to: Member,
@@ -475,9 +480,9 @@ impl Transport for Line {
         request: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
-        let called = self.clone().called(to, class, request);
+        let round_trip = self.clone().round_trip(to, class, request);
         Box::pin(async move {
-            tokio::time::timeout(within, called).await.unwrap_or(Err(CallError::TimedOut(within)))
+            tokio::time::timeout(within, round_trip).await.unwrap_or(Err(CallError::TimedOut(within)))
         })
     }
 

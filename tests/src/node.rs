@@ -1,4 +1,5 @@
-//! One node of real actors on a machine that can lose its power, and the checks on what is left.
+//! A simulated node: real actors on a machine that can lose power. Also contains the final checks of the
+//! stored chain.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -42,37 +43,37 @@ use crate::power::Power;
 use crate::rate::Rate;
 use crate::run::SimClock;
 
-/// What survives a crash: disk, guard, DA layer, audit record, and what clients remember.
+/// All state that survives a crash: disks, guard, DA layer, audit record and the clients' records.
 #[derive(Clone, Debug)]
 pub struct Machine {
     /// The store's disk.
     pub disk: Disk,
-    /// The disk of an engine that keeps its state by itself (see `FakeEngine`).
+    /// The disk of an engine that stores its state separately (see `FakeEngine`).
     pub engine_disk: Disk,
-    /// The guard's file.
+    /// The guard file.
     pub guard: MemoryGuard,
-    /// Snapshots of the engine's state, files beside the store.
+    /// Snapshot files of the engine's state.
     pub snapshots: MemoryFiles,
     /// The DA layer.
     pub ledger: Ledger,
-    /// Every signature ever made.
+    /// The audit record of every signature made on this machine.
     pub audit: MemoryAudit,
-    /// What clients were told.
+    /// The replies that clients have received.
     pub oracle: Oracle,
     /// The chain's genesis.
     pub genesis: Genesis,
-    /// What executes the chain.
+    /// The app that executes the chain.
     pub app: ChainApp,
-    /// The identity of its store.
+    /// The storage ID, which identifies the store.
     pub storage: uuid::Uuid,
-    /// The lives of other storages that it has met.
+    /// The peer boots that this machine has seen.
     pub lives: SeenLives,
     seed: u64,
     key: SimKey,
 }
 
 impl Machine {
-    /// A new machine with an empty store for a chain of its own key.
+    /// Creates a machine for a new chain, with an empty store and a key derived from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let key = SimKey::of(seed);
@@ -101,7 +102,7 @@ impl Machine {
         }
     }
 
-    /// Another machine for the same chain: with a disk and a guard of its own, the same key, DA
+    /// Creates another machine for the same chain. It has its own disks and guard, and shares the key, DA
     /// layer and clients.
     #[must_use]
     pub fn another(&self, number: usize) -> Self {
@@ -118,7 +119,8 @@ impl Machine {
         }
     }
 
-    /// A machine beside this one with a copy of its disk, guard and configuration.
+    /// Creates a duplicate of this machine that uses `disk`. It has the same storage ID and a copy of the
+    /// guard.
     #[must_use]
     pub fn twin(&self, disk: Disk) -> Self {
         let twin = Self {
@@ -134,14 +136,14 @@ impl Machine {
         twin
     }
 
-    /// This machine beside another DA layer.
+    /// Returns this machine, connected to a different DA layer.
     #[must_use]
     pub fn beside(&self, ledger: Ledger) -> Self {
         Self { ledger, ..self.clone() }
     }
 
-    /// This machine after its disk was lost: an empty one with a new identity. The guard's file,
-    /// which lies beside the key, is still there.
+    /// Returns this machine after a disk loss: with empty disks and a new storage ID. The guard file
+    /// survives, because it is stored with the key.
     #[must_use]
     pub fn wiped(&self, times: u64) -> Self {
         let (first, second) = self.storage.as_u64_pair();
@@ -150,30 +152,30 @@ impl Machine {
         Self { disk: Disk::new(), engine_disk: Disk::new(), snapshots, storage, ..self.clone() }
     }
 
-    /// The crash itself: what was not synced is lost but for `keep`.
+    /// Crashes the store's disk. `keep` selects the unsynced writes that survive.
     pub fn lose_power(&self, keep: Keep) {
         self.disk.set_hook(None);
         self.disk.set_sync_wait(None);
         self.disk.crash(keep);
     }
 
-    /// Who proposes and signs on this machine's chain.
+    /// Returns the chain's proposer.
     #[must_use]
     pub fn signer(&self) -> Signer {
         Signer::ed25519(&self.key.public())
     }
 
-    /// The chain's key.
+    /// Returns the chain's signing key.
     #[must_use]
     pub const fn key(&self) -> &SimKey {
         &self.key
     }
 
-    /// A signature by the chain's key; the guard does not hear of it.
+    /// Signs `payload` with the chain's key, bypassing the guard.
     ///
     /// # Panics
     ///
-    /// When the key fails, which this one does not.
+    /// Panics if signing fails, which cannot happen with a `SimKey`.
     #[must_use]
     pub fn sign(&self, payload: &[u8]) -> Bytes {
         self.key.sign(payload).expect("a key in memory signs")
@@ -188,31 +190,31 @@ impl Machine {
         }
     }
 
-    /// Opens the store; makes it the first time.
+    /// Opens the store, creating it if necessary.
     ///
     /// # Panics
     ///
-    /// When what is on the disk is not a store of this chain.
+    /// Panics if the store on disk is damaged or belongs to another chain.
     #[must_use]
     pub fn open(&self) -> Store {
         self.open_knowing(COMMAND_VERSION)
     }
 
-    /// As `open`, as a version of baton that knows log entries up to this version.
+    /// Like `open`, but acts as a release that supports log entries only up to `version`.
     ///
     /// # Panics
     ///
-    /// As `open`.
+    /// Panics if the store on disk is damaged or belongs to another chain.
     #[must_use]
     pub fn open_knowing(&self, version: u8) -> Store {
         self.try_open(version).unwrap_or_else(|error| panic!("the store does not open again: {error}"))
     }
 
-    /// As `open_knowing`.
+    /// Fallible version of `open_knowing`.
     ///
     /// # Errors
     ///
-    /// When what is on the disk is not a store of this chain, or is damaged.
+    /// Returns an error if the store on disk is damaged or belongs to another chain.
     pub fn try_open(&self, version: u8) -> Result<Store, OpenError> {
         match Store::in_memory_knowing(&self.disk, self.options(), version) {
             Err(OpenError::NotInitialised(_)) => {
@@ -225,75 +227,76 @@ impl Machine {
     }
 }
 
-/// How far a simulated node's clock may jump ahead at once (hazard A19).
+/// Maximum forward jump of a simulated node's clock (hazard A19).
 pub const MAX_CLOCK_DRIFT: Duration = Duration::from_secs(5);
 
-/// Blocks in the replay window of simulated nodes, when nothing else is said.
+/// Default size of the replay window, in blocks.
 pub(crate) const REPLAY_WINDOW: usize = 500;
-/// Most transactions in the queue of simulated nodes, when nothing else is said.
+/// Default capacity of the queue, in transactions.
 pub(crate) const QUEUE_TXS: usize = 1_000;
 
 /// The genesis time of simulated chains.
 pub(crate) const START: Timestamp = Timestamp(1_700_000_000_000_000_000);
 
-/// Makes an engine over a node's store.
+/// A factory that creates an engine for a node's store.
 pub type MakeEngine = Box<dyn Fn(&Store) -> Box<dyn Execution>>;
 
-/// Changes a wiring before it starts.
+/// A callback that changes a node's wiring before the node starts.
 pub type Adjust = Box<dyn Fn(&mut Wiring)>;
 
-/// Bytes of a chunk of a snapshot: states are small here, and have several all the same.
+/// Snapshot chunk size in bytes. It is small so that even the tiny simulated states span several chunks.
 pub(crate) const CHUNK: usize = 256;
 
-/// How a node is started.
+/// Start-up options of a simulated node.
 pub struct Plan {
-    /// On which machine.
+    /// The machine to run on.
     pub machine: Machine,
-    /// With which power switch.
+    /// The machine's power switch.
     pub power: Power,
     /// Time between two blocks.
     pub block_time: Duration,
-    /// Whether blocks wait for transactions.
+    /// Whether block production waits for transactions.
     pub lazy: bool,
-    /// Most blocks that wait for DA.
+    /// Maximum number of blocks waiting for DA.
     pub max_da_backlog: u64,
-    /// How long DA takes for an answer.
+    /// Latency of each DA request.
     pub da_latency: Duration,
-    /// Whether this node's way to DA is cut.
+    /// Whether the node is disconnected from DA.
     pub da_cut: Arc<AtomicBool>,
-    /// How far the wall clock is off, nanoseconds.
+    /// Initial offset of the wall clock from the genesis time, in nanoseconds.
     pub clock_offset: i64,
-    /// How fast its clocks run.
+    /// Speed of the node's clocks.
     pub rate: Rate,
-    /// Instead of the key-value app.
+    /// An engine to use instead of the machine's app.
     pub execution: Option<MakeEngine>,
-    /// With the key-value app's own pool, and the reaper that empties it.
+    /// Whether to run the reaper, which drains the app's own transaction pool.
     pub pool: bool,
-    /// Changes the wiring before it starts.
+    /// A callback that changes the wiring before the node starts.
     pub adjust: Option<Adjust>,
-    /// As which member of a cluster; a sole one when not said.
+    /// The node's identity in a cluster. `None` for a single node.
     pub member: Option<Member>,
-    /// How it comes to a membership.
+    /// How the node obtains its initial membership.
     pub bootstrap: raft::Bootstrap,
-    /// The way to other members.
+    /// The transport to other members.
     pub transport: Option<Arc<dyn Transport>>,
-    /// Log entries between two snapshots.
+    /// Number of log entries between Raft snapshots.
     pub snapshot_after: u64,
-    /// Log entries kept behind a snapshot.
+    /// Number of log entries retained before a Raft snapshot.
     pub keep_entries: u64,
-    /// Whether it has neither engine nor key nor DA layer.
+    /// Whether the node is a witness, which has no engine, key or DA connection.
     pub witness: bool,
     /// Whether transactions can be forced through DA.
     pub forced: bool,
-    /// Blocks in the replay window.
+    /// Size of the replay window, in blocks.
     pub replay_window: usize,
-    /// Most transactions in the queue.
+    /// Capacity of the queue, in transactions.
     pub queue_txs: usize,
-    /// The place in the network of its peer-to-peer actor, if it has one.
+    /// The node's identity and seed peers in the simulated network, if it runs a peer-to-peer actor.
     pub peering: Option<Peering>,
-    /// Blocks between two snapshots of the engine's state; none are taken or offered when not said.
+    /// Number of blocks between snapshots of the engine's state. With `None`, snapshots are neither taken nor
+    /// served.
     pub snapshots_every: Option<u64>,
-    /// So many of the last blocks are kept; all when not said.
+    /// Number of recent blocks to keep. `None` keeps all blocks.
     pub keep_blocks: Option<u64>,
 }
 
@@ -304,7 +307,7 @@ impl Default for Plan {
 }
 
 impl Plan {
-    /// A node on this machine.
+    /// Returns the default plan for `machine`.
     #[must_use]
     pub fn on(machine: Machine, power: Power) -> Self {
         Self {
@@ -336,14 +339,14 @@ impl Plan {
     }
 }
 
-/// Hears that a person is needed.
-struct Alarm(Rc<std::cell::RefCell<Vec<String>>>, Power);
+/// Records the reasons of integrity stops, which require manual intervention.
+struct AlarmRecorder(Rc<std::cell::RefCell<Vec<String>>>, Power);
 
-impl Actor for Alarm {
+impl Actor for AlarmRecorder {
     type Context = Context<Self>;
 }
 
-impl Handler<IntegrityStop> for Alarm {
+impl Handler<IntegrityStop> for AlarmRecorder {
     type Result = ();
 
     fn handle(&mut self, message: IntegrityStop, _: &mut Context<Self>) {
@@ -364,14 +367,14 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node. It ends with the simulation it runs in.
+    /// Starts a node, which runs until the simulation ends.
     #[must_use]
     pub fn start(plan: &Plan) -> Self {
         let store = plan.machine.open();
         Self::start_over(plan, store)
     }
 
-    /// Starts a node over the opened store of its machine.
+    /// Starts a node on its machine's store, which is already open.
     #[must_use]
     pub fn start_over(plan: &Plan, store: Store) -> Self {
         let machine = plan.machine.clone();
@@ -381,7 +384,7 @@ impl Node {
             SimClock::showing(Timestamp(START.0.saturating_add_signed(plan.clock_offset))).at(plan.rate);
         let alarms: Rc<std::cell::RefCell<Vec<String>>> = Rc::default();
         let integrity_stop: Recipient<IntegrityStop> =
-            Alarm(alarms.clone(), plan.power.clone()).start().recipient();
+            AlarmRecorder(alarms.clone(), plan.power.clone()).start().recipient();
         let parts = parts(plan, &machine, &store, &clock);
         let settings = plan.rate.settings(settings(plan, &store));
         let mut wiring = Wiring::new(settings, parts, integrity_stop);
@@ -393,25 +396,25 @@ impl Node {
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }
     }
 
-    /// The vote its store holds.
+    /// Returns the stored Raft vote.
     #[must_use]
     pub fn vote(&self) -> Option<Vote> {
         self.store.log().vote()
     }
 
-    /// What its store did.
+    /// Returns the store's statistics.
     #[must_use]
     pub fn stats(&self) -> Stats {
         self.store.stats()
     }
 
-    /// What its store is in trouble with.
+    /// Returns the store's current error, if any.
     #[must_use]
     pub fn trouble(&self) -> Option<String> {
         self.store.trouble().map(|trouble| trouble.to_string())
     }
 
-    /// Up to where its log is purged.
+    /// Returns the last purged log index.
     #[must_use]
     pub fn purged(&self) -> u64 {
         self.store.log().newest_within(0).0
@@ -422,29 +425,29 @@ impl Node {
         &self.store
     }
 
-    /// It is a version of baton that knows log entries up to this one, whatever it has told.
+    /// Makes the node support log entries up to `version`, regardless of the version that it has announced.
     pub fn pretend_to_know(&self, version: u8) {
         self.store.pretend_to_know(version);
     }
 
-    /// A person may be asked for with these words: what follows is meant to happen.
+    /// Marks integrity stops whose reason contains `words` as expected.
     pub fn announce_alarm(&self, words: &str) {
         self.announced.borrow_mut().push(words.to_owned());
     }
 
-    /// The announced ones.
+    /// Returns the texts passed to `announce_alarm`.
     #[must_use]
     pub fn announced_alarms(&self) -> Vec<String> {
         self.announced.borrow().clone()
     }
 
-    /// The ports of its actors.
+    /// Returns the ports of the node's actors.
     #[must_use]
     pub const fn ports(&self) -> &wiring::Node {
         &self.wired
     }
 
-    /// Its chain.
+    /// Returns a reader for the node's chain.
     #[must_use]
     pub const fn reader(&self) -> &Reader {
         &self.wired.reader
@@ -460,26 +463,26 @@ impl Node {
         &self.clock
     }
 
-    /// For what it wanted a person.
+    /// Returns the reasons of the node's integrity stops.
     #[must_use]
     pub fn alarms(&self) -> Vec<String> {
         self.alarms.borrow().clone()
     }
 
-    /// What its supervisor does.
+    /// Returns the supervisor's current state.
     ///
     /// # Panics
     ///
-    /// When the supervisor does not answer.
+    /// Panics if the supervisor does not reply.
     pub async fn supervisor(&self) -> SupervisorView {
         self.wired.supervisor.send(GetSupervisorView).await.expect("the supervisor answers in every state")
     }
 
-    /// Hands a transaction in and waits until it is *accepted*.
+    /// Submits a transaction and waits until it is *accepted*.
     ///
     /// # Errors
     ///
-    /// What the sequencer says.
+    /// Returns an error if the sequencer refuses the transaction or does not reply within ten seconds.
     pub async fn submit(&self, text: &str) -> Result<Hash, SubmitError> {
         let tx = Tx(Bytes::copy_from_slice(text.as_bytes()));
         self.machine.oracle.attempt(&tx);
@@ -496,7 +499,7 @@ impl Node {
         Ok(tx.hash())
     }
 
-    /// Hands a transaction in and waits until it has come so far. `None`: it did not in time.
+    /// Submits a transaction and waits until it reaches `level`. Returns `None` on an error or a timeout.
     pub async fn submit_and_wait(&self, text: &str, level: Level) -> Option<Outcome> {
         let hash = self.submit(text).await.ok()?;
         let wait = self.wired.sequencer.await_tx.send(AwaitTx { hash, level });
@@ -508,11 +511,11 @@ impl Node {
         Some(outcome)
     }
 
-    /// Waits until something holds, or the power is off. Says whether it held.
+    /// Waits until `holds` returns `true`. Returns `false` if the power fails first.
     ///
     /// # Panics
     ///
-    /// When it takes longer than ten virtual minutes: the node makes no progress.
+    /// Panics after ten minutes of virtual time.
     pub async fn until(&self, what: &str, mut holds: impl FnMut(&Self) -> bool) -> bool {
         for _ in 0..600_000 {
             if self.power.is_off() {
@@ -526,19 +529,20 @@ impl Node {
         panic!("no progress: waited ten minutes for {what}; {:?}, {:?}", self.tip(), self.supervisor().await);
     }
 
-    /// Waits for a height.
+    /// Waits until the tip reaches `height`. Returns `false` if the power fails first.
     pub async fn reach(&self, height: u64) -> bool {
         self.until("a height", |node| node.tip().height >= Height(height)).await
     }
 
-    /// Waits until everything up to the height of now is on DA and recorded.
+    /// Waits until all blocks up to the current tip are recorded as included. Returns `false` if the power
+    /// fails first.
     pub async fn drain(&self) -> bool {
         let height = self.tip().height;
         self.until("inclusion on DA", |node| node.reader().da_progress().included >= height).await
     }
 }
 
-/// Lets every effect of a disk pass the power switch.
+/// Returns a disk hook that passes every disk effect through the power switch.
 pub(crate) fn hook(power: &Power) -> Hook {
     let switch = power.clone();
     Arc::new(move |effect| {
@@ -585,7 +589,7 @@ fn parts(plan: &Plan, machine: &Machine, store: &Store, clock: &SimClock) -> Par
     }
 }
 
-/// Key, guard and audit record of a machine.
+/// Returns the signer's key, guard and audit record for a machine.
 pub(crate) fn signer_parts(power: &Power, machine: &Machine, clock: &SimClock) -> signer::Parts {
     let (power, now) = (power.clone(), clock.clone());
     let effects: signer::Effects = Arc::new(move |name| power.effect(name));
@@ -598,12 +602,13 @@ pub(crate) fn signer_parts(power: &Power, machine: &Machine, clock: &SimClock) -
     }
 }
 
-/// An engine made and used on the one thread of a simulation, through a wiring that could also
-/// make it on another.
+/// Marks an engine as `Send`. The wiring requires this bound, although a simulation creates and uses the
+/// engine on one thread.
 pub(crate) struct SendOnSameThread(pub(crate) Box<dyn Execution>);
 
 #[allow(unsafe_code)]
-// SAFETY: with `Threads::Shared` the wiring calls the maker on the thread that made it.
+// SAFETY: with `Threads::Shared`, the wiring calls the engine's factory on the thread that created the
+// factory.
 unsafe impl Send for SendOnSameThread {}
 
 impl SendOnSameThread {
@@ -659,7 +664,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             } else {
                 0
             },
-            // Short: outcomes are unknown and the grant goes on, which is where siblings come from (A6).
+            // A short timeout leaves the outcome of proposals unknown while the grant continues. This is the
+            // situation that could produce sibling blocks (A6).
             reply_within: Duration::from_secs(2),
             retry_after: Duration::from_millis(100),
             record_signature_after: plan.block_time * 3,
@@ -681,7 +687,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             max_bytes: 20_000,
             max_blobs: 16,
             interval: Duration::from_millis(100),
-            // The fake makes no blocks of its own that could be waited for.
+            // The fake DA layer produces no blocks on its own, so waiting longer would not help.
             da_block_time: Duration::from_millis(50),
             submit_within: Duration::from_secs(3),
             reply_within,
@@ -700,7 +706,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             da_limit: da_block_time * 25,
             da_every: Duration::from_secs(1),
             witness: plan.witness,
-            // A witness needs none of the settings in which members must agree: what it hashes is nothing.
+            // A witness does not need the settings that members must agree on, so its settings hash differs.
             settings: if plan.witness { Hash::of(b"no settings") } else { Hash::default() },
             ..supervisor::Config::default()
         },
@@ -728,24 +734,29 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
     }
 }
 
-/// Checks what a machine holds after everything has come to rest: the chain has no gap, every
-/// acknowledged transaction is in it exactly once, DA says the same as the store, at most one
-/// header hash was ever signed per height and the guard is not behind.
+/// Checks a machine at the end of a run:
+///
+/// - The chain has no gaps.
+/// - Every acknowledged transaction is in the chain exactly once.
+/// - DA matches the store.
+/// - At most one header was signed per height.
+/// - The guard is not behind the last signature.
 ///
 /// # Panics
 ///
-/// When a promise is broken.
+/// Panics if a promise is broken.
 pub fn check_chain(machine: &Machine) {
     check_chains(std::slice::from_ref(machine), std::slice::from_ref(&machine.audit));
 }
 
-/// As `check_chain`, for all machines of a cluster: they hold the same chain, as far as they are,
-/// and nobody signed another header than anybody else; also nobody who left, whose record is
-/// among the audits.
+/// Like `check_chain`, but for all machines of a cluster.
+///
+/// The machines must have the same block at every common height, and must not have signed conflicting
+/// headers. `audits` also includes the records of former members.
 ///
 /// # Panics
 ///
-/// When a promise is broken.
+/// Panics if a promise is broken.
 pub fn check_chains(machines: &[Machine], audits: &[MemoryAudit]) {
     let machines: Vec<_> = machines.iter().map(|machine| (machine.clone(), true)).collect();
     check_machines(&machines, audits);
@@ -760,15 +771,15 @@ pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit
             assert!(before.is_none_or(|before| before == hash), "I1: two headers of height {height} signed");
         }
     }
-    let mut chains: Vec<Held> = vec![];
+    let mut chains: Vec<StoredChain> = vec![];
     for (machine, _) in machines {
         machine.disk.set_hook(None);
         chains.push(check_one(machine));
     }
-    // One of them has everything; the others have ends of it.
-    let Some(longest) = chains.iter().max_by_key(|held| held.hashes.len()) else { return };
-    for ((machine, has_guard), held) in machines.iter().zip(&chains) {
-        for (height, hash) in &held.hashes {
+    // The longest chain is complete. The other machines may hold only a part of it.
+    let Some(longest) = chains.iter().max_by_key(|stored| stored.hashes.len()) else { return };
+    for ((machine, has_guard), stored) in machines.iter().zip(&chains) {
+        for (height, hash) in &stored.hashes {
             let whole = longest.hashes.get(height);
             assert!(whole.is_none_or(|whole| whole == hash), "I2: two blocks at height {height}");
         }
@@ -788,15 +799,16 @@ pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit
     }
 }
 
-/// What a machine holds.
-struct Held {
+/// The block hashes and transaction positions in one machine's store.
+struct StoredChain {
     hashes: BTreeMap<Height, Hash>,
     places: BTreeMap<Hash, Vec<Place>>,
 }
 
-/// Where a member went on from a snapshot, what is below it is not looked at.
-fn check_one(machine: &Machine) -> Held {
-    // Whatever version of baton it was.
+/// Checks one machine's chain and compares it with DA. If the member was restored from a snapshot, the blocks
+/// before the snapshot are skipped.
+fn check_one(machine: &Machine) -> StoredChain {
+    // Accept log entries of any version.
     let reader = machine.open_knowing(u8::MAX).reader();
     let tip = reader.tip().height;
     let first = reader.first_height_with_body();
@@ -828,10 +840,11 @@ fn check_one(machine: &Machine) -> Held {
         assert_eq!(data.is_some(), !block.txs().is_empty(), "P7: data of {height} on DA");
         assert!(data.is_none_or(|data| data == block.data()), "P7: DA holds other data of {height}");
     }
-    Held { hashes, places }
+    StoredChain { hashes, places }
 }
 
-/// The guard is at or beyond what this machine signed last, and holds a header of the chain.
+/// Checks that the guard is at or above this machine's last signature, and that it records a header of the
+/// chain.
 fn check_guard(machine: &Machine, hashes: &BTreeMap<Height, Hash>) {
     let own = machine.audit.lines().into_iter().filter_map(|line| match line.event {
         Event::Signed { height, .. } => Some(height),

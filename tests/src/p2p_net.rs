@@ -1,5 +1,7 @@
-//! A peer-to-peer network in virtual time, behind the same seam as the swarm: nodes of real actors
-//! and scripted peers, seeded delays, messages that get lost.
+//! A simulated peer-to-peer network that implements the same `Network` trait as the real swarm.
+//!
+//! It connects nodes that run real actors with each other and with scripted peers. Delays and message loss
+//! derive from a seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,12 +20,12 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-/// What a scripted peer does with a question: after how long it answers what; `None` never does.
+/// The request handler of a scripted peer. It returns a delay and a response, or `None` to never respond.
 pub type Script = Box<
     dyn FnMut(Service, &HeaderRequest) -> Option<(Duration, Result<Vec<HeaderResponse>, AskFailure>)> + Send,
 >;
 
-/// What becomes of an answer about a snapshot on its way; `None`: it never comes.
+/// A filter that alters a node's snapshot responses. It returns `None` to drop the response.
 pub type Meddle = Box<dyn FnMut(SnapshotRequest, SnapshotAnswer) -> Option<SnapshotAnswer> + Send>;
 
 enum Peer {
@@ -32,20 +34,20 @@ enum Peer {
 }
 
 struct State {
-    chance: StdRng,
+    rng: StdRng,
     peers: BTreeMap<PeerId, Peer>,
     links: BTreeSet<(PeerId, PeerId)>,
-    /// Nobody reaches them, and they reach nobody.
-    away: BTreeSet<PeerId>,
-    /// They have unsubscribed from gossip.
-    deaf: BTreeSet<PeerId>,
-    /// What waits for the word of a node: who published and who forwarded it, and the message.
+    /// Peers that can neither dial nor be dialled.
+    isolated: BTreeSet<PeerId>,
+    /// Nodes that have unsubscribed from gossip.
+    unsubscribed: BTreeSet<PeerId>,
+    /// Gossip that awaits a node's verdict: publisher, forwarding peer, service and payload.
     gossip: BTreeMap<Token, (PeerId, PeerId, Service, Bytes)>,
-    /// Who asked whom what under which name.
-    asked: BTreeMap<Token, (PeerId, AskId, PeerId)>,
-    /// The same for snapshots, with the request.
-    wanted: BTreeMap<Token, (PeerId, AskId, PeerId, SnapshotRequest)>,
-    /// Nodes whose answers about snapshots are changed on the way.
+    /// Open header and data requests: requester, request ID and responder.
+    header_requests: BTreeMap<Token, (PeerId, AskId, PeerId)>,
+    /// Open snapshot requests: requester, request ID, responder and request.
+    snapshot_requests: BTreeMap<Token, (PeerId, AskId, PeerId, SnapshotRequest)>,
+    /// Filters for snapshot responses, by responding node.
     meddles: BTreeMap<PeerId, Meddle>,
     tokens: u64,
     loss: f64,
@@ -56,7 +58,7 @@ struct State {
     dialled: Vec<(PeerId, PeerId)>,
 }
 
-/// The network. Clones are the same.
+/// A shared handle to the simulated peer-to-peer network.
 #[derive(Clone)]
 pub struct P2pNet(Arc<Mutex<State>>);
 
@@ -66,19 +68,19 @@ impl std::fmt::Debug for P2pNet {
     }
 }
 
-/// A node's place in the network.
+/// A node's identity and seed peers in a simulated network.
 #[derive(Clone, Debug)]
 pub struct Peering {
-    /// The network.
+    /// The network to join.
     pub net: P2pNet,
-    /// Its name there.
+    /// The node's peer ID.
     pub id: String,
-    /// Whom it dials.
+    /// IDs of the peers that the node dials.
     pub dials: Vec<String>,
 }
 
 impl Peering {
-    /// How its peer-to-peer actor behaves on a chain with this signer.
+    /// Returns the configuration of the node's peer-to-peer actor for a chain with this signer.
     #[must_use]
     pub fn config(&self, signer: Signer) -> p2p::Config {
         let seed = |id: &String| (PeerId::from(id.as_str()), format!("/memory/{id}"));
@@ -86,35 +88,35 @@ impl Peering {
         p2p::Config { seeds, ..p2p::Config::new(PeerId::from(self.id.as_str()), signer) }
     }
 
-    /// Joins; in the `LocalSet` of the node.
+    /// Joins the network. Must be called in the node's `LocalSet`.
     #[must_use]
     pub fn join(&self) -> Parts {
         self.net.join(&self.id)
     }
 }
 
-/// A node's end of the network.
-struct End(mpsc::UnboundedSender<Command>);
+/// One node's endpoint on the network.
+struct Endpoint(mpsc::UnboundedSender<Command>);
 
-impl Network for End {
+impl Network for Endpoint {
     fn tell(&mut self, command: Command) -> Result<(), Overloaded> {
         self.0.send(command).map_err(|_| Overloaded)
     }
 }
 
 impl P2pNet {
-    /// A network without anybody; its chance comes from the seed.
+    /// Creates an empty network whose randomness derives from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(State {
-            chance: StdRng::seed_from_u64(seed),
+            rng: StdRng::seed_from_u64(seed),
             peers: BTreeMap::new(),
             links: BTreeSet::new(),
-            away: BTreeSet::new(),
-            deaf: BTreeSet::new(),
+            isolated: BTreeSet::new(),
+            unsubscribed: BTreeSet::new(),
             gossip: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            wanted: BTreeMap::new(),
+            header_requests: BTreeMap::new(),
+            snapshot_requests: BTreeMap::new(),
             meddles: BTreeMap::new(),
             tokens: 0,
             loss: 0.0,
@@ -130,30 +132,30 @@ impl P2pNet {
         act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Loses so large a share of gossiped messages on every link.
+    /// Sets the fraction of gossip messages that each link loses.
     pub fn lose(&self, share: f64) {
         self.with(|state| state.loss = share);
     }
 
-    /// A node joins; it is connected to nobody yet. Call it in a `LocalSet`.
+    /// Adds a node, initially without connections. Must be called in a `LocalSet`.
     #[must_use]
     pub fn join(&self, id: &str) -> Parts {
         let (event, events) = mpsc::channel(1024);
         let (command, mut commands) = mpsc::unbounded_channel();
         let (id, net) = (PeerId::from(id), self.clone());
         self.with(|state| {
-            state.deaf.remove(&id);
+            state.unsubscribed.remove(&id);
             state.peers.insert(id.clone(), Peer::Node(event));
         });
         tokio::task::spawn_local(async move {
             while let Some(command) = commands.recv().await {
-                net.obey(&id, command);
+                net.handle_command(&id, command);
             }
         });
-        Parts { network: Box::new(End(command)), events }
+        Parts { network: Box::new(Endpoint(command)), events }
     }
 
-    /// A scripted peer joins.
+    /// Adds a scripted peer.
     pub fn script(
         &self,
         id: &str,
@@ -164,7 +166,7 @@ impl P2pNet {
         self.with(|state| state.peers.insert(PeerId::from(id), Peer::Scripted(Box::new(script))));
     }
 
-    /// Changes what a node answers about snapshots, as if it lied, or fell silent.
+    /// Filters a node's snapshot responses, to simulate a malicious or unresponsive peer.
     pub fn meddle(
         &self,
         id: &str,
@@ -173,14 +175,14 @@ impl P2pNet {
         self.with(|state| state.meddles.insert(PeerId::from(id), Box::new(meddle)));
     }
 
-    /// A node or a scripted peer is gone, with all its connections and what it was asked.
+    /// Removes a node or scripted peer. Its connections close and its open requests fail.
     pub fn leave(&self, id: &str) {
         let id = PeerId::from(id);
         let linked = self.with(|state| {
             state.peers.remove(&id);
             state.gossip.retain(|_, (_, from, ..)| *from != id);
             state.bans.retain(|(by, _)| *by != id);
-            state.deaf.remove(&id);
+            state.unsubscribed.remove(&id);
             let others = state.links.iter().filter(|(from, _)| *from == id).map(|(_, to)| to.clone());
             others.collect::<Vec<_>>()
         });
@@ -189,23 +191,23 @@ impl P2pNet {
         }
     }
 
-    /// Cuts one from everybody, until it is said otherwise; dialling is in vain meanwhile.
-    pub fn set_away(&self, id: &str, away: bool) {
+    /// Sets whether a peer is isolated. An isolated peer loses all connections, and dials to or from it fail.
+    pub fn set_away(&self, id: &str, isolated: bool) {
         let id = PeerId::from(id);
         let linked = self.with(|state| {
-            match away {
-                true => state.away.insert(id.clone()),
-                false => state.away.remove(&id),
+            match isolated {
+                true => state.isolated.insert(id.clone()),
+                false => state.isolated.remove(&id),
             };
             let others = state.links.iter().filter(|(from, _)| *from == id).map(|(_, to)| to.clone());
-            if away { others.collect::<Vec<_>>() } else { vec![] }
+            if isolated { others.collect::<Vec<_>>() } else { vec![] }
         });
         for other in linked {
             self.cut(&id, &other);
         }
     }
 
-    /// Connects two; both serve the chain and listen to its gossip.
+    /// Connects two peers. Both announce that they serve the chain, and whether they subscribe to gossip.
     pub fn connect(&self, one: &str, other: &str) {
         let (one, other) = (PeerId::from(one), PeerId::from(other));
         self.with(|state| {
@@ -213,29 +215,29 @@ impl P2pNet {
             state.links.insert((other.clone(), one.clone()));
         });
         for (to, peer, outbound) in [(&one, &other, true), (&other, &one, false)] {
-            let hears = self.with(|state| !state.deaf.contains(peer));
+            let is_subscribed = self.with(|state| !state.unsubscribed.contains(peer));
             let address = format!("/memory/{peer}");
-            self.tell(to, Event::Connected { peer: peer.clone(), address, outbound });
+            self.notify(to, Event::Connected { peer: peer.clone(), address, outbound });
             let identified = Event::Identified {
                 peer: peer.clone(),
                 agent: "sim".to_owned(),
                 addresses: vec![],
                 serves: true,
             };
-            self.tell(to, identified);
+            self.notify(to, identified);
             for service in [Service::Headers, Service::Data] {
-                self.tell(to, Event::Subscribed { peer: peer.clone(), service, on: hears });
+                self.notify(to, Event::Subscribed { peer: peer.clone(), service, on: is_subscribed });
             }
         }
     }
 
-    /// Whether two are connected.
+    /// Returns whether two peers are connected.
     #[must_use]
     pub fn are_connected(&self, one: &str, other: &str) -> bool {
         self.with(|state| state.links.contains(&(PeerId::from(one), PeerId::from(other))))
     }
 
-    /// Cuts two from each other.
+    /// Closes the connection between two peers.
     pub fn disconnect(&self, one: &str, other: &str) {
         self.cut(&PeerId::from(one), &PeerId::from(other));
     }
@@ -248,86 +250,86 @@ impl P2pNet {
         if !linked {
             return;
         }
-        // Who waits for an answer of the other one learns that none comes.
+        // Fail the open requests between the two peers.
         let unanswered = self.with(|state| {
-            let between = |asker: &PeerId, asked: &PeerId| {
-                (asker == one && asked == other) || (asker == other && asked == one)
+            let between = |requester: &PeerId, responder: &PeerId| {
+                (requester == one && responder == other) || (requester == other && responder == one)
             };
-            let open = state.asked.iter().filter(|(_, (asker, _, asked))| between(asker, asked));
-            let open: Vec<_> = open.map(|(token, (asker, id, _))| (*token, asker.clone(), *id)).collect();
+            let open = state.header_requests.iter().filter(|(_, (requester, _, responder))| between(requester, responder));
+            let open: Vec<_> = open.map(|(token, (requester, id, _))| (*token, requester.clone(), *id)).collect();
             for (token, ..) in &open {
-                state.asked.remove(token);
+                state.header_requests.remove(token);
             }
             open
         });
-        for (_, asker, id) in unanswered {
+        for (_, requester, id) in unanswered {
             let (outcome, took) = (Err(AskFailure::Closed), Duration::ZERO);
-            self.tell(&asker, Event::Answered { id, outcome, took });
+            self.notify(&requester, Event::Answered { id, outcome, took });
         }
         let unanswered = self.with(|state| {
-            let between = |asker: &PeerId, asked: &PeerId| {
-                (asker == one && asked == other) || (asker == other && asked == one)
+            let between = |requester: &PeerId, responder: &PeerId| {
+                (requester == one && responder == other) || (requester == other && responder == one)
             };
-            let open = state.wanted.iter().filter(|(_, (asker, _, asked, _))| between(asker, asked));
-            let open: Vec<_> = open.map(|(token, (asker, id, ..))| (*token, asker.clone(), *id)).collect();
+            let open = state.snapshot_requests.iter().filter(|(_, (requester, _, responder, _))| between(requester, responder));
+            let open: Vec<_> = open.map(|(token, (requester, id, ..))| (*token, requester.clone(), *id)).collect();
             for (token, ..) in &open {
-                state.wanted.remove(token);
+                state.snapshot_requests.remove(token);
             }
             open
         });
-        for (_, asker, id) in unanswered {
-            self.tell(&asker, Event::SnapshotAnswered { id, outcome: Err(AskFailure::Closed) });
+        for (_, requester, id) in unanswered {
+            self.notify(&requester, Event::SnapshotAnswered { id, outcome: Err(AskFailure::Closed) });
         }
-        self.tell(one, Event::Disconnected(other.clone()));
-        self.tell(other, Event::Disconnected(one.clone()));
+        self.notify(one, Event::Disconnected(other.clone()));
+        self.notify(other, Event::Disconnected(one.clone()));
     }
 
-    /// A scripted peer gossips to a node.
+    /// Publishes a gossip message from a scripted peer to a node.
     pub fn gossip(&self, from: &str, to: &str, service: Service, data: impl Into<Bytes>) {
         self.relay(from, from, to, service, data);
     }
 
-    /// A scripted peer forwards to a node what somebody has published.
+    /// Forwards a gossip message of `publisher` from a scripted peer to a node.
     pub fn relay(&self, publisher: &str, from: &str, to: &str, service: Service, data: impl Into<Bytes>) {
         let (publisher, from, to) = (PeerId::from(publisher), PeerId::from(from), PeerId::from(to));
-        self.carry(&publisher, &from, &to, service, data.into());
+        self.send_gossip(&publisher, &from, &to, service, data.into());
     }
 
-    /// A node asks a node, or a scripted peer does.
+    /// Sends a header or data request from a node or scripted peer to a node.
     pub fn ask(&self, from: &str, to: &str, service: Service, request: HeaderRequest) {
-        self.question(&PeerId::from(from), AskId(0), &PeerId::from(to), service, &request);
+        self.send_request(&PeerId::from(from), AskId(0), &PeerId::from(to), service, &request);
     }
 
-    /// Takes what nodes have published, in order.
+    /// Removes and returns the messages that nodes have published, in order.
     #[must_use]
     pub fn published(&self) -> Vec<(PeerId, Service, Bytes)> {
         self.with(|state| std::mem::take(&mut state.published))
     }
 
-    /// Takes what nodes have said about gossip: whose message, of which service, what became of it.
+    /// Removes and returns the nodes' verdicts on gossip, as (forwarding peer, service, verdict).
     #[must_use]
     pub fn verdicts(&self) -> Vec<(PeerId, Service, Verdict)> {
         self.with(|state| std::mem::take(&mut state.verdicts))
     }
 
-    /// Who banned whom so far.
+    /// Returns the current bans, as (banning node, banned peer).
     #[must_use]
     pub fn bans(&self) -> Vec<(PeerId, PeerId)> {
         self.with(|state| state.bans.clone())
     }
 
-    /// Who dialled whom so far.
+    /// Returns all dial attempts, as (dialling node, target).
     #[must_use]
     pub fn dialled(&self) -> Vec<(PeerId, PeerId)> {
         self.with(|state| state.dialled.clone())
     }
 
-    fn tell(&self, to: &PeerId, event: Event) {
+    fn notify(&self, to: &PeerId, event: Event) {
         let node = self.with(|state| match state.peers.get(to) {
             Some(Peer::Node(node)) => Some(node.clone()),
             _ => None,
         });
-        // A node that is gone hears nothing; one that is behind loses events as from a busy swarm.
+        // A stopped node receives nothing. A slow node loses events, as it would with a busy swarm.
         if let Some(node) = node {
             let _ = node.try_send(event);
         }
@@ -344,7 +346,7 @@ impl P2pNet {
     fn delay(&self) -> Duration {
         self.with(|state| {
             let (from, to) = state.delay;
-            state.chance.random_range(from..=to)
+            state.rng.random_range(from..=to)
         })
     }
 
@@ -355,11 +357,11 @@ impl P2pNet {
         })
     }
 
-    fn carry(&self, publisher: &PeerId, from: &PeerId, to: &PeerId, service: Service, data: Bytes) {
-        let lost = self.with(|state| state.loss > 0.0 && state.chance.random_bool(state.loss));
-        let heard =
-            self.with(|state| state.links.contains(&(from.clone(), to.clone())) && !state.deaf.contains(to));
-        if lost || !heard {
+    fn send_gossip(&self, publisher: &PeerId, from: &PeerId, to: &PeerId, service: Service, data: Bytes) {
+        let lost = self.with(|state| state.loss > 0.0 && state.rng.random_bool(state.loss));
+        let is_reachable =
+            self.with(|state| state.links.contains(&(from.clone(), to.clone())) && !state.unsubscribed.contains(to));
+        if lost || !is_reachable {
             return;
         }
         let (from, to, delay) = (from.clone(), to.clone(), self.delay());
@@ -368,7 +370,7 @@ impl P2pNet {
             let token = net.token();
             let kept = (publisher.clone(), from.clone(), service, data.clone());
             net.with(|state| state.gossip.insert(token, kept));
-            net.tell(&to, Event::Gossip { token, peer: from, publisher, service, data });
+            net.notify(&to, Event::Gossip { token, peer: from, publisher, service, data });
         });
     }
 
@@ -378,24 +380,24 @@ impl P2pNet {
         })
     }
 
-    fn obey(&self, node: &PeerId, command: Command) {
+    fn handle_command(&self, node: &PeerId, command: Command) {
         match command {
             Command::Publish(messages) => {
                 for (service, data) in messages {
                     self.with(|state| state.published.push((node.clone(), service, data.clone())));
                     for peer in self.neighbours(node) {
-                        self.carry(node, node, &peer, service, data.clone());
+                        self.send_gossip(node, node, &peer, service, data.clone());
                     }
                 }
             }
             Command::Subscribe(on) => {
                 self.with(|state| match on {
-                    true => state.deaf.remove(node),
-                    false => state.deaf.insert(node.clone()),
+                    true => state.unsubscribed.remove(node),
+                    false => state.unsubscribed.insert(node.clone()),
                 });
                 for peer in self.neighbours(node) {
                     for service in [Service::Headers, Service::Data] {
-                        self.tell(&peer, Event::Subscribed { peer: node.clone(), service, on });
+                        self.notify(&peer, Event::Subscribed { peer: node.clone(), service, on });
                     }
                 }
             }
@@ -407,29 +409,29 @@ impl P2pNet {
                 self.with(|state| state.verdicts.push((from.clone(), service, verdict)));
                 if verdict == Verdict::Accept {
                     for peer in self.neighbours(node).into_iter().filter(|peer| *peer != from) {
-                        self.carry(&publisher, node, &peer, service, data.clone());
+                        self.send_gossip(&publisher, node, &peer, service, data.clone());
                     }
                 }
             }
-            Command::Ask { id, peer, service, request } => self.question(node, id, &peer, service, &request),
+            Command::Ask { id, peer, service, request } => self.send_request(node, id, &peer, service, &request),
             Command::Answer { token, answer } => {
-                let Some((to, id, _)) = self.with(|state| state.asked.remove(&token)) else { return };
+                let Some((to, id, _)) = self.with(|state| state.header_requests.remove(&token)) else { return };
                 let outcome = answer.ok_or(AskFailure::Closed);
                 let delay = self.delay();
-                self.after(delay, move |net| net.tell(&to, Event::Answered { id, outcome, took: delay }));
+                self.after(delay, move |net| net.notify(&to, Event::Answered { id, outcome, took: delay }));
             }
-            Command::AskSnapshot { id, peer, request } => self.want(node, id, &peer, request),
-            Command::AnswerSnapshot { token, answer } => self.give(node, token, answer),
+            Command::AskSnapshot { id, peer, request } => self.request_snapshot(node, id, &peer, request),
+            Command::AnswerSnapshot { token, answer } => self.answer_snapshot(node, token, answer),
             Command::Dial { peer, .. } => {
                 self.with(|state| state.dialled.push((node.clone(), peer.clone())));
                 let there = self.with(|state| {
-                    let away = state.away.contains(&peer) || state.away.contains(node);
-                    state.peers.contains_key(&peer) && !away
+                    let isolated = state.isolated.contains(&peer) || state.isolated.contains(node);
+                    state.peers.contains_key(&peer) && !isolated
                 });
                 let banned = self.with(|state| state.bans.contains(&(peer.clone(), node.clone())));
                 match there && !banned {
                     true => self.connect(&node.0, &peer.0),
-                    false => self.tell(node, Event::DialFailed { peer, reason: "nobody there".to_owned() }),
+                    false => self.notify(node, Event::DialFailed { peer, reason: "nobody there".to_owned() }),
                 }
             }
             Command::Ban(peer) => {
@@ -444,30 +446,30 @@ impl P2pNet {
         }
     }
 
-    fn want(&self, from: &PeerId, id: AskId, to: &PeerId, request: SnapshotRequest) {
+    fn request_snapshot(&self, from: &PeerId, id: AskId, to: &PeerId, request: SnapshotRequest) {
         let there = self.with(|state| {
             let linked = state.links.contains(&(from.clone(), to.clone()));
             (linked, matches!(state.peers.get(to), Some(Peer::Scripted(_))))
         });
         let failure = match there {
             (false, _) => AskFailure::Closed,
-            // As a node of ev-node.
+            // Scripted peers do not support snapshots, like ev-node.
             (true, true) => AskFailure::Unsupported,
             (true, false) => {
                 let (token, delay) = (self.token(), self.delay());
-                self.with(|state| state.wanted.insert(token, (from.clone(), id, to.clone(), request)));
+                self.with(|state| state.snapshot_requests.insert(token, (from.clone(), id, to.clone(), request)));
                 let (from, to) = (from.clone(), to.clone());
                 return self.after(delay, move |net| {
-                    net.tell(&to, Event::SnapshotAsked { token, peer: from, request });
+                    net.notify(&to, Event::SnapshotAsked { token, peer: from, request });
                 });
             }
         };
-        self.tell(from, Event::SnapshotAnswered { id, outcome: Err(failure) });
+        self.notify(from, Event::SnapshotAnswered { id, outcome: Err(failure) });
     }
 
-    fn give(&self, node: &PeerId, token: Token, answer: SnapshotAnswer) {
-        let Some((to, id, _, request)) = self.with(|state| state.wanted.remove(&token)) else { return };
-        // It runs without the lock: it may look at the network.
+    fn answer_snapshot(&self, node: &PeerId, token: Token, answer: SnapshotAnswer) {
+        let Some((to, id, _, request)) = self.with(|state| state.snapshot_requests.remove(&token)) else { return };
+        // Run the filter without the lock, because it may access the network.
         let meddle = self.with(|state| state.meddles.remove(node));
         let answer = match meddle {
             None => Some(answer),
@@ -479,16 +481,16 @@ impl P2pNet {
         };
         let Some(answer) = answer else { return };
         let delay = self.delay();
-        self.after(delay, move |net| net.tell(&to, Event::SnapshotAnswered { id, outcome: Ok(answer) }));
+        self.after(delay, move |net| net.notify(&to, Event::SnapshotAnswered { id, outcome: Ok(answer) }));
     }
 
-    fn question(&self, from: &PeerId, id: AskId, to: &PeerId, service: Service, request: &HeaderRequest) {
+    fn send_request(&self, from: &PeerId, id: AskId, to: &PeerId, service: Service, request: &HeaderRequest) {
         let linked = self.with(|state| state.links.contains(&(from.clone(), to.clone())));
         if !linked {
             let (outcome, took) = (Err(AskFailure::Closed), Duration::ZERO);
-            return self.tell(from, Event::Answered { id, outcome, took });
+            return self.notify(from, Event::Answered { id, outcome, took });
         }
-        // The script runs without the lock: it may look at the network.
+        // Run the script without the lock, because it may access the network.
         let scripted = self.with(|state| match state.peers.remove(to) {
             Some(Peer::Scripted(script)) => Some(script),
             Some(node) => {
@@ -502,13 +504,13 @@ impl P2pNet {
             self.with(|state| state.peers.insert(to.clone(), Peer::Scripted(script)));
             if let Some((took, outcome)) = answer {
                 let from = from.clone();
-                self.after(took, move |net| net.tell(&from, Event::Answered { id, outcome, took }));
+                self.after(took, move |net| net.notify(&from, Event::Answered { id, outcome, took }));
             }
             return;
         }
         let token = self.token();
-        self.with(|state| state.asked.insert(token, (from.clone(), id, to.clone())));
+        self.with(|state| state.header_requests.insert(token, (from.clone(), id, to.clone())));
         let (from, to, request, delay) = (from.clone(), to.clone(), request.clone(), self.delay());
-        self.after(delay, move |net| net.tell(&to, Event::Asked { token, peer: from, service, request }));
+        self.after(delay, move |net| net.notify(&to, Event::Asked { token, peer: from, service, request }));
     }
 }

@@ -1,4 +1,5 @@
-//! The power switch: every effect of a node on the outside passes here.
+//! A simulated power switch. Every side effect of a node passes through it, so the power can fail at any
+//! effect.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,26 +7,26 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use baton_storage::backend::StoreError;
 
-/// When the power goes off by itself.
+/// A scheduled power failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Cut {
     #[default]
     Never,
-    /// Instead of the effect with this number, counted from one.
+    /// The power fails just before the effect with this number, counting from one.
     AtEffect(u64),
 }
 
-/// Set by whoever has an effect: what must hold is looked at then. Clones are the same.
+/// A shared flag that every effect sets, to trigger the next round of invariant checks.
 #[derive(Clone, Debug, Default)]
 pub struct Touched(Arc<AtomicBool>);
 
 impl Touched {
-    /// Something happened.
+    /// Sets the flag.
     pub fn touch(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// Whether something has happened since this was asked last.
+    /// Clears the flag and returns whether it was set.
     #[must_use]
     pub fn take(&self) -> bool {
         self.0.load(Ordering::Relaxed) && self.0.swap(false, Ordering::Relaxed)
@@ -38,17 +39,17 @@ struct State {
     off: bool,
     last: Option<&'static str>,
     seen: BTreeMap<&'static str, u64>,
-    /// Disk effects that fail instead of happening, and how.
+    /// Injected errors, by name of the disk effect.
     failing: BTreeMap<&'static str, StoreError>,
-    /// How many have failed.
+    /// Number of injected errors returned so far.
     failed: u64,
-    /// The cut does not come any more.
+    /// Whether scheduled power failures are cancelled.
     disarmed: bool,
-    /// The power goes off instead of an effect whose name begins like this, after so many more.
+    /// A scheduled power failure: a prefix of effect names, and a countdown of matching effects.
     next_cut: Option<(&'static str, u64)>,
 }
 
-/// Shared by everything that has effects: disk, guard, DA, clients.
+/// A machine's power switch, shared by its disk, guard, DA connection and clients.
 #[derive(Clone, Debug, Default)]
 pub struct Power {
     cut: Cut,
@@ -57,19 +58,19 @@ pub struct Power {
 }
 
 impl Power {
-    /// A switch that is on, and goes off by itself as said.
+    /// Creates a switch that is on until `cut` turns it off.
     #[must_use]
     pub fn new(cut: Cut) -> Self {
         Self { cut, ..Self::default() }
     }
 
-    /// The same, and whoever waits for something to happen hears of every effect.
+    /// Makes every effect set `touched`.
     #[must_use]
     pub fn watched(self, touched: &Touched) -> Self {
         Self { touched: touched.clone(), ..self }
     }
 
-    /// Something happened that is no effect of its own.
+    /// Sets the `Touched` flag without counting an effect.
     pub fn touch(&self) {
         self.touched.touch();
     }
@@ -78,7 +79,8 @@ impl Power {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks before an effect; `false`: the power is off, the effect must not happen.
+    /// Registers an effect that is about to happen. Returns `false` if the power is off, in which case the
+    /// caller must skip the effect.
     pub fn effect(&self, name: &'static str) -> bool {
         let mut state = self.state();
         if state.off {
@@ -101,25 +103,25 @@ impl Power {
         !state.off
     }
 
-    /// The power goes off instead of an effect to come: the so-and-so-many-th from now on whose
-    /// name begins like this.
+    /// Schedules a power failure just before the `after`-th next effect whose name starts with `prefix`.
     pub fn cut_at(&self, prefix: &'static str, after: u64) {
         self.state().next_cut = Some((prefix, after.max(1)));
     }
 
-    /// From now on this disk effect (`disk.write`, `disk.written`, `disk.sync`, `disk.synced`)
-    /// fails like this; the power stays on. After `disk.written` and `disk.synced` it has
-    /// happened, but who asked is told otherwise.
+    /// Makes a disk effect fail with `error` from now on. The power stays on.
+    ///
+    /// `disk.write` and `disk.sync` fail before the operation. With `disk.written` and `disk.synced`, the
+    /// operation takes effect but still returns the error.
     pub fn fail(&self, effect: &'static str, error: StoreError) {
         self.state().failing.insert(effect, error);
     }
 
-    /// The disk works again.
+    /// Clears all injected disk errors.
     pub fn heal(&self) {
         self.state().failing.clear();
     }
 
-    /// How an effect fails, if it does.
+    /// Returns the error injected for `effect`, if any, and counts the failure.
     #[must_use]
     pub fn failure(&self, effect: &'static str) -> Option<StoreError> {
         let mut state = self.state();
@@ -128,13 +130,13 @@ impl Power {
         error
     }
 
-    /// How many effects have failed.
+    /// Returns the number of effects that have failed.
     #[must_use]
     pub fn failed(&self) -> u64 {
         self.state().failed
     }
 
-    /// It does not go off by itself any more.
+    /// Cancels all scheduled power failures.
     pub fn disarm(&self) {
         let mut state = self.state();
         state.disarmed = true;
@@ -146,25 +148,24 @@ impl Power {
         self.state().off = true;
     }
 
-    /// Whether it is off.
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.state().off
     }
 
-    /// How many effects there were.
+    /// Returns the number of effects so far.
     #[must_use]
     pub fn effects(&self) -> u64 {
         self.state().effects
     }
 
-    /// Instead of which effect the power went off.
+    /// Returns the name of the effect at which the power failed.
     #[must_use]
     pub fn last(&self) -> Option<&'static str> {
         self.state().last
     }
 
-    /// How often each effect came.
+    /// Returns the number of effects so far, by name.
     #[must_use]
     pub fn seen(&self) -> BTreeMap<&'static str, u64> {
         self.state().seen.clone()

@@ -1,4 +1,4 @@
-//! Everything that a test of a swapped actor names.
+//! Common imports for tests that replace an actor.
 
 pub use std::time::Duration;
 

@@ -1,10 +1,12 @@
-//! Clocks that run faster or slower than others.
+//! Simulates clocks that run fast or slow.
 //!
-//! All hosts share one virtual clock (ADR 14), so a timer cannot run at a pace of its own. But nearly all
-//! durations come from settings, and what was measured is compared with settings: a node whose clock runs
-//! a tenth faster is one all of whose settings are a tenth shorter, and whose wall clock gains a tenth.
-//! Every field of every settings struct is named here: a new one does not compile until somebody has said
-//! whether it is a duration. Constants of the actors keep their length; `docs/testing.md` names those.
+//! All hosts share one virtual clock (ADR 14), so their timers cannot run at different speeds. However,
+//! nearly all timeouts and intervals come from settings. A clock that is 10 % fast is therefore simulated by
+//! shortening the node's configured durations accordingly, and by letting its wall clock gain 10 %.
+//!
+//! This module destructures the settings exhaustively. A new field does not compile until it is either scaled
+//! or passed through here. Durations that are constants in the actors are not scaled; `docs/testing.md` lists
+//! them.
 
 use std::time::Duration;
 
@@ -17,28 +19,28 @@ use baton_actors::{da, da_submitter, engine, executor, inbox, raft, reaper, sequ
 
 const MILLION: i128 = 1_000_000;
 
-/// How fast a clock runs.
+/// The speed of a clock relative to true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rate {
-    /// By how much faster than true time, in parts per million; negative: slower.
+    /// Deviation in parts per million. Positive values mean a fast clock.
     pub ppm: i64,
 }
 
 impl Rate {
-    /// How much such a clock counts while so much time passes.
+    /// Converts a duration in true time to the duration that this clock measures.
     #[must_use]
     pub fn counted(self, time: Duration) -> Duration {
         scaled(time, MILLION + i128::from(self.ppm), MILLION)
     }
 
-    /// How much time passes until such a clock has counted so much.
+    /// Converts a duration measured by this clock to true time.
     #[must_use]
     pub fn takes(self, counted: Duration) -> Duration {
         scaled(counted, MILLION, MILLION + i128::from(self.ppm))
     }
 
-    /// The settings of a node as they come out by its clock. What others have to do with is not about
-    /// its clock: the DA layer's block time is.
+    /// Converts the durations in a node's settings to true time. This includes the DA block time, which the
+    /// node also measures with its own clock.
     pub(crate) fn settings(self, settings: Settings) -> Settings {
         if self == Self::default() {
             return settings;
@@ -69,7 +71,7 @@ impl Rate {
             da_submitter: self.da_submitter(da_submitter),
             syncer: self.syncer(syncer),
             supervisor: self.supervisor(supervisor),
-            // A signer waits for nothing, and peers are no matter of who leads.
+            // The signer has no timeouts, and the peer-to-peer timers do not affect leadership.
             signer,
             p2p,
             inbox: inbox.map(|inbox| self.inbox(inbox)),

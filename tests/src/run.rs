@@ -1,4 +1,5 @@
-//! Running a simulation: a fresh thread, a fresh runtime, virtual time, one seed.
+//! Runs a simulation in a fresh thread and runtime, on virtual time, from one seed. Also provides seed
+//! selection and the simulated wall clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -12,19 +13,19 @@ use tokio::task::LocalSet;
 
 use crate::rate::Rate;
 
-// rustdoc does not get the flags of the build; its code links what was built with them.
+// rustdoc does not receive the build's `--cfg` flags, but doctests link against a library built with them.
 #[cfg(not(any(tokio_unstable, doc, doctest)))]
 compile_error!("the simulation needs --cfg tokio_unstable (see .cargo/config.toml; is RUSTFLAGS exported?)");
 
-/// Runs a future on virtual time in a thread of its own, with tokio's choices seeded.
+/// Runs a future in a new thread, on virtual time, with a seeded tokio runtime.
 ///
-/// Everything the future started is dropped when it ends, wherever it was: that is the crash.
-/// A panic inside is a panic outside.
+/// When the future completes, all tasks that it spawned are dropped at their current await point. This
+/// simulates a crash.
 ///
 /// # Panics
 ///
-/// When the future does.
-#[allow(clippy::disallowed_methods)] // A fresh thread: no state of an earlier run is in its locals.
+/// Propagates a panic of the future.
+#[allow(clippy::disallowed_methods)] // A fresh thread has no thread-local state from earlier runs.
 pub fn sim_run<F, Fut, T>(seed: u64, make: F) -> T
 where
     F: FnOnce() -> Fut + Send + 'static,
@@ -43,7 +44,7 @@ where
         let local = LocalSet::new();
         let result = local.block_on(&runtime, make());
         {
-            // What is dropped here may set up timers once more.
+            // Destructors may create timers, which requires a runtime context.
             let _entered = runtime.enter();
             drop(local);
         }
@@ -53,11 +54,11 @@ where
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Runs a check for each seed and names the seed that failed.
+/// Runs `check` for each seed.
 ///
 /// # Panics
 ///
-/// When a check does; the seed stands on stderr then.
+/// Propagates a panic of `check`, after printing the failing seed to stderr.
 pub fn seeds(range: impl IntoIterator<Item = u64>, check: impl Fn(u64)) {
     for seed in range {
         let run = std::panic::AssertUnwindSafe(|| check(seed));
@@ -68,13 +69,13 @@ pub fn seeds(range: impl IntoIterator<Item = u64>, check: impl Fn(u64)) {
     }
 }
 
-/// Runs a check for the seeds that `tests/seeds.txt` lists for this test, and then for `usual`
-/// others; `BATON_SEEDS` sets another number of those, `BATON_SEED` runs one alone. Long runs
-/// say how far they are.
+/// Runs `check` for the seeds that `tests/seeds.txt` lists for `test`, then for the seeds `0..usual`.
+///
+/// `BATON_SEEDS` overrides `usual`, and `BATON_SEED` selects a single seed. Long runs print their progress.
 ///
 /// # Panics
 ///
-/// When a check does, or the list cannot be read.
+/// Panics if `check` panics or the list is malformed.
 pub fn listed_seeds(test: &str, usual: u64, check: impl Fn(u64)) {
     let number = |name: &str| {
         let text = std::env::var(name).ok()?;
@@ -93,20 +94,20 @@ pub fn listed_seeds(test: &str, usual: u64, check: impl Fn(u64)) {
     });
 }
 
-/// The seeds that `tests/seeds.txt` lists for a test.
+/// Returns the seeds that `tests/seeds.txt` lists for `test`.
 ///
 /// # Panics
 ///
-/// When the list cannot be read.
+/// Panics if the list is malformed.
 #[must_use]
 pub fn listed(test: &str) -> Vec<u64> {
     regressions(include_str!("../seeds.txt"), test)
 }
 
-/// A line about progress after so many seeds.
+/// Number of seeds between progress lines.
 const PROGRESS_EVERY: u64 = 250;
 
-/// The seeds listed for a test: `test seed comment` per line.
+/// Returns the seeds for `test` from a list whose lines have the form `test seed comment`.
 fn regressions(list: &str, test: &str) -> Vec<u64> {
     let lines = list.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
     lines
@@ -120,20 +121,19 @@ fn regressions(list: &str, test: &str) -> Vec<u64> {
         .collect()
 }
 
-/// A wall clock on virtual time: it can be set, keeps running while a node is down, and may run faster
-/// or slower than time does.
+/// A wall clock on virtual time. It can jump, can run fast or slow, and keeps running while its node is down.
 #[derive(Clone, Debug)]
 pub struct SimClock {
     base: Arc<AtomicU64>,
-    /// At which rate it runs, until somebody sets it all the time.
+    /// Rate deviation of the wall clock. `run_true` resets it to zero.
     ppm: Arc<AtomicI64>,
-    /// At which rate the clock beside it runs that nobody sets.
+    /// Rate of the monotonic clock, which is never corrected.
     rate: Rate,
     started: tokio::time::Instant,
 }
 
 impl SimClock {
-    /// A clock that shows this time now.
+    /// Creates a clock that currently reads `now`.
     #[must_use]
     pub fn showing(now: Timestamp) -> Self {
         Self {
@@ -144,7 +144,7 @@ impl SimClock {
         }
     }
 
-    /// The same, at a rate of its own.
+    /// Sets the clock's rate.
     #[must_use]
     pub fn at(self, rate: Rate) -> Self {
         self.ppm.store(rate.ppm, Ordering::Relaxed);
@@ -155,8 +155,9 @@ impl SimClock {
         Rate { ppm: self.ppm.load(Ordering::Relaxed) }
     }
 
-    /// From now on it runs as time does; it shows what it showed. Outside of the simulation's runtime the
-    /// time of now is not known by itself.
+    /// Makes the wall clock run at the true rate from now on, without changing its current reading.
+    ///
+    /// The caller passes `now`, because virtual time cannot be read outside the simulation's runtime.
     pub fn run_true(&self, now: tokio::time::Instant) {
         let (elapsed, rate) = (now.duration_since(self.started), self.wall_rate());
         self.ppm.store(0, Ordering::Relaxed);
@@ -164,7 +165,7 @@ impl SimClock {
         self.jump(nanoseconds(rate.counted(elapsed)) - nanoseconds(elapsed));
     }
 
-    /// Moves the clock, forwards or backwards.
+    /// Moves the clock forwards or backwards.
     pub fn jump(&self, nanoseconds: i64) {
         let base = self.base.load(Ordering::Relaxed);
         self.base.store(base.saturating_add_signed(nanoseconds), Ordering::Relaxed);

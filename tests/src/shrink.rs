@@ -1,20 +1,22 @@
-//! Finds the shortest history that breaks the same promise.
+//! Reduces a failing history to the shortest one that breaks the same promise.
 
 use crate::history::{Deed, History, Outcome};
 
-/// Drops the deeds that are not needed for a history to break the promise that it breaks, and
-/// ends it soon after. `None`: it breaks none. `told` hears how far it is.
-pub fn shrink(history: &History, mut told: impl FnMut(&str)) -> Option<(History, Outcome)> {
+/// Removes the deeds (faults and operator actions) that are not needed for the failure, then shortens the
+/// history's duration.
+///
+/// Returns `None` if the history breaks no promise.
+pub fn shrink(history: &History, mut report_progress: impl FnMut(&str)) -> Option<(History, Outcome)> {
     let first = history.run();
     let promise = first.broken.as_ref()?.promise.clone();
-    told(&format!("{} deeds break {promise}", history.deeds.len()));
+    report_progress(&format!("{} deeds break {promise}", history.deeds.len()));
     let run = |deeds: &[Deed], span_ms: u64| {
         let shorter = History { deeds: deeds.to_vec(), span_ms, ..history.clone() };
         let outcome = shorter.run();
         let same = outcome.broken.as_ref().is_some_and(|broken| broken.promise == promise);
         same.then_some((shorter, outcome))
     };
-    // What was to be done later was not needed.
+    // Deeds scheduled after the failure cannot have caused it.
     let at_ms = first.broken.as_ref().map_or(history.span_ms, |broken| broken.at_ms);
     let mut best = (history.clone(), first);
     let before: Vec<Deed> = history.deeds.iter().filter(|deed| deed.at_ms <= at_ms).cloned().collect();
@@ -25,7 +27,7 @@ pub fn shrink(history: &History, mut told: impl FnMut(&str)) -> Option<(History,
     let least = least(&deeds, |fewer| {
         let found = run(fewer, history.span_ms);
         let breaks = found.is_some();
-        told(&format!("{} deeds: {}", fewer.len(), if breaks { "still broken" } else { "holds" }));
+        report_progress(&format!("{} deeds: {}", fewer.len(), if breaks { "still broken" } else { "holds" }));
         if let Some(found) = found {
             best = found;
         }
@@ -35,14 +37,15 @@ pub fn shrink(history: &History, mut told: impl FnMut(&str)) -> Option<(History,
     while span_ms > 500 {
         span_ms = span_ms * 3 / 4;
         let Some(shorter) = run(&least, span_ms) else { break };
-        told(&format!("{span_ms} ms: still broken"));
+        report_progress(&format!("{span_ms} ms: still broken"));
         best = shorter;
     }
     Some(best)
 }
 
-/// The fewest items for which something still holds, as far as leaving out parts of them tells
-/// (delta debugging: complements of ever smaller parts).
+/// Returns a minimal subsequence of `items` that satisfies `holds`.
+///
+/// Uses delta debugging: it tries to remove chunks of decreasing size.
 pub fn least<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut left = items.to_vec();
     if !left.is_empty() && holds(&[]) {
@@ -52,7 +55,8 @@ pub fn least<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<
     while left.len() >= 2 {
         let before = left.len();
         let mut start = 0;
-        // What was needed a moment ago mostly still is: a pass goes on behind it.
+        // Chunks that were just found necessary usually still are, so a pass does not restart after a
+        // removal.
         while start < left.len() && left.len() >= 2 {
             let end = (start + size).min(left.len());
             let fewer = [&left[..start], &left[end..]].concat();
@@ -76,13 +80,13 @@ mod tests {
     #[test]
     fn what_is_needed_is_left_in_order() {
         let items: Vec<u32> = (0..100).collect();
-        let mut asked = 0;
+        let mut calls = 0;
         let left = least(&items, |fewer| {
-            asked += 1;
+            calls += 1;
             [17, 18, 60].iter().all(|needed| fewer.contains(needed))
         });
         assert_eq!(left, [17, 18, 60]);
-        assert!(asked < 100, "asked {asked} times");
+        assert!(calls < 100, "asked {calls} times");
     }
 
     #[test]

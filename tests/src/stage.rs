@@ -1,4 +1,4 @@
-//! A store with a chain and nobody else: the ground one actor among probes stands on.
+//! A fixture for testing one actor among probes: a store with a chain, and no other actors.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,21 +16,21 @@ use bytes::Bytes;
 
 use crate::node::Machine;
 
-/// A store whose chain grows by hand. Clones are the same.
+/// A store whose chain the test extends directly. Clones share the store.
 #[derive(Clone, Debug)]
 pub struct Stage {
-    /// What survives.
+    /// The machine that holds the store's disk and the chain's key.
     pub machine: Machine,
     pub store: Store,
     writer: Writer,
     index: Rc<Cell<u64>>,
 }
 
-/// The grant actors on a stage work under.
+/// The grant for actors under test.
 pub const GRANT: Grant = Grant { term: Term(1) };
 
 impl Stage {
-    /// An empty chain on a new machine.
+    /// Creates an empty chain on a new machine.
     #[must_use]
     pub fn new() -> Self {
         let machine = Machine::new(1);
@@ -39,13 +39,13 @@ impl Stage {
         Self { machine, store, writer, index: Rc::default() }
     }
 
-    /// The chain, to read.
+    /// Returns a reader for the chain.
     #[must_use]
     pub fn reader(&self) -> Reader {
         self.store.reader()
     }
 
-    /// Who proposes and signs.
+    /// Returns the chain's proposer.
     #[must_use]
     pub fn signer(&self) -> Signer {
         self.machine.signer()
@@ -55,7 +55,7 @@ impl Stage {
     ///
     /// # Panics
     ///
-    /// When the store fails.
+    /// Panics if the store fails.
     pub fn apply(&self, command: Command) -> Verdict {
         let index = self.index.get();
         self.index.set(index + 1);
@@ -67,7 +67,7 @@ impl Stage {
     ///
     /// # Panics
     ///
-    /// When the store fails.
+    /// Panics if the store fails.
     pub fn vote_alone(&self) {
         let own = MemberId::of(self.store.identity().storage);
         let members = BTreeMap::from([(own, Member::default())]);
@@ -79,17 +79,17 @@ impl Stage {
         self.writer.import(&[entry]).expect("the memory takes it");
     }
 
-    /// Commits a block.
+    /// Applies a log entry with `block`, and returns the verdict.
     pub fn commit(&self, block: &Arc<Block>) -> Verdict {
         let (block, forced) = (block.clone(), ForcedPosition::default());
         self.apply(Command::Block(BlockEntry { term: GRANT.term, block, tail: None, forced }))
     }
 
-    /// Commits a block that must be accepted.
+    /// Commits a block that is expected to be valid.
     ///
     /// # Panics
     ///
-    /// When apply refuses it.
+    /// Panics if the state machine rejects the block.
     pub fn committed(&self, block: &Arc<Block>) -> Committed {
         match self.commit(block) {
             Verdict::Committed(tip) => Committed { tip, index: LogIndex(self.index.get()) },
@@ -97,11 +97,11 @@ impl Stage {
         }
     }
 
-    /// A block on top of the tip with these transactions and the state root before it.
+    /// Builds a block on the tip with the transactions `texts`. `root` is the state root before the block.
     ///
     /// # Panics
     ///
-    /// When the store fails.
+    /// Panics if the store fails.
     #[must_use]
     pub fn next_block(&self, root: &StateRoot, texts: &[&str]) -> Arc<Block> {
         let reader = self.reader();
@@ -112,7 +112,7 @@ impl Stage {
         Arc::new(build::next_block(genesis, parent.as_deref(), root, &address, now, txs))
     }
 
-    /// Commits so many blocks with one transaction each, `k<height>=v`, whose roots are `root_of`.
+    /// Commits `count` blocks. Each has one transaction, `k<height>=v`, and a state root from `root_of`.
     pub fn grow(&self, count: u64) {
         for _ in 0..count {
             let below = self.tip().height;
@@ -121,11 +121,11 @@ impl Stage {
         }
     }
 
-    /// Records a signature of a committed block.
+    /// Records a dummy signature for a committed block.
     ///
     /// # Panics
     ///
-    /// When there is no such block.
+    /// Panics if no block is committed at `height`.
     pub fn sign(&self, height: u64) {
         let hash = self.reader().hash(Height(height)).expect("readable").expect("committed");
         let signature = Bytes::from(vec![9; 64]);
@@ -144,13 +144,13 @@ impl Default for Stage {
     }
 }
 
-/// A transaction.
+/// Creates a transaction from `text`.
 #[must_use]
 pub fn tx(text: &str) -> Tx {
     Tx(Bytes::copy_from_slice(text.as_bytes()))
 }
 
-/// The state root after a height, of an engine that is no more than this function.
+/// Returns a dummy state root for the state after `height`.
 #[must_use]
 pub fn root_of(height: Height) -> StateRoot {
     StateRoot(baton_messages::types::Hash::of(&height.0.to_be_bytes()).to_bytes())

@@ -1,9 +1,11 @@
-//! The order of threads: a store whose storage thread is held in a sync while its callers go on.
+//! Tests the ordering between the storage thread and its callers.
 //!
-//! Histories run storage jobs inline: nothing there overtakes what is queued for the storage thread. Here the thread is the real
-//! one. While it waits for the disk, a member takes the next steps as far as they go without it, and then the power goes off, at
-//! once or after the thread was let go. The log and the applied state that are left must fit together (P4). Everything follows
-//! from a seed: the thread moves only when it is let go.
+//! Simulated histories run storage jobs inline, so a caller can never overtake a queued job. This module uses
+//! the real storage thread and blocks it in a sync. Meanwhile, the member performs its next step as far as it
+//! can. Then the power fails, either immediately or after the thread has advanced to its next sync. The
+//! surviving log and applied state must be consistent (P4).
+//!
+//! The thread advances only when the test releases it, so each run is determined by its seed.
 
 use std::future::poll_fn;
 use std::io;
@@ -31,61 +33,61 @@ use rand::{Rng, SeedableRng};
 use crate::history::Broken;
 use crate::node::{Machine, START};
 
-/// The term of what the member has in its log, and that of the leader that replaces the end of it.
+/// The term of the member's log entries, and the term of the new leader that replaces the log's tail.
 const TERMS: (u64, u64) = (1, 2);
 
-/// A sync begins within a moment; it is missing when it has not begun after so long.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Maximum wait for a sync to begin. After this time, the sync is considered missing.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Holds the storage thread in each sync until it is let go.
-struct Brake {
+/// Blocks the storage thread in each sync until the test releases it.
+struct SyncGate {
     syncing: Receiver<()>,
-    go_on: Sender<()>,
+    resume: Sender<()>,
 }
 
-impl Brake {
+impl SyncGate {
     fn on(disk: &Disk) -> Self {
-        let ((began, syncing), (go_on, wait)) = (channel(), channel::<()>());
+        let ((began, syncing), (resume, wait)) = (channel(), channel::<()>());
         let wait = Mutex::new(wait);
         let hook: Hook = Arc::new(move |effect| {
-            // Once this end is gone, nothing is held any more.
+            // Syncs no longer block once the gate is dropped.
             if effect == Effect::BeforeSync && began.send(()).is_ok() {
                 let _ = wait.lock().unwrap_or_else(PoisonError::into_inner).recv();
             }
             EffectOutcome::Continue
         });
         disk.set_hook(Some(hook));
-        Self { syncing, go_on }
+        Self { syncing, resume }
     }
 
-    /// Waits until the thread is in a sync.
-    fn holds(&self) -> io::Result<()> {
+    /// Waits until the storage thread is blocked in a sync.
+    fn wait_until_blocked(&self) -> io::Result<()> {
         let missing = |_| io::Error::other("the storage thread does not sync what must be durable");
-        self.syncing.recv_timeout(PATIENCE).map_err(missing)
+        self.syncing.recv_timeout(SYNC_TIMEOUT).map_err(missing)
     }
 
-    /// The sync goes on. The thread is held in the next one.
-    fn lets_go(&self) {
-        self.go_on.send(()).expect("the storage thread waits");
+    /// Lets the current sync finish. The thread blocks again in the next sync.
+    fn release(&self) {
+        self.resume.send(()).expect("the storage thread waits");
     }
 }
 
-/// What a member does while its storage thread waits for the disk.
+/// The member's action while its storage thread is blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// A new leader's snapshot replaces the end of its log.
+    /// The member installs a new leader's snapshot, which replaces the tail of its log.
     Install,
-    /// It leads, and applies its own entries: the others have them.
+    /// The member is the leader and applies its own entries, which the followers have already stored.
     Apply,
 }
 
-/// A chain as one leader continues it.
-struct Ground {
+/// Builds the blocks of one leader's chain.
+struct ChainBuilder {
     machine: Machine,
     blocks: Vec<Arc<Block>>,
 }
 
-impl Ground {
+impl ChainBuilder {
     fn new(seed: u64) -> Self {
         Self { machine: Machine::new(seed), blocks: vec![] }
     }
@@ -96,7 +98,7 @@ impl Ground {
         OpenOptions { path: PathBuf::from("memory"), chain_id, genesis, completion }
     }
 
-    /// The entry at an index, from one on: a block that this leader makes on top of the last one.
+    /// Builds the next block and returns it as the log entry at `index`. Block entries start at index 1.
     fn next(&mut self, index: u64, term: u64) -> Entry {
         let (parent, genesis) = (self.blocks.last().map(Arc::as_ref), &self.machine.genesis);
         let tx = Tx(Bytes::from(format!("{term}.{index}=1")));
@@ -112,16 +114,17 @@ fn blank(term: u64, index: u64) -> Entry {
     Entry { log_id: log_id(term, index), payload: Payload::Blank }
 }
 
-/// Takes entries into the log; they are readable, and durable some time later.
+/// Appends entries to the log without waiting for them to become durable.
 async fn append(log: &mut LogStore, entries: Vec<Entry>) -> io::Result<()> {
     let (sender, _) = TypeConfig::oneshot();
     log.append(entries, IOFlushed::signal(sender)).await
 }
 
-/// The snapshot of a leader that agrees with the first entries, and has others after them.
-fn head_of_another(ground: &Ground, common: &[Entry], covered: u64) -> Result<Head, StoreError> {
+/// Builds the snapshot of a new leader whose log starts with `common` and then diverges, up to index
+/// `covered`.
+fn new_leader_snapshot(builder: &ChainBuilder, common: &[Entry], covered: u64) -> Result<Head, StoreError> {
     let mut other =
-        Ground { machine: ground.machine.clone(), blocks: ground.blocks[..common.len() - 1].to_vec() };
+        ChainBuilder { machine: builder.machine.clone(), blocks: builder.blocks[..common.len() - 1].to_vec() };
     let store =
         Store::create_in_memory(&Disk::new(), other.options(Completion::Inline), uuid::Uuid::from_u128(2));
     let writer = store.expect("an empty disk").writer(Box::new(|_| {}));
@@ -133,16 +136,17 @@ fn head_of_another(ground: &Ground, common: &[Entry], covered: u64) -> Result<He
     writer.build_head()
 }
 
-/// When the power goes off.
+/// The point at which the power fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Moment {
-    /// While the storage thread is in the sync of what came before the step.
+enum CrashPoint {
+    /// While the storage thread syncs the writes that precede the step.
     Before,
-    /// While the step is written, and is not durable yet.
+    /// After the step's writes, but before they are durable.
     After,
 }
 
-/// What does not fit together on the disk of a member whose power went off while its storage thread was in a sync.
+/// Crashes a member while its storage thread is in a sync. Returns the inconsistency found on its disk, if
+/// any.
 #[must_use]
 pub fn broken_order(seed: u64) -> Option<Broken> {
     let text = block_on(crash(seed)).err()?;
@@ -150,39 +154,39 @@ pub fn broken_order(seed: u64) -> Option<Broken> {
 }
 
 async fn crash(seed: u64) -> Result<(), String> {
-    let mut chance = StdRng::seed_from_u64(seed ^ 0x7468_7265_6164_7300);
-    let mut below = |end: u64| chance.next_u64() % end;
+    let mut rng = StdRng::seed_from_u64(seed ^ 0x7468_7265_6164_7300);
+    let mut below = |end: u64| rng.next_u64() % end;
     let step = if below(2) == 0 { Step::Install } else { Step::Apply };
-    let moment = if below(2) == 0 { Moment::Before } else { Moment::After };
+    let crash_point = if below(2) == 0 { CrashPoint::Before } else { CrashPoint::After };
     let (common, own) = (2 + below(4), 2 + below(4));
     let kept = usize::try_from(below(6)).unwrap_or_default();
-    let (mut ground, disk) = (Ground::new(seed), Disk::new());
+    let (mut builder, disk) = (ChainBuilder::new(seed), Disk::new());
     let storage = uuid::Uuid::from_u128(1);
-    let store = Store::create_in_memory(&disk, ground.options(Completion::Thread), storage);
+    let store = Store::create_in_memory(&disk, builder.options(Completion::Thread), storage);
     let store = store.map_err(|error| error.to_string())?;
 
     let mut entries = vec![blank(TERMS.0, 0)];
-    entries.extend((1..common).map(|index| ground.next(index, TERMS.0)));
-    let head = head_of_another(&ground, &entries, common + own - 1).map_err(|error| error.to_string())?;
-    let tail: Vec<Entry> = (common..common + own).map(|index| ground.next(index, TERMS.0)).collect();
+    entries.extend((1..common).map(|index| builder.next(index, TERMS.0)));
+    let head = new_leader_snapshot(&builder, &entries, common + own - 1).map_err(|error| error.to_string())?;
+    let tail: Vec<Entry> = (common..common + own).map(|index| builder.next(index, TERMS.0)).collect();
     let began = async {
         append(&mut store.log(), entries.clone()).await?;
         apply(&store, entries).await?;
         match step {
-            Step::Install => install(&store, &disk, (tail, head), moment).await,
-            Step::Apply => apply_own(&store, &disk, tail, moment).await,
+            Step::Install => install(&store, &disk, (tail, head), crash_point).await,
+            Step::Apply => apply_own(&store, &disk, tail, crash_point).await,
         }
     };
-    let brake = began.await.map_err(|error| format!("{step:?} failed before the crash: {error}"))?;
+    let gate = began.await.map_err(|error| format!("{step:?} failed before the crash: {error}"))?;
     disk.crash(if kept == 5 { Keep::All } else { Keep::Prefix(kept) });
     disk.set_hook(None);
-    // The thread ends with its store.
-    drop(brake);
+    // Dropping the store ends the storage thread.
+    drop(gate);
     drop(store);
 
-    let store = Store::in_memory(&disk, ground.options(Completion::Inline));
+    let store = Store::in_memory(&disk, builder.options(Completion::Inline));
     let store = store.map_err(|error| format!("{error}, after {step:?} and a crash"))?;
-    fits(&store).await.map_err(|text| format!("{text}, after {step:?} and a crash"))
+    check_consistency(&store).await.map_err(|text| format!("{text}, after {step:?} and a crash"))
 }
 
 async fn apply(store: &Store, entries: Vec<Entry>) -> io::Result<()> {
@@ -190,71 +194,73 @@ async fn apply(store: &Store, entries: Vec<Entry>) -> io::Result<()> {
     store.state_machine(Box::new(|_| {})).apply(futures::stream::iter(entries)).await
 }
 
-/// The end of the log is cut off, and a snapshot takes its place.
+/// Truncates the log and installs a snapshot in place of its tail.
 async fn install(
     store: &Store,
     disk: &Disk,
     (tail, head): (Vec<Entry>, Head),
-    moment: Moment,
-) -> io::Result<Brake> {
+    crash_point: CrashPoint,
+) -> io::Result<SyncGate> {
     let mut log = store.log();
     let (first, last) = (tail[0].log_id.index, tail[tail.len() - 1].log_id.index);
     append(&mut log, tail).await?;
     store.sync().await.map_err(io::Error::other)?;
-    let brake = Brake::on(disk);
+    let gate = SyncGate::on(disk);
     append(&mut log, vec![blank(TERMS.0, last + 1)]).await?;
-    brake.holds()?;
+    gate.wait_until_blocked()?;
     log.truncate_after(Some(log_id(TERMS.0, first - 1))).await?;
     let meta = head.meta().map_err(io::Error::other)?;
     let (mut machine, covered) = (store.state_machine(Box::new(|_| {})), meta.last_log_id);
     let is_written = || store.reader().applied().map(|(index, _)| index.0) == covered.map(|last| last.index);
-    until(machine.install_snapshot(&meta, Box::new(head)), is_written, &brake, moment).await?;
-    Ok(brake)
+    drive_to_crash_point(machine.install_snapshot(&meta, Box::new(head)), is_written, &gate, crash_point).await?;
+    Ok(gate)
 }
 
-/// A leader applies its own entries, which the others have stored already.
-async fn apply_own(store: &Store, disk: &Disk, tail: Vec<Entry>, moment: Moment) -> io::Result<Brake> {
+/// Applies a leader's own entries before they are durable locally.
+async fn apply_own(store: &Store, disk: &Disk, tail: Vec<Entry>, crash_point: CrashPoint) -> io::Result<SyncGate> {
     store.sync().await.map_err(io::Error::other)?;
-    let (brake, last) = (Brake::on(disk), tail[tail.len() - 1].log_id.index);
+    let (gate, last) = (SyncGate::on(disk), tail[tail.len() - 1].log_id.index);
     append(&mut store.log(), vec![tail[0].clone()]).await?;
-    brake.holds()?;
+    gate.wait_until_blocked()?;
     append(&mut store.log(), tail[1..].to_vec()).await?;
     let is_written = || store.reader().applied().is_some_and(|(index, _)| index.0 == last);
-    until(apply(store, tail), is_written, &brake, moment).await?;
-    Ok(brake)
+    drive_to_crash_point(apply(store, tail), is_written, &gate, crash_point).await?;
+    Ok(gate)
 }
 
-/// Takes a step as far as it goes while the thread is held; later, until what it writes is written and the thread is held in
-/// the next sync.
-async fn until(
+/// Drives `step` to the crash point.
+///
+/// For `Before`, polls the step once while the storage thread is blocked. For `After`, releases the thread,
+/// then waits until the step's data is written and the thread is blocked in the next sync.
+async fn drive_to_crash_point(
     step: impl Future<Output = io::Result<()>>,
     is_written: impl Fn() -> bool,
-    brake: &Brake,
-    moment: Moment,
+    gate: &SyncGate,
+    crash_point: CrashPoint,
 ) -> io::Result<()> {
     let mut step = pin!(step);
-    if moment == Moment::Before {
+    if crash_point == CrashPoint::Before {
         return match futures::poll!(&mut step) {
             Poll::Ready(ended) => ended,
             Poll::Pending => Ok(()),
         };
     }
-    brake.lets_go();
+    gate.release();
     poll_fn(|cx| match step.as_mut().poll(cx) {
         Poll::Pending if !is_written() => Poll::Pending,
         Poll::Pending => Poll::Ready(Ok(())),
         Poll::Ready(ended) => Poll::Ready(ended),
     })
     .await?;
-    brake.holds()?;
+    gate.wait_until_blocked()?;
     Ok(())
 }
 
-/// The log has an entry that a snapshot replaced.
+/// Part of the error message for a log entry that a snapshot should have replaced.
 const STALE_ENTRY: &str = "the log still has";
 
-/// Whether the applied state and the log are of one history.
-async fn fits(store: &Store) -> Result<(), String> {
+/// Checks that the applied state is consistent with the log.
+async fn check_consistency(store: &Store) -> Result<(), String> {
     let mut log = store.log();
     let entries = log.try_get_log_entries(..).await;
     let entries = entries.map_err(|error| format!("the log is not readable: {error}"))?;

@@ -1,5 +1,5 @@
-//! Runs histories of simulated clusters: many of them, one again, the shortest one that still
-//! fails, and all of them with planted bugs.
+//! Command line of the simulation: runs ranges of seeds, replays or shrinks one seed, and searches for
+//! planted bugs.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -10,92 +10,92 @@ use sim::campaign::Campaign;
 use sim::history::{Form, History, Outcome};
 use sim::{shrink, story};
 
-/// A simulated cluster makes and drops messages all the time: with this allocator it needs 7 % less
-/// processor time than with that of libc.
+/// The simulation allocates and frees messages constantly. mimalloc needs 7 % less CPU time for it than the
+/// libc allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Histories of simulated clusters, from seeds.
+/// Simulate clusters under faults. Each seed determines one history of faults.
 #[derive(Parser)]
 #[command(name = "sim")]
 struct Cli {
     #[command(subcommand)]
     command: Task,
-    /// Where stories and timelines of failed seeds are written.
+    /// Output directory for event logs, timelines and progress files.
     #[arg(long, global = true, default_value = "target/sim")]
     out: PathBuf,
 }
 
 #[derive(Subcommand)]
 enum Task {
-    /// Run a range of seeds; what is done is kept, and the same command goes on with the rest.
+    /// Run a range of seeds. Repeat the command to resume an interrupted run.
     Run(Run),
-    /// Run one seed, tell its story and draw its timeline.
+    /// Run one seed, print its event log and draw its timeline.
     Replay(One),
-    /// Find the shortest history that breaks the promise that a seed breaks.
+    /// Reduce a failing seed to the shortest history that breaks the same promise.
     Shrink(One),
-    /// Print the digest of each history: the same everywhere.
+    /// Print the digest of each seed's run, to check that runs are deterministic.
     Traces(Traces),
-    /// Plant each bug, and look for it in the seeds that everything runs on.
+    /// Plant each bug in turn and search for a seed that finds it.
     Mutations(Mutations),
 }
 
 #[derive(Args)]
 struct Run {
-    /// The seeds, such as 0..1000; a number means so many from 0 on.
+    /// Range of seeds, such as 0..1000. A single number N means 0..N.
     #[arg(long, default_value = "0..1000", value_parser = range)]
     seeds: Range<u64>,
-    /// Of how many members the clusters are: 1 to 7, or 3+w with the last one a witness.
+    /// Cluster shape: 1 to 7 voters, or 3+w for three voters of which the last is a witness.
     #[arg(long, default_value_t = Form::USUAL)]
     shape: Form,
-    /// Threads; one per core if not said.
+    /// Number of threads. Defaults to one per core.
     #[arg(long, default_value_t = cores())]
     threads: usize,
-    /// The file that keeps what is done.
+    /// File in which progress is saved. Defaults to a file in the output directory.
     #[arg(long)]
     state: Option<PathBuf>,
-    /// Append seeds that fail to this list (tests/seeds.txt).
+    /// Append failing seeds to this file, such as tests/seeds.txt.
     #[arg(long)]
     record: Option<PathBuf>,
 }
 
 #[derive(Args)]
 struct One {
-    /// The seed.
+    /// Seed of the history.
     seed: u64,
-    /// Of how many members the cluster is: 1 to 7, or 3+w with the last one a witness.
+    /// Cluster shape: 1 to 7 voters, or 3+w for three voters of which the last is a witness.
     #[arg(long, default_value_t = Form::USUAL)]
     shape: Form,
-    /// With this bug planted.
+    /// Name of a bug to plant.
     #[arg(long)]
     mutation: Option<String>,
-    /// Show what the nodes log, such as `info` or `baton_actors::raft=debug`.
+    /// Print the nodes' logs with this filter, such as `info` or `baton_actors::raft=debug`.
     #[arg(long)]
     log: Option<String>,
-    /// The history in a file, as `shrink` writes it, instead of the seed's own.
+    /// Read the history from a JSON file written by `shrink`, instead of generating it from the seed.
     #[arg(long)]
     history: Option<PathBuf>,
 }
 
 #[derive(Args)]
 struct Traces {
-    /// The seeds, such as 0..20.
+    /// Range of seeds, such as 0..20.
     #[arg(long, default_value = "0..20", value_parser = range)]
     seeds: Range<u64>,
 }
 
 #[derive(Args)]
 struct Mutations {
-    /// Do not list the histories that a bug changed without breaking a promise: it takes half the time.
+    /// Do not list the runs that a bug changed without breaking a promise. Halves the run time.
     #[arg(long)]
     find_only: bool,
-    /// The seeds to look in.
+    /// Range of seeds to search.
     #[arg(long, default_value = "0..200", value_parser = range)]
     seeds: Range<u64>,
-    /// Threads; one per core if not said.
+    /// Number of threads. Defaults to one per core.
     #[arg(long, default_value_t = cores())]
     threads: usize,
-    /// Only these, by name; all of them if none is named.
+    /// Names of the bugs to plant. Defaults to all.
     names: Vec<String>,
 }
 
@@ -136,12 +136,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// Everything that histories are made of.
+/// Paths whose changes count as a new version of the simulated code.
 const SOURCES: [&str; 7] =
     ["Cargo.toml", "Cargo.lock", "messages/src", "storage/src", "actors/src", "node/src", "tests/src"];
 
-/// The version that runs: the last commit that changed anything that does, with `-dirty` when that is not
-/// committed. A commit of something else is no other version.
+/// Returns the last commit that changed `SOURCES`, followed by `-dirty` if they have uncommitted changes.
 fn version() -> String {
     let git = |args: &[&str]| {
         let output = Command::new("git").args(args).arg("--").args(SOURCES).output().ok()?;
@@ -215,8 +214,8 @@ fn replay(one: &One, out: &Path) -> anyhow::Result<bool> {
     }
     let outcome = history.run();
     print!("{}", story::story(&history, &outcome));
-    let (told, drawn) = story::write(&history, &outcome, out)?;
-    println!("written: {} {}", told.display(), drawn.display());
+    let (story_path, timeline_path) = story::write(&history, &outcome, out)?;
+    println!("written: {} {}", story_path.display(), timeline_path.display());
     if outcome.broken.is_some() {
         println!("tests/seeds.txt: {}", story::regression_line(&history, &outcome));
     }
@@ -232,10 +231,10 @@ fn shrink_one(one: &One, out: &Path) -> anyhow::Result<bool> {
     print!("{}", story::story(&shortest, &outcome));
     println!("{} of {} deeds are needed:", shortest.deeds.len(), history.deeds.len());
     print!("{}", story::deeds(&shortest));
-    let (told, drawn) = story::write(&shortest, &outcome, out)?;
-    let kept = out.join(format!("{}.json", story::file_name(&shortest)));
-    std::fs::write(&kept, serde_json::to_string_pretty(&shortest)?)?;
-    println!("written: {} {} {}", told.display(), drawn.display(), kept.display());
+    let (story_path, timeline_path) = story::write(&shortest, &outcome, out)?;
+    let history_path = out.join(format!("{}.json", story::file_name(&shortest)));
+    std::fs::write(&history_path, serde_json::to_string_pretty(&shortest)?)?;
+    println!("written: {} {} {}", story_path.display(), timeline_path.display(), history_path.display());
     Ok(false)
 }
 
@@ -260,19 +259,19 @@ fn plant(name: Option<&str>) -> anyhow::Result<()> {
 }
 
 #[cfg(feature = "mutations")]
-fn hunt(asked: &Mutations) -> anyhow::Result<bool> {
+fn hunt(options: &Mutations) -> anyhow::Result<bool> {
     use baton_messages::mutation::Mutation;
     use sim::mutants;
-    let mutations = match asked.names.is_empty() {
+    let mutations = match options.names.is_empty() {
         true => Mutation::ALL.to_vec(),
-        false => asked.names.iter().map(|name| mutation(name)).collect::<Result<_, _>>()?,
+        false => options.names.iter().map(|name| mutation(name)).collect::<Result<_, _>>()?,
     };
     let hunts = mutants::hunt_all(
         &mutations,
         &std::collections::BTreeMap::new(),
-        &asked.seeds,
-        asked.threads,
-        !asked.find_only,
+        &options.seeds,
+        options.threads,
+        !options.find_only,
         |hunt| match &hunt.found {
             Some((seed, broken)) => {
                 let text = broken.text.lines().next().unwrap_or_default();
