@@ -1,8 +1,8 @@
-//! Real processes: a node and its DA server, clients that remember what they were told, and the
-//! checks on what is left when everything has come to rest.
+//! A harness for tests with real processes: nodes, a DA server, clients that record their replies, and final
+//! checks of the stored data.
 //!
-//! The simulation covers every interleaving it can think of; this covers the binary as it is
-//! delivered: its signals, files, ports, exit codes and the operating system under it.
+//! The simulation covers interleavings. These tests cover the shipped binary with its signals, files, ports
+//! and exit codes, on a real operating system.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::Duration;
@@ -48,7 +48,7 @@ pub use site::Site;
 pub use stalls::Stalls;
 pub use verify::{Found, check_guard, verify, verify_all};
 
-/// Settings of a cluster on a fast local network: blocks, DA, heartbeats, elections.
+/// Flags with the block times and Raft timing for a cluster on a fast local network.
 pub const TIMES: [&str; 10] = [
     "--evnode.node.block_time",
     "100ms",
@@ -62,17 +62,18 @@ pub const TIMES: [&str; 10] = [
     "250ms",
 ];
 
-/// How long a test waits for what must come: only one that fails does. A machine may be slow.
+/// Timeout for events that must happen. It is generous enough for slow machines, and only failing tests wait
+/// this long.
 pub const PATIENCE: Duration = Duration::from_secs(180);
 
-/// Variables for nodes that elect nobody anew because the machine is busy.
+/// Environment variables with long Raft timeouts, which prevent spurious elections on a busy machine.
 pub const CALM: [(&str, &str); 3] = [
     ("BATON_RAFT_HEARTBEAT_INTERVAL", "150ms"),
     ("BATON_RAFT_ELECTION_TIMEOUT_MIN", "700ms"),
     ("BATON_RAFT_ELECTION_TIMEOUT_MAX", "1400ms"),
 ];
 
-/// The same as flags.
+/// The settings of `CALM` as command-line flags.
 pub const CALM_FLAGS: [&str; 6] = [
     "--raft.heartbeat_interval",
     "150ms",
@@ -82,6 +83,6 @@ pub const CALM_FLAGS: [&str; 6] = [
     "1400ms",
 ];
 
-/// A gap between blocks may be so long on a machine that does not stall: far above what is usual,
-/// which the long runs report.
+/// Maximum gap between blocks, excluding stalls of the machine. It is far above the typical gap, which the
+/// long test runs report.
 pub const COARSE: Duration = Duration::from_secs(5);

@@ -1,6 +1,6 @@
-//! A real browser without a window: Chromium, driven over its DevTools protocol.
+//! Drives a headless Chromium over the DevTools protocol.
 //!
-//! It speaks over a pipe, so no port is open. It reaches 127.0.0.1 and no other host.
+//! The protocol runs over a pipe, so no port is opened. The browser can reach only 127.0.0.1.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -15,10 +15,10 @@ use tokio::time::timeout;
 
 use super::PATIENCE;
 
-/// Names the program where it is not one of the usual names in `PATH`.
+/// Environment variable with the path of the browser. Overrides the search in `PATH`.
 pub const CHROMIUM: &str = "BATON_CHROMIUM";
 
-/// The browser reads from file 3 and writes to file 4.
+/// Shell command that maps stdin and stdout to descriptors 3 and 4, which Chromium uses for the protocol.
 const PIPES: &str = r#"exec "$0" "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 
 /// A browser with one page.
@@ -29,13 +29,13 @@ pub struct Browser {
     answers: BufReader<ChildStdout>,
     session: Option<String>,
     last: u64,
-    /// Exceptions of scripts, and what the browser refused or could not load.
+    /// Script exceptions and logged errors, such as blocked or failed requests.
     pub problems: Vec<String>,
     _profile: TempDir,
 }
 
 impl Browser {
-    /// The program; `None` where none is installed.
+    /// Returns the path of the browser, or `None` if none is installed.
     #[must_use]
     pub fn program() -> Option<PathBuf> {
         if let Some(path) = std::env::var_os(CHROMIUM) {
@@ -47,11 +47,11 @@ impl Browser {
         places.find(|path| path.is_file())
     }
 
-    /// Starts it with an empty page.
+    /// Starts the browser with a blank page.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     pub async fn start(program: &Path) -> Self {
         let profile = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("sh");
@@ -120,19 +120,19 @@ impl Browser {
         self.problems.push(problem.to_string());
     }
 
-    /// Sets the size of the page.
+    /// Sets the viewport size.
     pub async fn size(&mut self, width: u32, height: u32) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600 });
         self.call("Emulation.setDeviceMetricsOverride", size).await;
     }
 
-    /// Goes to an address.
+    /// Navigates to `url`.
     pub async fn open(&mut self, url: &str) {
         let loaded = self.call("Page.navigate", json!({ "url": url })).await;
         assert_eq!(loaded["errorText"], Value::Null, "{url}");
     }
 
-    /// The value of an expression, or of its promise.
+    /// Evaluates a JavaScript expression and returns its value. A promise is awaited.
     pub async fn evaluate(&mut self, expression: &str) -> Value {
         let params = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
         let done = self.call("Runtime.evaluate", params).await;
@@ -140,7 +140,8 @@ impl Browser {
         done["result"]["value"].clone()
     }
 
-    /// What a screen reader gets, in order: role, name and live setting of everything that is not ignored.
+    /// Returns the role, name and `aria-live` setting of each element that a screen reader presents, in
+    /// reading order.
     pub async fn read_aloud(&mut self) -> Vec<(String, String, String)> {
         let tree = self.call("Accessibility.getFullAXTree", json!({})).await;
         let nodes = tree["nodes"].as_array().expect("a tree has nodes").clone();
@@ -149,27 +150,27 @@ impl Browser {
             let live = node["properties"].as_array().into_iter().flatten().find(|one| one["name"] == "live");
             live.map(|live| text(&live["value"])).unwrap_or_default()
         };
-        // The list is not in reading order, the tree is.
+        // The node list is not in reading order, so walk the tree.
         let mut next: Vec<&Value> = nodes.iter().take(1).collect();
-        let mut heard = vec![];
+        let mut elements = vec![];
         while let Some(node) = next.pop() {
             if node["ignored"] == false {
-                heard.push((text(&node["role"]), text(&node["name"]), live(node)));
+                elements.push((text(&node["role"]), text(&node["name"]), live(node)));
             }
             let children = node["childIds"].as_array().into_iter().flatten().rev();
             next.extend(children.filter_map(|id| nodes.iter().find(|node| node["nodeId"] == *id)));
         }
-        heard
+        elements
     }
 
-    /// Writes what the page looks like.
+    /// Saves a PNG screenshot of the page.
     pub async fn screenshot(&mut self, path: &Path) {
         let shot = self.call("Page.captureScreenshot", json!({ "format": "png" })).await;
         let bytes = BASE64_STANDARD.decode(shot["data"].as_str().expect("a picture")).expect("base64");
         std::fs::write(path, bytes).expect("the picture can be written");
     }
 
-    /// Ends it.
+    /// Closes the browser and waits for it to exit.
     pub async fn close(mut self) {
         self.session = None;
         self.call("Browser.close", json!({})).await;

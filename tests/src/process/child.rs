@@ -1,4 +1,4 @@
-//! One process: started, told something, waited for.
+//! Starts, signals and waits for child processes, and allocates their ports.
 
 use std::fs::OpenOptions;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -15,11 +15,12 @@ use tokio::time::timeout;
 
 use super::PATIENCE;
 
-/// The program under test: `BATON_BIN`, or what `cargo test --workspace` built beside the tests.
+/// Returns the path of the binary under test: `BATON_BIN` if set, otherwise the `baton` in the tests' target
+/// directory.
 ///
 /// # Panics
 ///
-/// When there is none; the message says how to build it.
+/// Panics with build instructions if the binary is missing.
 #[must_use]
 pub fn baton() -> PathBuf {
     if let Some(path) = std::env::var_os("BATON_BIN") {
@@ -37,14 +38,14 @@ pub fn baton() -> PathBuf {
     path
 }
 
-/// Ports that nobody listens on, in a row from the first one.
+/// Finds `count` consecutive free ports and returns the first.
 ///
-/// They lie below the range that the system takes ports for outgoing connections from, so nothing
-/// takes one by accident while a killed process is away; tests that run beside each other get others.
+/// The ports are below the ephemeral range, so no outgoing connection can take one while a killed process is
+/// down. Concurrent tests get different ports.
 ///
 /// # Panics
 ///
-/// When there are none.
+/// Panics if no such range is found.
 #[must_use]
 pub fn free_ports(count: u16) -> u16 {
     static NEXT: Mutex<Option<u16>> = Mutex::new(None);
@@ -62,7 +63,7 @@ pub fn free_ports(count: u16) -> u16 {
     panic!("there are no {count} free ports in a row");
 }
 
-/// A running process. It is killed when this is dropped.
+/// A child process that is killed on drop.
 #[derive(Debug)]
 pub struct Child {
     child: tokio::process::Child,
@@ -70,28 +71,28 @@ pub struct Child {
 }
 
 impl Child {
-    /// Starts the program with its output at the end of a log file.
+    /// Starts the binary under test and appends its output to `log`.
     ///
     /// # Panics
     ///
-    /// When it cannot be started.
+    /// Panics if the process cannot be started.
     #[must_use]
     pub fn start(name: &str, args: &[String], env: &[(&str, String)], log: &Path) -> Self {
         Self::of(&baton(), name, args, env, log)
     }
 
-    /// Starts this program, which may be another version, as [`Child::start`] does.
+    /// Like [`Child::start`], but runs `program`.
     ///
     /// # Panics
     ///
-    /// When it cannot be started.
+    /// Panics if the process cannot be started.
     #[must_use]
     pub fn of(program: &Path, name: &str, args: &[String], env: &[(&str, String)], log: &Path) -> Self {
         let log = OpenOptions::new().append(true).create(true).open(log).expect("the log can be written");
         Self::writing_to(log.into(), program, name, args, env)
     }
 
-    /// The same, with its output to this file or pipe.
+    /// Starts `program` with its output redirected to a file or pipe.
     pub(super) fn writing_to(
         output: OwnedFd,
         program: &Path,
@@ -111,17 +112,17 @@ impl Child {
         Self { child, name: name.to_owned() }
     }
 
-    /// Its process id.
+    /// Returns the process ID.
     ///
     /// # Panics
     ///
-    /// When it has ended and was waited for.
+    /// Panics if the process has exited and been reaped.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id().unwrap_or_else(|| panic!("{} has ended", self.name))
     }
 
-    /// Sends it a signal; one that has ended hears nothing.
+    /// Sends a signal to the process. Does nothing if the process has exited.
     pub fn signal(&self, signal: Signal) {
         let pid = self.child.id().and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
         if let Some(pid) = pid {
@@ -129,40 +130,40 @@ impl Child {
         }
     }
 
-    /// Whether it has ended, and how.
+    /// Returns the exit status, or `None` if the process is still running.
     ///
     /// # Panics
     ///
-    /// When the system does not say.
+    /// Panics if the status cannot be queried.
     pub fn has_ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("a child can be waited for")
     }
 
-    /// Waits for its end. `None`: it still runs after that time.
+    /// Waits for the process to exit. Returns `None` if it is still running after `within`.
     ///
     /// # Panics
     ///
-    /// When the system does not say.
+    /// Panics if the status cannot be queried.
     pub async fn ended(&mut self, within: Duration) -> Option<ExitStatus> {
         timeout(within, self.child.wait()).await.ok().map(|status| status.expect("a child can be waited for"))
     }
 
-    /// `kill -9`, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     ///
     /// # Panics
     ///
-    /// When it ended in another way before that.
+    /// Panics if the process had already exited for another reason.
     pub async fn kill(mut self) {
         self.signal(Signal::KILL);
         let status = self.ended(PATIENCE).await.expect("nothing survives SIGKILL");
         assert_eq!(status.signal(), Some(9), "{} ended by itself before it was killed: {status}", self.name);
     }
 
-    /// SIGTERM, and waits for its exit code.
+    /// Sends SIGTERM, waits for the process to exit, and returns its exit code.
     ///
     /// # Panics
     ///
-    /// When it does not end by itself.
+    /// Panics if the process does not exit in time.
     pub async fn terminate(mut self) -> Option<i32> {
         self.signal(Signal::TERM);
         let ended = self.ended(PATIENCE).await;

@@ -1,11 +1,11 @@
-//! An engine of `docs/guides/any-language.md` beside a node: the sum of numbers, kept in memory.
+//! Runs the example engine of `docs/guides/any-language.md`, which keeps a sum of numbers in memory.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::child::{Child, free_ports};
 
-/// One engine, and how it is started.
+/// An engine process that can be killed and restarted.
 #[derive(Debug)]
 pub struct Counter {
     program: PathBuf,
@@ -16,11 +16,11 @@ pub struct Counter {
 }
 
 impl Counter {
-    /// An engine that runs.
+    /// Starts the engine.
     ///
     /// # Panics
     ///
-    /// When it cannot be started; that is true of all functions here.
+    /// Panics if the process cannot be started, as does `restart`.
     #[must_use]
     pub fn start(program: &Path, log: PathBuf) -> Self {
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(5)).build();
@@ -30,24 +30,24 @@ impl Counter {
         counter
     }
 
-    /// Starts it again, without its state.
+    /// Restarts the engine with an empty state.
     pub fn restart(&mut self) {
         let args = [self.port, self.port + 1].map(|port| format!("127.0.0.1:{port}"));
         self.child = Some(Child::of(&self.program, "engine", &args, &[], &self.log));
     }
 
-    /// Where its node reaches it.
+    /// Returns the URL at which the node connects to the engine.
     #[must_use]
     pub fn address(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// `kill -9`.
+    /// Kills the engine with SIGKILL.
     pub async fn kill(&mut self) {
         self.child.take().expect("it runs").kill().await;
     }
 
-    /// Its height and its sum; `None` while it does not answer.
+    /// Returns the engine's height and sum, or `None` if the engine does not respond.
     pub async fn state(&self) -> Option<(u64, u64)> {
         let answer = self.http.get(format!("http://127.0.0.1:{}", self.port + 1)).send().await.ok()?;
         let text = answer.text().await.ok()?;

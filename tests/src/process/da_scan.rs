@@ -1,12 +1,12 @@
-//! Everything that a DA server holds of a test's chain.
+//! Reads all blobs of a test chain from a DA server.
 
 use baton_messages::da::Namespace;
 use serde_json::Value;
 
-/// Where headers and data go on DA.
+/// The DA namespaces for headers and for data.
 pub(super) const NAMESPACES: [&str; 2] = ["chaos-headers", "chaos-data"];
 
-/// Everything on DA in the order of DA: the blobs of headers, and those of data.
+/// Returns all header blobs and all data blobs, each in DA order.
 pub(super) async fn on_da(http: &reqwest::Client, url: &str) -> [Vec<Vec<u8>>; 2] {
     let head = call(http, url, "header.LocalHead", &serde_json::json!([])).await;
     let head = head["height"].as_str().and_then(|height| height.parse::<u64>().ok()).expect("DA has blocks");
@@ -24,7 +24,7 @@ pub(super) async fn on_da(http: &reqwest::Client, url: &str) -> [Vec<Vec<u8>>; 2
     found
 }
 
-/// The result of a call to the DA server; null when it says that there is nothing.
+/// Calls a method of the DA server. Returns null for a "not found" error.
 async fn call(http: &reqwest::Client, url: &str, method: &str, params: &Value) -> Value {
     let request = serde_json::json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
     let answer = http.post(url).json(&request).send().await.expect("the DA server answers");

@@ -1,4 +1,4 @@
-//! A real `baton devnet`, as another program uses it: lines of JSON.
+//! Runs `baton devnet --json` and reads its output, one JSON value per line.
 
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
@@ -12,30 +12,29 @@ use tokio::time::timeout;
 use super::child::baton;
 use super::{CALM, PATIENCE};
 
-/// A devnet and what it prints.
+/// A devnet process and its output.
 #[derive(Debug)]
 pub struct Devnet {
-    /// The process.
     pub child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Devnet {
-    /// Starts it with a block time of 50 ms and calm elections.
+    /// Starts a devnet with a block time of 50 ms and long election timeouts.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     #[must_use]
     pub fn start(home: &Path, port: u16, more: &[&str]) -> Self {
         Self::of(&baton(), home, port, more)
     }
 
-    /// The same of another program that is built on Baton.
+    /// Like `start`, but runs another program built on Baton.
     ///
     /// # Panics
     ///
-    /// When it cannot be started.
+    /// Panics if the process cannot be started.
     #[must_use]
     pub fn of(program: &Path, home: &Path, port: u16, more: &[&str]) -> Self {
         let mut child = Command::new(program)
@@ -53,13 +52,13 @@ impl Devnet {
         Self { child, lines: BufReader::new(stdout).lines() }
     }
 
-    /// The next line; `None` at the end.
+    /// Returns the next line, or `None` at the end of the output.
     pub async fn next(&mut self) -> Option<Value> {
         let line = timeout(PATIENCE, self.lines.next_line()).await.expect("it prints something");
         line.expect("the pipe works").map(|line| serde_json::from_str(&line).expect("every line is JSON"))
     }
 
-    /// The next process that listens; events before it are passed over.
+    /// Returns the next line that announces a listening process, skipping events.
     pub async fn listening(&mut self) -> Value {
         loop {
             let line = self.next().await.expect("a process listens before the end");
@@ -69,7 +68,7 @@ impl Devnet {
         }
     }
 
-    /// The next event of this kind; other lines are passed over.
+    /// Returns the next event of the given kind, skipping other lines.
     pub async fn event(&mut self, event: &str) -> Value {
         loop {
             let line = self.next().await.unwrap_or_else(|| panic!("no event {event} before the end"));
@@ -79,23 +78,23 @@ impl Devnet {
         }
     }
 
-    /// The next change of leadership that this node led before; others are passed over.
+    /// Returns the next failover event whose previous leader is `name`, skipping other lines.
     pub async fn failover_from(&mut self, name: &str) -> Value {
         loop {
-            let told = self.event("failover").await;
-            if told["from"] == name {
-                return told;
+            let line = self.event("failover").await;
+            if line["from"] == name {
+                return line;
             }
         }
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the devnet process.
     pub fn signal(&self, signal: Signal) {
         let pid = self.child.id().expect("it runs");
         kill_process(pid_of(u64::from(pid)), signal).expect("it is ours");
     }
 
-    /// The rest of the lines, and how it ended.
+    /// Waits for the devnet to exit. Returns the remaining lines and the exit status.
     pub async fn end(mut self) -> (Vec<Value>, ExitStatus) {
         let mut rest = vec![];
         while let Some(line) = self.next().await {
@@ -110,11 +109,11 @@ fn pid_of(pid: u64) -> Pid {
     i32::try_from(pid).ok().and_then(Pid::from_raw).expect("a process id")
 }
 
-/// The process in a line.
+/// Returns the process ID in an output line.
 ///
 /// # Panics
 ///
-/// When it names none.
+/// Panics if the line has no `pid` field.
 #[must_use]
 pub fn pid(line: &Value) -> Pid {
     pid_of(line["pid"].as_u64().expect("the line names a process"))

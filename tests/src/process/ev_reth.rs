@@ -1,7 +1,8 @@
-//! ev-reth's dialect of the Engine API on top of a geth.
+//! A proxy that emulates ev-reth's dialect of the Engine API on top of geth.
 //!
-//! The payload attributes carry the transactions and the gas limit, what cannot run is left out, and the payload's id does
-//! not depend on the list. All of that is from ev-reth's source (`crates/node`); this is not ev-reth.
+//! In this dialect, the payload attributes carry the transactions and the gas limit. Transactions that cannot
+//! execute are omitted, and the payload ID does not depend on the transactions. This behaviour is modelled on
+//! ev-reth's source (`crates/node`); ev-reth itself does not run.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::geth::Geth;
 
-/// The proxy. It ends with the test.
+/// A handle to the proxy, which runs until the test ends.
 #[derive(Clone, Debug)]
 pub struct EvReth {
     url: String,
@@ -36,11 +37,11 @@ fn refused(code: i64, message: &str) -> Value {
 }
 
 impl EvReth {
-    /// Begins to answer in front of this geth.
+    /// Starts a proxy in front of `geth`.
     ///
     /// # Panics
     ///
-    /// When no port is free.
+    /// Panics if no port is free.
     pub async fn before(geth: &Geth) -> Self {
         let proxy = Proxy {
             http: reqwest::Client::builder().no_proxy().build().expect("an HTTP client"),
@@ -55,7 +56,7 @@ impl EvReth {
         Self { url }
     }
 
-    /// Where both of its interfaces are.
+    /// Returns the URL that serves both the Engine API and Ethereum's JSON-RPC.
     #[must_use]
     pub fn url(&self) -> String {
         self.url.clone()
@@ -78,17 +79,17 @@ impl Proxy {
     async fn answer(&self, request: &Value, token: Option<&str>) -> Value {
         let (method, params) = (request["method"].as_str().unwrap_or_default(), &request["params"]);
         let answer = match method {
-            "engine_forkchoiceUpdatedV3" if params[1].is_object() => self.begin(params, token).await,
-            // The chain of the tests is at Osaka.
+            "engine_forkchoiceUpdatedV3" if params[1].is_object() => self.build_payload(params, token).await,
+            // The test chain runs the Osaka fork, which requires V5.
             "engine_getPayloadV4" => Err(refused(-38005, "Unsupported fork")),
             "engine_getPayloadV5" => {
                 let known =
                     self.payloads.lock().expect("nothing panics").get(&params[0].to_string()).cloned();
                 known.ok_or_else(|| refused(-38001, "Unknown payload"))
             }
-            "txpoolExt_getTxs" => self.pooled().await,
+            "txpoolExt_getTxs" => self.pending_txs().await,
             "testing_buildBlockV1" => Err(refused(-32601, "Method not found")),
-            _ => self.ask(method, params.clone(), token).await,
+            _ => self.forward(method, params.clone(), token).await,
         };
         match answer {
             Ok(result) => json!({ "jsonrpc": "2.0", "id": request["id"], "result": result }),
@@ -96,25 +97,25 @@ impl Proxy {
         }
     }
 
-    async fn ask(&self, method: &str, params: Value, token: Option<&str>) -> Answer {
+    async fn forward(&self, method: &str, params: Value, token: Option<&str>) -> Answer {
         let url = if method.starts_with("engine_") { &self.engine } else { &self.eth };
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
         let mut sent = self.http.post(url).json(&request);
         if let Some(token) = token {
             sent = sent.header("authorization", token);
         }
-        let away = |error: reqwest::Error| refused(-32000, &error.to_string());
-        let mut answer: Value = sent.send().await.map_err(away)?.json().await.map_err(away)?;
+        let transport_error = |error: reqwest::Error| refused(-32000, &error.to_string());
+        let mut answer: Value = sent.send().await.map_err(transport_error)?.json().await.map_err(transport_error)?;
         match answer.get_mut("result") {
             Some(result) => Ok(result.take()),
             None => Err(answer["error"].take()),
         }
     }
 
-    /// Builds a payload from the list in the attributes.
-    async fn begin(&self, params: &Value, token: Option<&str>) -> Answer {
+    /// Builds a payload from the transactions in the payload attributes.
+    async fn build_payload(&self, params: &Value, token: Option<&str>) -> Answer {
         let mut attributes = params[1].clone();
-        // ev-reth takes a number for a quantity, and ev-node sends one.
+        // ev-node sends the timestamp as a JSON number. ev-reth accepts that, but geth requires a hex string.
         if let Some(time) = attributes["timestamp"].as_u64() {
             attributes["timestamp"] = json!(format!("{time:#x}"));
         }
@@ -123,7 +124,7 @@ impl Proxy {
         if !attributes["gasLimit"].is_u64() {
             return Err(refused(-32602, "invalid type: expected u64"));
         }
-        let mut updated = self.ask("engine_forkchoiceUpdatedV3", json!([params[0], null]), token).await?;
+        let mut updated = self.forward("engine_forkchoiceUpdatedV3", json!([params[0], null]), token).await?;
         let fields = attributes.as_object_mut().expect("it is an object");
         fields.remove("transactions");
         fields.remove("gasLimit");
@@ -132,7 +133,7 @@ impl Proxy {
             json!(format!("0x{}", &Hash::of(format!("{head}{attributes}").as_bytes()).to_string()[..16]));
         if !self.payloads.lock().expect("nothing panics").contains_key(&id.to_string()) {
             let build = async |txs: &[Value]| {
-                self.ask("testing_buildBlockV1", json!([head, attributes, txs, "0x"]), None).await
+                self.forward("testing_buildBlockV1", json!([head, attributes, txs, "0x"]), None).await
             };
             let (mut payload, mut kept) = (build(txs).await, vec![]);
             if payload.is_err() {
@@ -151,12 +152,12 @@ impl Proxy {
         Ok(updated)
     }
 
-    async fn pooled(&self) -> Answer {
-        let content = self.ask("txpool_content", json!([]), None).await?;
+    async fn pending_txs(&self) -> Answer {
+        let content = self.forward("txpool_content", json!([]), None).await?;
         let mut txs = vec![];
         for (_, sender) in content["pending"].as_object().into_iter().flatten() {
             for (_, tx) in sender.as_object().into_iter().flatten() {
-                txs.push(self.ask("eth_getRawTransactionByHash", json!([tx["hash"]]), None).await?);
+                txs.push(self.forward("eth_getRawTransactionByHash", json!([tx["hash"]]), None).await?);
             }
         }
         Ok(txs.into())

@@ -1,4 +1,4 @@
-//! ev-node's own program (`testapp`), named by `BATON_EVNODE`: the other side of interoperability.
+//! Runs ev-node's own binaries for interoperability tests.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep};
 
 use super::child::{Child, free_ports};
 
-/// Names where ev-node's `testapp` is.
+/// Environment variable with the path of ev-node's `testapp`.
 pub const EVNODE: &str = "BATON_EVNODE";
 
-/// A node of ev-node's program.
+/// An ev-node instance: its home directory and, while it runs, its process.
 #[derive(Debug)]
 pub struct EvNode {
     directory: Option<TempDir>,
@@ -28,28 +28,28 @@ pub struct EvNode {
 }
 
 impl EvNode {
-    /// ev-node's program; `None` where this machine has none.
+    /// Returns the path of ev-node's `testapp`, or `None` if it is not available.
     #[must_use]
     pub fn program() -> Option<PathBuf> {
         std::env::var_os(EVNODE).map(PathBuf::from).filter(|path| path.exists())
     }
 
-    /// ev-node's program for EVM chains (`apps/evm`), named by `BATON_EVNODE_EVM`.
+    /// Returns the path of ev-node's EVM binary (`apps/evm`) from `BATON_EVNODE_EVM`.
     #[must_use]
     pub fn evm_program() -> Option<PathBuf> {
         std::env::var_os("BATON_EVNODE_EVM").map(PathBuf::from).filter(|path| path.exists())
     }
 
-    /// Makes the home of a node that produces a new chain.
+    /// Initialises the home directory of an aggregator, which produces a new chain.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     pub async fn aggregator(program: &Path, flags: &[&str]) -> Self {
         Self::make(program, None, flags).await
     }
 
-    /// Makes the home of a full node of the chain with this genesis.
+    /// Initialises the home directory of a full node for the chain with this genesis.
     pub async fn full(program: &Path, genesis: &Path, flags: &[&str]) -> Self {
         Self::make(program, Some(genesis), flags).await
     }
@@ -58,7 +58,7 @@ impl EvNode {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let passphrase = directory.path().join("passphrase");
         fs::write(&passphrase, "a passphrase for tests\n").expect("it can be written");
-        // Baton reads it too, and refuses a secret that others could read.
+        // Baton also reads this file, and refuses secrets that other users can read.
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).expect("it is ours");
         let node = Self {
             program: program.to_owned(),
@@ -96,7 +96,7 @@ impl EvNode {
         self.root().join("node")
     }
 
-    /// The file with the passphrase of its key.
+    /// Returns the path of the key's passphrase file.
     #[must_use]
     pub fn passphrase(&self) -> PathBuf {
         self.root().join("passphrase")
@@ -107,25 +107,25 @@ impl EvNode {
         self.home().join("config/genesis.json")
     }
 
-    /// Its log; every life adds to it.
+    /// Returns the path of the log file. Every run appends to it.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.root().join("log")
     }
 
-    /// The last lines of its log.
+    /// Returns the last lines of the log.
     #[must_use]
     pub fn tail(&self) -> String {
         let lines = self.lines();
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
 
-    /// Starts it and waits until its RPC answers.
+    /// Starts the node and waits until its RPC server responds.
     pub async fn start(&mut self) {
         self.start_with(&[]).await;
     }
 
-    /// As [`EvNode::start`], with further flags for this life.
+    /// Like [`EvNode::start`], with additional flags for this run.
     pub async fn start_with(&mut self, flags: &[&str]) {
         let address = |offset| SocketAddr::from((Ipv4Addr::LOCALHOST, self.port + offset)).to_string();
         let mut args = vec![
@@ -139,7 +139,7 @@ impl EvNode {
         ];
         if self.aggregator {
             args.extend(self.key_flags());
-            // The EVM app takes its transactions from the client.
+            // The EVM app has no key-value endpoint. It takes transactions from the execution client.
             if !self.flags.iter().any(|flag| flag == "--evm.eth-url") {
                 args.extend(["--kv-endpoint".to_owned(), address(1)]);
             }
@@ -151,13 +151,15 @@ impl EvNode {
         self.until("its RPC", || async { self.http.get(&live).send().await.is_ok() }).await;
     }
 
-    /// SIGTERM, and waits for its end. Its code says little: a full node that is told to stop while it
-    /// waits for peers ends with an error.
+    /// Sends SIGTERM and waits for the node to exit.
+    ///
+    /// The exit code is ignored, because a full node exits with an error if it is stopped while waiting for
+    /// peers.
     pub async fn stop(&mut self) {
         let _ = self.child.take().expect("it runs").terminate().await;
     }
 
-    /// `kill -9`.
+    /// Kills the node with SIGKILL.
     pub async fn kill(&mut self) {
         self.child.take().expect("it runs").kill().await;
     }
@@ -169,7 +171,7 @@ impl EvNode {
         assert_eq!(answer.status().as_u16(), 202, "{tx}");
     }
 
-    /// Calls a method of StoreService in Connect JSON; null when it does not answer.
+    /// Calls a `StoreService` method with Connect JSON. Returns null if the node does not respond.
     pub async fn store_service(&self, method: &str, request: &Value) -> Value {
         let url = format!("http://127.0.0.1:{}/evnode.v1.StoreService/{method}", self.port);
         match self.http.post(url).json(request).send().await {
@@ -178,37 +180,37 @@ impl EvNode {
         }
     }
 
-    /// Where peers find it.
+    /// Returns the node's peer-to-peer multiaddress.
     pub async fn peer_address(&self) -> String {
         let rpc = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port));
         peer_address(&self.http, &format!("http://{rpc}")).await
     }
 
-    /// The lines of its log that are errors.
+    /// Returns the error lines of the log.
     #[must_use]
     pub fn errors(&self) -> Vec<String> {
         self.lines().into_iter().filter(|line| line.contains(" ERR ")).collect()
     }
 
-    /// Its log, without the colours that it has also in a file.
+    /// Returns the log lines without colour codes, which ev-node writes even to files.
     fn lines(&self) -> Vec<String> {
         let log = fs::read(self.log()).unwrap_or_default();
         String::from_utf8_lossy(&log).lines().map(without_colours).collect()
     }
 
-    /// The height of its newest block.
+    /// Returns the height of the node's latest block.
     pub async fn height(&self) -> u64 {
         let newest = self.store_service("GetBlock", &json!({"height": "0"})).await;
         let height = newest["block"]["header"]["header"]["height"].as_str();
         height.and_then(|height| height.parse().ok()).unwrap_or(0)
     }
 
-    /// A block as it serves it.
+    /// Fetches the block at `height` as JSON.
     pub async fn block(&self, height: u64) -> Value {
         self.store_service("GetBlock", &json!({"height": height.to_string()})).await["block"].clone()
     }
 
-    /// Waits until something holds.
+    /// Waits up to two minutes until `holds` returns `true`.
     pub async fn until<F: Future<Output = bool>>(&self, what: &str, holds: impl Fn() -> F) {
         let deadline = Instant::now() + Duration::from_secs(120);
         while !holds().await {
@@ -218,21 +220,21 @@ impl EvNode {
     }
 }
 
-/// A line without what tells a terminal its colours.
+/// Removes ANSI colour codes from a line.
 fn without_colours(line: &str) -> String {
     let mut parts = line.split("\u{1b}[");
     let first = parts.next().unwrap_or_default().to_owned();
-    // After each escape come numbers and an `m`.
+    // Each escape sequence ends with `m`.
     let rest = parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text));
     std::iter::once(first.as_str()).chain(rest).collect()
 }
 
-/// The multiaddress of a node, with its peer id, as its P2PService says it: Baton's and ev-node's are
-/// alike.
+/// Fetches a node's multiaddress, including the peer ID, from its `P2PService`. Works for both Baton and
+/// ev-node.
 ///
 /// # Panics
 ///
-/// When the node does not answer or does not listen.
+/// Panics if the node does not respond or has no listen address.
 pub async fn peer_address(http: &reqwest::Client, rpc: &str) -> String {
     let url = format!("{rpc}/evnode.v1.P2PService/GetNetInfo");
     let answer = http.post(url).json(&json!({})).send().await.expect("it answers");
@@ -245,7 +247,7 @@ pub async fn peer_address(http: &reqwest::Client, rpc: &str) -> String {
 }
 
 impl Drop for EvNode {
-    /// What a failed test leaves is kept to be looked at.
+    /// Keeps the files of a failed test for inspection.
     fn drop(&mut self) {
         if std::thread::panicking()
             && let Some(directory) = self.directory.take()

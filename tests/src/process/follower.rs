@@ -1,4 +1,4 @@
-//! A node that follows a chain, as a real process.
+//! Runs a full or light node as a real process.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -20,7 +20,7 @@ use super::da_scan::NAMESPACES;
 use super::footprint::Footprint;
 use super::scrape::Scrape;
 
-/// A following node: its home, and its process while it runs.
+/// A full or light node: its home directory and, while it runs, its process.
 #[derive(Debug)]
 pub struct Follower {
     directory: Option<TempDir>,
@@ -32,12 +32,12 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Makes a home from a genesis with `baton init` and the namespaces of the tests' chains. The
-    /// flags are for every start.
+    /// Initialises a home directory with `baton init`, using `genesis` and the DA namespaces of test chains.
+    /// `flags` apply to every start.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     pub async fn new(genesis: &Path, da_url: &str, flags: &[&str]) -> Self {
         Self::of(
             genesis,
@@ -51,7 +51,8 @@ impl Follower {
         .await
     }
 
-    /// As [`Follower::new`], of a chain with other namespaces.
+    /// Like [`Follower::new`], but `place` supplies the flags that locate the chain, such as DA namespaces or
+    /// peers.
     pub async fn of(genesis: &Path, place: &[(&str, &str)], flags: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let place = place.iter().flat_map(|(name, value)| [(*name).to_owned(), (*value).to_owned()]);
@@ -88,20 +89,20 @@ impl Follower {
         format!("/ip4/127.0.0.1/tcp/{}", self.port + 2)
     }
 
-    /// Where its peers find it, whenever it runs.
+    /// Returns the node's peer-to-peer multiaddress. The node need not be running.
     #[must_use]
     pub fn peer_address(&self) -> String {
         let key = baton::keys::node_key(&self.home).expect("the home can be written");
         format!("{}/p2p/{}", self.listens(), baton::p2p::peer_id(&key))
     }
 
-    /// Its log; every life adds to it.
+    /// Returns the path of the log file. Every run appends to it.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.directory.as_ref().expect("there is one until the end").path().join("log")
     }
 
-    /// The last lines of its log.
+    /// Returns the last lines of the log.
     #[must_use]
     pub fn tail(&self) -> String {
         let log = fs::read(self.log()).unwrap_or_default();
@@ -110,19 +111,21 @@ impl Follower {
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
 
-    /// Starts it, and does not wait for it.
+    /// Starts the node without waiting for it to become ready.
     pub fn start(&mut self) {
         self.start_with(&[]);
     }
 
-    /// As [`Follower::start`], with more variables in its environment.
+    /// Like [`Follower::start`], with additional environment variables.
     pub fn start_with(&mut self, env: &[(&str, String)]) {
         assert!(self.child.is_none(), "it runs");
         self.child = Some(Child::start("follower", &self.args("start"), env, &self.log()));
     }
 
-    /// Starts it with these flags instead of its own, each in one word; it must be refused with code
-    /// 78. What it says.
+    /// Starts the node with `flags` overriding its own, and expects exit code 78. Returns the last lines of
+    /// the log.
+    ///
+    /// Each flag must be a single argument, such as `--name=value`.
     pub async fn refused(&self, flags: &[&str]) -> String {
         assert!(self.child.is_none(), "it runs");
         let name = |flag: &str| flag.split('=').next().map(str::to_owned);
@@ -134,24 +137,24 @@ impl Follower {
         self.tail()
     }
 
-    /// What its process takes from the machine.
+    /// Returns the resource usage of the node's process.
     #[must_use]
     pub fn footprint(&self) -> Footprint {
         Footprint::of(self.child.as_ref().expect("it runs").pid())
     }
 
-    /// `kill -9`.
+    /// Kills the node with SIGKILL.
     pub async fn kill(&mut self) {
         self.child.take().expect("it runs").kill().await;
     }
 
-    /// SIGTERM; must end with code 0.
+    /// Sends SIGTERM and expects exit code 0.
     pub async fn terminate(&mut self) {
         let code = self.child.take().expect("it runs").terminate().await;
         assert_eq!(code, Some(0), "{}", self.tail());
     }
 
-    /// Waits for its end and gives its exit code; `None` when a signal ended it.
+    /// Waits for the node to exit. Returns its exit code, or `None` if a signal killed it.
     pub async fn ended(&mut self) -> Option<i32> {
         let ended = self.child.as_mut().expect("it runs").ended(PATIENCE).await;
         let ended = ended.unwrap_or_else(|| panic!("it does not end:\n{}", self.tail()));
@@ -159,45 +162,45 @@ impl Follower {
         ended.code()
     }
 
-    /// RPC, health, status, metrics and the page.
+    /// Returns the base URL for RPC, health, status, metrics and the web page.
     #[must_use]
     pub fn rpc_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// A JSON answer of its RPC.
+    /// Fetches `path` from the RPC port as JSON.
     pub async fn get(&self, path: &str) -> Option<Value> {
         let url = format!("http://127.0.0.1:{}{path}", self.port);
         self.http.get(url).send().await.ok()?.json().await.ok()
     }
 
-    /// What it says of itself in `/status`; null when it does not answer.
+    /// Returns the node's `/status`, or null if the node does not respond.
     pub async fn status(&self) -> Value {
         self.get("/status").await.unwrap_or_default()
     }
 
-    /// Calls a method of StoreService in Connect JSON.
+    /// Calls a `StoreService` method with Connect JSON.
     pub async fn store_service(&self, method: &str, request: &Value) -> Value {
         let url = format!("http://127.0.0.1:{}/evnode.v1.StoreService/{method}", self.port);
         let answer = self.http.post(url).json(request).send().await.expect("it answers");
         answer.json().await.expect("the answer is JSON")
     }
 
-    /// The status code and body of an answer of its key-value app.
+    /// Fetches `path` from the key-value app. Returns the status code and body.
     pub async fn kv(&self, path: &str) -> (u16, String) {
         let url = format!("http://127.0.0.1:{}{path}", self.port + 1);
         let answer = self.http.get(url).send().await.expect("it answers");
         (answer.status().as_u16(), answer.text().await.unwrap_or_default())
     }
 
-    /// Posts a transaction to it.
+    /// Posts a transaction. Returns the status code and body.
     pub async fn post(&self, tx: &str) -> (u16, String) {
         let url = format!("http://127.0.0.1:{}/tx", self.port + 1);
         let answer = self.http.post(url).body(tx.to_owned()).send().await.expect("it answers");
         (answer.status().as_u16(), answer.text().await.unwrap_or_default())
     }
 
-    /// Why it is not ready; empty when it is.
+    /// Returns the reason why the node is not ready, or an empty string if it is ready.
     pub async fn unready(&self) -> String {
         let ready = self.http.get(format!("http://127.0.0.1:{}/health/ready", self.port)).send().await;
         match ready {
@@ -207,20 +210,20 @@ impl Follower {
         }
     }
 
-    /// The text of its `/metrics`.
+    /// Returns the body of `/metrics`.
     pub async fn metrics(&self) -> String {
         let answer = self.http.get(format!("http://127.0.0.1:{}/metrics", self.port)).send().await;
         answer.expect("it answers").text().await.expect("metrics are text")
     }
 
-    /// How many transactions it has found missing that were forced through DA.
+    /// Returns the number of forced transactions that the node found missing from the chain.
     pub async fn left_out(&self) -> Option<f64> {
         let scrape = Scrape::parse(&self.metrics().await);
         let scrape = scrape.unwrap_or_else(|wrong| panic!("/metrics is not valid: {wrong}"));
         scrape.value("evnode_sequencer_forced_inclusion_txs_malicious_total")
     }
 
-    /// Waits until it has executed a height and knows it to be on DA.
+    /// Waits until the block at `height` is executed and included.
     pub async fn reach(&self, height: u64) {
         self.until("a height, executed and included", || async {
             let status = self.status().await;
@@ -230,7 +233,7 @@ impl Follower {
         .await;
     }
 
-    /// Waits until it has executed a height, whether or not that is on DA.
+    /// Waits until the block at `height` is executed. The block need not be included.
     pub async fn execute(&self, height: u64) {
         self.until("a height, executed", || async {
             self.status().await["follow"]["executed"].as_u64().is_some_and(|executed| executed >= height)
@@ -238,7 +241,7 @@ impl Follower {
         .await;
     }
 
-    /// Waits until something holds.
+    /// Waits until `holds` returns `true`.
     pub async fn until<F: Future<Output = bool>>(&self, what: &str, holds: impl Fn() -> F) {
         let deadline = Instant::now() + PATIENCE;
         while !holds().await {
@@ -247,7 +250,7 @@ impl Follower {
         }
     }
 
-    /// The hash of every header in its store, by height. It must have stopped.
+    /// Returns the height and hash of every stored header. The node must be stopped.
     #[must_use]
     pub fn hashes(&self) -> Vec<(Height, Hash)> {
         assert!(self.child.is_none(), "it runs");
@@ -256,11 +259,11 @@ impl Follower {
     }
 }
 
-/// The hash of every header in the store of a node that has stopped, by height; every body is there.
+/// Returns the height and hash of every header in a stopped node's store.
 ///
 /// # Panics
 ///
-/// When the store does not open, or has a gap.
+/// Panics if the store cannot be opened, or lacks a header or body.
 #[must_use]
 pub fn hashes(home: &Home, genesis: &Genesis) -> Vec<(Height, Hash)> {
     let store = Store::open(open_options(home, genesis)).expect("the store opens");
@@ -275,7 +278,7 @@ pub fn hashes(home: &Home, genesis: &Genesis) -> Vec<(Height, Hash)> {
 }
 
 impl Drop for Follower {
-    /// What a failed test leaves is kept to be looked at.
+    /// Keeps the files of a failed test for inspection.
     fn drop(&mut self) {
         if std::thread::panicking()
             && let Some(directory) = self.directory.take()

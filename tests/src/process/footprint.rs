@@ -1,23 +1,23 @@
-//! What a process takes from the machine.
+//! Measures the resource usage of a process.
 
 use std::fs;
 
-/// Memory, files and threads of a process, as the kernel counts them.
+/// Memory, file descriptors and threads of a process, as reported by `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Footprint {
     /// Resident memory in bytes.
     pub memory: u64,
-    /// Open files, sockets among them.
+    /// Number of open file descriptors, including sockets.
     pub files: usize,
     pub threads: u64,
 }
 
 impl Footprint {
-    /// What a process takes now.
+    /// Measures the current usage of the process `pid`.
     ///
     /// # Panics
     ///
-    /// When the process is gone.
+    /// Panics if the process does not exist.
     #[must_use]
     pub fn of(pid: u32) -> Self {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");

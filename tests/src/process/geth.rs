@@ -1,4 +1,4 @@
-//! geth as the client that a node drives over the Engine API.
+//! Runs geth as the execution client that a node drives over the Engine API.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,13 +9,13 @@ use tokio::time::{Instant, sleep};
 use super::PATIENCE;
 use super::child::{Child, free_ports};
 
-/// The secret of all clients: they belong to tests.
+/// The JWT secret of all geth instances in tests.
 const SECRET: &str = "0707070707070707070707070707070707070707070707070707070707070707";
 
 /// The account that receives the fees of EVM chains in tests.
 pub const FEES: &str = "0x00000000000000000000000000000000000000fe";
 
-/// One geth with a directory of its own.
+/// A geth instance with its own data directory.
 #[derive(Debug)]
 pub struct Geth {
     program: PathBuf,
@@ -26,17 +26,17 @@ pub struct Geth {
 }
 
 impl Geth {
-    /// geth, where `BATON_GETH` names it (`scripts/geth.sh` builds it).
+    /// Returns the path of geth from `BATON_GETH`. `scripts/geth.sh` builds the binary.
     #[must_use]
     pub fn program() -> Option<PathBuf> {
         std::env::var_os("BATON_GETH").map(PathBuf::from)
     }
 
-    /// A geth with this genesis in geth's format; it does not run yet.
+    /// Initialises a data directory from `genesis`, which is in geth's format. Does not start geth.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     pub async fn new(program: &Path, home: &Path, genesis: &str) -> Self {
         std::fs::create_dir_all(home).expect("a directory");
         std::fs::write(home.join("genesis.json"), genesis).expect("a file");
@@ -67,13 +67,13 @@ impl Geth {
         ["--state.scheme".to_owned(), "hash".to_owned(), "--datadir".to_owned(), data]
     }
 
-    /// The log; every life adds to it.
+    /// Returns the path of the log file. Every run appends to it.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.home.join("log")
     }
 
-    /// The last lines of the log.
+    /// Returns the last lines of the log.
     #[must_use]
     pub fn tail(&self) -> String {
         let log = std::fs::read(self.log()).unwrap_or_default();
@@ -82,25 +82,25 @@ impl Geth {
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
 
-    /// The file with the secret.
+    /// Returns the path of the JWT secret file.
     #[must_use]
     pub fn secret(&self) -> String {
         self.home.join("jwt.hex").display().to_string()
     }
 
-    /// Ethereum's JSON-RPC.
+    /// Returns the URL of Ethereum's JSON-RPC.
     #[must_use]
     pub fn eth_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// The Engine API.
+    /// Returns the URL of the Engine API.
     #[must_use]
     pub fn engine_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port + 1)
     }
 
-    /// Starts it and waits until it answers.
+    /// Starts geth and waits until it responds.
     pub async fn start(&mut self) {
         assert!(self.child.is_none(), "it runs");
         let mut args = self.data().to_vec();
@@ -121,28 +121,28 @@ impl Geth {
         }
     }
 
-    /// `kill -9`.
+    /// Kills geth with SIGKILL.
     pub async fn kill(&mut self) {
         self.child.take().expect("it runs").kill().await;
     }
 
-    /// SIGTERM, and waits for its end.
+    /// Sends SIGTERM and waits for geth to exit.
     pub async fn terminate(&mut self) {
         self.child.take().expect("it runs").terminate().await;
     }
 
-    /// Removes everything that it has executed. It does not run.
+    /// Resets the data directory to the genesis state. geth must be stopped.
     pub async fn empty(&self) {
         assert!(self.child.is_none(), "it runs");
         std::fs::remove_dir_all(self.home.join("data")).expect("it had data");
         self.init().await;
     }
 
-    /// A result of Ethereum's JSON-RPC.
+    /// Calls a method of Ethereum's JSON-RPC.
     ///
     /// # Errors
     ///
-    /// The text of an error, or of no answer.
+    /// Returns the error message if the request fails or geth replies with an error.
     pub async fn ask(&self, method: &str, params: Value) -> Result<Value, String> {
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
         let answer = self.http.post(self.eth_url()).json(&request).send().await;
@@ -154,13 +154,13 @@ impl Geth {
         }
     }
 
-    /// The hash of a block; `None` when there is none.
+    /// Returns the hash of block `number`, or `None` if the block does not exist.
     pub async fn hash(&self, number: u64) -> Option<String> {
         let block = self.ask("eth_getBlockByNumber", json!([format!("{number:#x}"), false])).await.ok()?;
         block["hash"].as_str().map(str::to_owned)
     }
 
-    /// The number of the head; zero when it does not answer.
+    /// Returns the number of the head block, or zero if geth does not respond.
     pub async fn height(&self) -> u64 {
         let number = self.ask("eth_blockNumber", json!([])).await.unwrap_or_default();
         let number = number.as_str().unwrap_or_default().trim_start_matches("0x").to_owned();

@@ -1,8 +1,7 @@
-//! A TCP proxy in front of one address, for what a network can do to it: cuts, silence in one
-//! direction, delay, stalls.
+//! A TCP proxy that injects network faults: cuts, one-way outages, delay and packet loss.
 //!
-//! It needs no privileges. What is lost on a real network comes late over TCP, or not at all: loss
-//! is a stall as long as a retransmission takes.
+//! The proxy needs no privileges. TCP turns packet loss into delay, so the proxy simulates loss by stalling
+//! for one retransmission timeout.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,28 +14,28 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// How long a chunk that was "lost" is held up, as long as Linux' shortest retransmission.
+/// Delay of a "lost" chunk. Equals the minimum retransmission timeout of Linux.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
 
-/// Chunks on their way in one direction, at the most.
+/// Maximum number of chunks in transit per direction.
 const IN_FLIGHT: usize = 256;
 
-/// What the network does now.
+/// The current network conditions of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Weather {
-    /// Nothing gets through and connections are reset.
+    /// Whether open connections are closed and new ones are dropped.
     pub cut: bool,
-    /// What is sent to the address is swallowed until this ends; connections stay.
+    /// Whether data sent to the target is held back. Connections stay open.
     pub deaf: bool,
-    /// What the address answers is swallowed.
+    /// Whether data sent by the target is held back. Connections stay open.
     pub mute: bool,
     /// Delay in each direction.
     pub delay: Duration,
-    /// How many chunks of a thousand are held up by a retransmission.
+    /// Number of chunks per thousand that are delayed by a retransmission.
     pub loss: u16,
 }
 
-/// A proxy in front of one address.
+/// A proxy for one target address.
 #[derive(Debug)]
 pub struct Link {
     address: SocketAddr,
@@ -45,11 +44,11 @@ pub struct Link {
 }
 
 impl Link {
-    /// A link to an address, in fair weather.
+    /// Starts a proxy for `target`, initially without faults.
     ///
     /// # Panics
     ///
-    /// When there is no port.
+    /// Panics if no port is free.
     pub async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a port");
         let address = listener.local_addr().expect("it is bound");
@@ -72,13 +71,13 @@ impl Link {
         Self { address, weather, accepting }
     }
 
-    /// Where to dial.
+    /// Returns the address on which the proxy listens.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Changes the weather, for connections that are open too.
+    /// Changes the network conditions of both open and future connections.
     pub fn set(&self, weather: Weather) {
         self.weather.send_replace(weather);
     }
@@ -106,7 +105,7 @@ async fn connect(near: TcpStream, target: SocketAddr, weather: watch::Receiver<W
     }
 }
 
-/// Carries one direction until it ends.
+/// Forwards one direction of a connection until it closes.
 async fn carry(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
@@ -132,7 +131,7 @@ async fn carry(
             if rand::random::<u16>() % 1_000 < loss {
                 sleep(RETRANSMISSION).await;
             }
-            // TCP keeps what is not acknowledged: it comes when the silence ends.
+            // TCP retransmits unacknowledged data, so the chunk arrives once the outage ends.
             if now.wait_for(|weather| !is_silent(weather)).await.is_err()
                 || to.write_all(&chunk).await.is_err()
             {
@@ -161,27 +160,27 @@ mod tests {
         address
     }
 
-    async fn says(stream: &mut TcpStream, word: &[u8], within: Duration) -> bool {
+    async fn is_echoed(stream: &mut TcpStream, word: &[u8], within: Duration) -> bool {
         stream.write_all(word).await.expect("written");
-        let mut heard = vec![0; word.len()];
-        let answer = tokio::time::timeout(within, stream.read_exact(&mut heard)).await;
-        answer.is_ok_and(|answer| answer.is_ok() && heard == word)
+        let mut received = vec![0; word.len()];
+        let answer = tokio::time::timeout(within, stream.read_exact(&mut received)).await;
+        answer.is_ok_and(|answer| answer.is_ok() && received == word)
     }
 
     #[tokio::test]
     async fn a_link_carries_holds_and_cuts() {
         let link = Link::to(echo().await).await;
         let mut stream = TcpStream::connect(link.address()).await.expect("connected");
-        assert!(says(&mut stream, b"fair", Duration::from_secs(10)).await);
+        assert!(is_echoed(&mut stream, b"fair", Duration::from_secs(10)).await);
 
         link.set(Weather { mute: true, ..Weather::default() });
-        assert!(!says(&mut stream, b"mute", Duration::from_millis(100)).await);
+        assert!(!is_echoed(&mut stream, b"mute", Duration::from_millis(100)).await);
         link.set(Weather::default());
-        let mut heard = [0; 4];
-        stream.read_exact(&mut heard).await.expect("what was held comes");
-        assert_eq!(&heard, b"mute");
+        let mut received = [0; 4];
+        stream.read_exact(&mut received).await.expect("what was held comes");
+        assert_eq!(&received, b"mute");
 
         link.set(Weather { cut: true, ..Weather::default() });
-        assert!(stream.read_exact(&mut heard).await.is_err(), "the connection ended");
+        assert!(stream.read_exact(&mut received).await.is_err(), "the connection ended");
     }
 }

@@ -1,4 +1,5 @@
-//! Clients of a node that dies and comes back: they try again, and remember what they were told.
+//! Generates client load for nodes that crash and restart. The clients retry, and record every
+//! acknowledgement.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -12,10 +13,10 @@ use tokio::time::sleep;
 
 use crate::client::{Ack, Oracle};
 
-/// What a client waits for, in turn.
+/// The `wait` levels that each client cycles through.
 const WAITS: [&str; 5] = ["accepted", "committed", "accepted", "executed", "committed"];
 
-/// Clients that post transactions, each one after the other, until they are stopped.
+/// A set of clients, each of which posts one transaction at a time until it is stopped.
 #[derive(Debug)]
 pub struct Load {
     clients: JoinSet<()>,
@@ -24,25 +25,24 @@ pub struct Load {
 }
 
 impl Load {
-    /// Starts that many clients, each with a pause between two transactions. No two of a run post
-    /// the same transaction.
+    /// Starts `clients` clients, which sleep for `pause` between transactions. All transactions are distinct.
     ///
     /// # Panics
     ///
-    /// When there is no HTTP client.
+    /// Panics if the HTTP client cannot be created.
     #[must_use]
     pub fn start(url: &str, oracle: &Oracle, clients: usize, pause: Duration) -> Self {
         Self::over(&[url.to_owned()], oracle, clients, pause)
     }
 
-    /// As [`Load::start`], over several nodes: who gets no answer tries the next one.
+    /// Like [`Load::start`], but for several nodes. A client retries a failed request on the next node.
     ///
     /// # Panics
     ///
-    /// When there is no HTTP client.
+    /// Panics if the HTTP client cannot be created.
     #[must_use]
     pub fn over(urls: &[String], oracle: &Oracle, clients: usize, pause: Duration) -> Self {
-        // A connection to a process that was killed answers nothing.
+        // Without a timeout, a request to a killed process could hang.
         let http =
             reqwest::Client::builder().timeout(Duration::from_secs(8)).build().expect("an HTTP client");
         let (stop, acknowledged) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
@@ -62,17 +62,17 @@ impl Load {
         Self { clients: running, stop, acknowledged }
     }
 
-    /// How many transactions were acknowledged so far.
+    /// Returns the number of transactions acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Lets every client finish what it does.
+    /// Stops the clients and waits for their current requests to finish.
     ///
     /// # Panics
     ///
-    /// When a client was told something that contradicts what was told before.
+    /// Panics if a client received an unexpected or contradictory reply.
     pub async fn stop(mut self) {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.clients.join_next().await {
@@ -85,7 +85,7 @@ struct Client {
     name: u32,
     http: reqwest::Client,
     urls: Vec<String>,
-    /// Which of them is asked.
+    /// Index of the current node in `urls`, modulo its length.
     at: AtomicUsize,
     oracle: Oracle,
     stop: Arc<AtomicBool>,
@@ -100,8 +100,8 @@ impl Client {
             }
             let tx = Tx(Bytes::from(format!("{:x}/{number}={number}", self.name)));
             self.oracle.attempt(&tx);
-            // Most are tried again until somebody answers: a block must not take them twice. The
-            // others may be in the chain or not.
+            // Three in four transactions are retried until acknowledged, which tests deduplication. The rest
+            // are sent once, so their outcome may stay unknown.
             let patient = number % 4 != 3;
             loop {
                 if let Some(ack) = self.post(&tx, WAITS[number % WAITS.len()]).await {
@@ -119,7 +119,7 @@ impl Client {
         }
     }
 
-    /// What the answer acknowledges; `None`: there was none, or it promises nothing.
+    /// Posts a transaction. Returns `None` if there is no reply, or the reply is not an acknowledgement.
     async fn post(&self, tx: &Tx, wait: &str) -> Option<Ack> {
         let at = self.at.load(Ordering::Relaxed) % self.urls.len();
         let url = format!("{}/tx?wait={wait}&timeout=5s", self.urls[at]);

@@ -1,9 +1,10 @@
-//! Log lines, recognised by level, target and fields: their texts may change.
+//! Finds log lines by level, target and fields, so that tests do not depend on message texts.
 
 use std::fs;
 use std::path::Path;
 
-/// Whether a log has a line of this level and target that contains all of these parts, such as `height=7`.
+/// Returns whether the log has a line with this level and target that contains all `parts`, such as
+/// `height=7`.
 #[must_use]
 pub fn is_logged(log: &Path, level: &str, target: &str, parts: &[&str]) -> bool {
     let text = fs::read(log).unwrap_or_default();
@@ -11,13 +12,13 @@ pub fn is_logged(log: &Path, level: &str, target: &str, parts: &[&str]) -> bool 
     String::from_utf8_lossy(&text).lines().any(found)
 }
 
-/// Whether a line begins with a time, this level and, after its spans, this target.
+/// Returns whether a line has this level and target. The line format is: time, level, spans, target.
 fn is_of(line: &str, level: &str, target: &str) -> bool {
     let mut words = line.split_whitespace().skip(1);
     words.next() == Some(level) && words.any(|word| word.strip_suffix(':') == Some(target))
 }
 
-/// The last line of a log: the reason, when a process has ended with an error.
+/// Returns the last line of a log. If the process exited with an error, this line gives the reason.
 #[must_use]
 pub fn last_line(log: &Path) -> String {
     let text = fs::read(log).unwrap_or_default();

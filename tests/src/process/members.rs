@@ -1,5 +1,5 @@
-//! The members of one cluster as real processes on the loopback address, behind links that can be
-//! cut, with a DA server and clients.
+//! Runs a cluster as real processes, with a DA server and optional fault-injecting proxies between the
+//! members.
 
 use std::fs;
 use std::io::Write;
@@ -24,32 +24,32 @@ use super::namespaces::Namespaces;
 use super::verify::{Found, check_guard, verify_all};
 use crate::client::Oracle;
 
-/// Ports from one member to the next: RPC, key-value app, cluster.
+/// Number of ports per member: RPC, key-value app and cluster transport.
 const PORTS: u16 = 3;
 
-/// How a cluster is made.
+/// Options for creating a cluster.
 #[derive(Clone, Debug)]
 pub struct Wish {
-    /// How many first members.
+    /// Number of initial members.
     pub first: usize,
-    /// How many homes are made beside them, for members that join later.
+    /// Number of additional home directories, for members that join later.
     pub later: usize,
-    /// Which of all are witnesses.
+    /// Indices of the members that are witnesses.
     pub witnesses: Vec<usize>,
-    /// Put a link between each two of them, so that it can be cut.
+    /// Whether each pair of members communicates through proxies that can inject faults.
     pub links: bool,
-    /// They prove to each other who they are, with certificates of one authority.
+    /// Whether members authenticate each other with certificates from a common CA.
     pub tls: bool,
-    /// Each of the members lives on a machine of its own, as far as the network goes.
+    /// Network namespaces for the members. With `None`, all members use the loopback address.
     pub apart: Option<Arc<Namespaces>>,
-    /// The version of the program that makes the homes and that all run first, when it is another one.
+    /// A binary that initialises and first runs all members, instead of the binary under test.
     pub program: Option<PathBuf>,
-    /// Flags for every node, after all others.
+    /// Flags for every member, appended to the generated flags.
     pub flags: Vec<String>,
 }
 
 impl Wish {
-    /// So many members that are told of each other, and these flags.
+    /// Returns the options for `first` initial members with these flags.
     #[must_use]
     pub fn of(first: usize, flags: &[&str]) -> Self {
         let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
@@ -66,19 +66,19 @@ impl Wish {
     }
 }
 
-/// One member: its home and its process.
+/// A member's home directory and, while it runs, its process.
 #[derive(Debug)]
-struct One {
+struct MemberProcess {
     name: String,
     home: Home,
     child: Option<Child>,
-    /// Its links to the others, by their number.
+    /// Proxies to the other members, by member index.
     links: Vec<Option<Link>>,
-    /// Flags of its own.
+    /// Flags for this member only.
     flags: Vec<String>,
-    /// The program it runs, when it is another version.
+    /// A binary to run instead of the binary under test.
     program: Option<PathBuf>,
-    /// Another port for the cluster than its own.
+    /// A cluster port that overrides the member's default port.
     moved_to: Option<u16>,
 }
 
@@ -87,8 +87,8 @@ struct One {
 pub struct Members {
     directory: Option<TempDir>,
     wish: Wish,
-    members: Vec<One>,
-    /// What the clients were told.
+    members: Vec<MemberProcess>,
+    /// The replies that clients have received.
     pub oracle: Oracle,
     da: Option<Child>,
     port: u16,
@@ -96,18 +96,18 @@ pub struct Members {
 }
 
 impl Members {
-    /// Makes the homes and starts the DA server; no node yet.
+    /// Initialises the home directories and starts the DA server. Does not start the members.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     pub async fn new(wish: Wish) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut file = fs::OpenOptions::new();
         let file = file.write(true).create_new(true).mode(0o600).open(directory.path().join("passphrase"));
         writeln!(file.expect("a new file"), "a passphrase for tests").expect("a line is written");
         let count = wish.first + wish.later;
-        let members = (0..count).map(|number| One {
+        let members = (0..count).map(|number| MemberProcess {
             name: format!("n{number}"),
             home: Home::new(directory.path().join(format!("n{number}"))),
             child: None,
@@ -150,18 +150,18 @@ impl Members {
         }
     }
 
-    /// Makes an authority and a certificate of it for every member.
+    /// Creates a CA and issues a certificate to every member.
     pub async fn certify(&self, authority: &str) {
         let authority = show(&self.root().join(authority));
         self.run(&["tls", "ca", "--out", &authority]).await;
-        for one in &self.members {
-            let directory = show(&self.tls_directory(&one.name));
+        for member in &self.members {
+            let directory = show(&self.tls_directory(&member.name));
             let _none = fs::remove_dir_all(&directory);
-            self.run(&["tls", "node", &one.name, "--ca", &authority, "--out", &directory]).await;
+            self.run(&["tls", "node", &member.name, "--ca", &authority, "--out", &directory]).await;
         }
     }
 
-    /// Gives a member a certificate of another authority, from its next start on.
+    /// Gives a member a certificate from a different CA. Takes effect at the member's next start.
     pub async fn certify_elsewhere(&self, number: usize) {
         let authority = show(&self.root().join("another-ca"));
         self.run(&["tls", "ca", "--out", &authority]).await;
@@ -171,7 +171,7 @@ impl Members {
         self.run(&["tls", "node", name, "--ca", &authority, "--out", &show(&directory)]).await;
     }
 
-    /// Gives a member a certificate of the cluster's authority again.
+    /// Gives a member a new certificate from the cluster's CA.
     pub async fn recertify(&self, number: usize) {
         let (authority, name) = (show(&self.root().join("ca")), &self.members[number].name);
         let directory = self.tls_directory(name);
@@ -208,15 +208,16 @@ impl Members {
         assert!(init.is_some_and(|status| status.success()), "{}", self.tail(number));
     }
 
-    /// Makes the home of a member anew, as on a new disk: another storage, another guard.
+    /// Recreates a member's home directory as after a disk replacement, with a new storage ID and a new
+    /// guard.
     pub async fn replace_disk(&mut self, number: usize) {
         assert!(self.members[number].child.is_none(), "it runs");
         fs::remove_dir_all(self.members[number].home.root()).expect("the old home is there");
         self.init(number).await;
     }
 
-    /// Makes the home of a member anew with genesis and key of the first one, as the home of a chain's
-    /// only node: what nobody should do.
+    /// Simulates an operator mistake: reinitialises a member as a single node, with the cluster's genesis and
+    /// key.
     pub async fn found_alone(&mut self, number: usize) {
         let (first, home) = (self.members[0].home.clone(), self.members[number].home.clone());
         fs::remove_dir_all(home.root()).expect("the old home is there");
@@ -229,7 +230,7 @@ impl Members {
         assert!(init.is_some_and(|status| status.success()), "{}", self.tail(number));
     }
 
-    /// Carries the home of a member that does not run to another place.
+    /// Moves the home directory of a stopped member.
     pub fn move_home(&mut self, number: usize, to: &Path) {
         assert!(self.members[number].child.is_none(), "it runs");
         let from = self.members[number].home.root().to_owned();
@@ -239,7 +240,7 @@ impl Members {
         self.members[number].home = Home::new(to);
     }
 
-    /// Ends the DA server; it keeps its blocks.
+    /// Kills the DA server. Its blocks remain on disk.
     pub async fn end_da(&mut self) {
         self.da.take().expect("it runs").kill().await;
     }
@@ -263,13 +264,13 @@ impl Members {
         SocketAddr::from((self.host(None), self.port))
     }
 
-    /// Where a member is; `None`: where clients and DA are.
+    /// Returns a member's IP address. For `None`, returns the address of the clients and the DA server.
     fn host(&self, number: Option<usize>) -> Ipv4Addr {
         let apart = self.wish.apart.as_ref();
         apart.map_or(Ipv4Addr::LOCALHOST, |_| number.map_or_else(Namespaces::hub, Namespaces::address))
     }
 
-    /// The DA server.
+    /// Returns the URL of the DA server.
     #[must_use]
     pub fn da_url(&self) -> String {
         format!("http://{}", self.address_of_da())
@@ -285,19 +286,19 @@ impl Members {
         self.wish.witnesses.contains(&number)
     }
 
-    /// How many there are, those who join later too.
+    /// Returns the number of members, including those that join later.
     #[must_use]
     pub const fn count(&self) -> usize {
         self.members.len()
     }
 
-    /// The name of a member.
+    /// Returns a member's name.
     #[must_use]
     pub fn name(&self, number: usize) -> &str {
         &self.members[number].name
     }
 
-    /// Where the cluster reaches a member.
+    /// Returns the address of a member's cluster transport.
     #[must_use]
     pub fn cluster_address(&self, number: usize) -> String {
         self.cluster_socket(number).to_string()
@@ -311,24 +312,24 @@ impl Members {
         address
     }
 
-    /// Another address for the cluster, from the next start of this member on.
+    /// Assigns a new cluster port to a member. Takes effect at the member's next start.
     pub fn move_to_another_port(&mut self, number: usize) {
         self.members[number].moved_to = Some(free_ports(1));
     }
 
-    /// The home of a member.
+    /// Returns a member's home directory.
     #[must_use]
     pub fn home(&self, number: usize) -> &Home {
         &self.members[number].home
     }
 
-    /// The URL of a member's key-value app.
+    /// Returns the URL of a member's key-value app.
     #[must_use]
     pub fn kv_url(&self, number: usize) -> String {
         format!("http://{}", self.address(number, 1))
     }
 
-    /// The URLs of all members that take transactions.
+    /// Returns the key-value app URLs of all members except witnesses.
     #[must_use]
     pub fn kv_urls(&self) -> Vec<String> {
         (0..self.count())
@@ -337,19 +338,19 @@ impl Members {
             .collect()
     }
 
-    /// The URL of a member's RPC, health and status.
+    /// Returns the base URL of a member's RPC, health and status endpoints.
     #[must_use]
     pub fn rpc_url(&self, number: usize) -> String {
         format!("http://{}", self.address(number, 0))
     }
 
-    /// The log of a member; every life adds to it.
+    /// Returns the path of a member's log file. Every run appends to it.
     #[must_use]
     pub fn log(&self, number: usize) -> PathBuf {
         self.root().join(format!("n{number}-log"))
     }
 
-    /// The last lines of a member's log.
+    /// Returns the last lines of a member's log.
     #[must_use]
     pub fn tail(&self, number: usize) -> String {
         let log = fs::read(self.log(number)).unwrap_or_default();
@@ -363,17 +364,17 @@ impl Members {
     }
 
     fn args(&self, command: &str, number: usize) -> Vec<String> {
-        let one = &self.members[number];
+        let member = &self.members[number];
         let peers = (0..self.wish.first).map(|peer| format!("n{peer}@{}", self.cluster_address(peer)));
         let peers: Vec<String> = peers.collect();
         let mut flags = vec![
-            ("--home", show(one.home.root())),
+            ("--home", show(member.home.root())),
             ("--evnode.p2p.listen_address", "/ip4/127.0.0.1/tcp/0".to_owned()),
             ("--evnode.rpc.address", self.address(number, 0).to_string()),
-            ("--evnode.raft.node_id", one.name.clone()),
+            ("--evnode.raft.node_id", member.name.clone()),
             ("--evnode.raft.raft_addr", self.cluster_address(number)),
         ];
-        // A witness needs no DA layer and no namespaces, and is configured as the page about settings says.
+        // A witness runs without DA, app and signer settings, as documented in `docs/config.md`.
         if !self.is_witness(number) {
             flags.push(("--evnode.da.address", self.da_url()));
             flags.push(("--evnode.da.namespace", NAMESPACES[0].to_owned()));
@@ -387,7 +388,7 @@ impl Members {
         } else if self.wish.first > 1 {
             flags.push(("--evnode.raft.peers", peers.join(",")));
         }
-        let links = one.links.iter().enumerate().filter_map(|(to, link)| Some((to, link.as_ref()?)));
+        let links = member.links.iter().enumerate().filter_map(|(to, link)| Some((to, link.as_ref()?)));
         let dial: Vec<String> = links.map(|(to, link)| format!("n{to}@{}", link.address())).collect();
         if !dial.is_empty() {
             flags.push(("--raft.dial", dial.join(",")));
@@ -396,7 +397,7 @@ impl Members {
         args.extend(flags.into_iter().flat_map(|(name, value)| [name.to_owned(), value]));
         args.push("--evnode.raft.enable".to_owned());
         if self.wish.tls {
-            let directory = self.tls_directory(&one.name);
+            let directory = self.tls_directory(&member.name);
             let files = [("ca", "ca.pem"), ("cert", "node.pem"), ("key", "node.key")];
             let flags = files.map(|(flag, file)| [format!("--raft.tls.{flag}"), show(&directory.join(file))]);
             args.extend(flags.into_iter().flatten());
@@ -407,21 +408,21 @@ impl Members {
             args.push("--witness".to_owned());
         }
         args.extend(self.wish.flags.iter().cloned());
-        args.extend(one.flags.iter().cloned());
+        args.extend(member.flags.iter().cloned());
         args
     }
 
-    /// Flags of one member, from its next start on.
+    /// Sets additional flags for one member. Takes effect at the member's next start.
     pub fn set_flags(&mut self, number: usize, flags: &[&str]) {
         self.members[number].flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
     }
 
-    /// Which version of the program a member runs from its next start on; `None` is the one under test.
+    /// Sets the binary for a member's next start. `None` selects the binary under test.
     pub fn set_program(&mut self, number: usize, program: Option<&Path>) {
         self.members[number].program = program.map(Path::to_owned);
     }
 
-    /// Starts a member with these variables in its environment, and does not wait for it.
+    /// Starts a member with additional environment variables, without waiting for it to become ready.
     pub fn start(&mut self, number: usize, env: &[(&str, String)]) {
         assert!(self.members[number].child.is_none(), "{} runs", self.members[number].name);
         let args = self.args("start", number);
@@ -434,7 +435,7 @@ impl Members {
         self.members[number].child = Some(child);
     }
 
-    /// Starts all first members and waits until one leads and blocks are made.
+    /// Starts all initial members and waits until a leader produces blocks.
     pub async fn start_all(&mut self) {
         for number in 0..self.wish.first {
             self.start(number, &[]);
@@ -444,18 +445,19 @@ impl Members {
         self.reach(height + 2).await;
     }
 
-    /// Whether its process was started and not taken away since.
+    /// Returns whether a member was started and has not been stopped or awaited since. Does not detect
+    /// crashes.
     #[must_use]
     pub fn is_up(&self, number: usize) -> bool {
         self.members[number].child.is_some()
     }
 
-    /// Sends a member a signal.
+    /// Sends a signal to a member.
     pub fn signal(&self, number: usize, signal: Signal) {
         self.members[number].child.as_ref().expect("it runs").signal(signal);
     }
 
-    /// `kill -9`.
+    /// Kills a member with SIGKILL, then checks its guard.
     pub async fn kill(&mut self, number: usize) {
         self.members[number].child.take().expect("it runs").kill().await;
         if !self.is_witness(number) {
@@ -463,25 +465,25 @@ impl Members {
         }
     }
 
-    /// SIGTERM; must end with code 0.
+    /// Sends SIGTERM to a member and expects exit code 0.
     pub async fn terminate(&mut self, number: usize) {
         let code = self.members[number].child.take().expect("it runs").terminate().await;
         assert_eq!(code, Some(0), "{}", self.tail(number));
     }
 
-    /// Waits for the end of a member and gives its exit code.
+    /// Waits for a member to exit and returns its exit code.
     pub async fn ended(&mut self, number: usize, within: Duration) -> Option<i32> {
         let mut child = self.members[number].child.take().expect("it runs");
         let ended = child.ended(within).await;
         ended.unwrap_or_else(|| panic!("n{number} does not end:\n{}", self.tail(number))).code()
     }
 
-    /// Changes the weather of the link from one member to another.
+    /// Sets the network conditions of the link from one member to another.
     pub fn weather(&self, from: usize, to: usize, weather: Weather) {
         self.members[from].links[to].as_ref().expect("there is a link").set(weather);
     }
 
-    /// Cuts a member off from all others, or lets it back.
+    /// Sets the network conditions of all links to and from a member.
     pub fn isolate(&self, number: usize, weather: Weather) {
         for other in (0..self.count()).filter(|other| *other != number) {
             self.weather(number, other, weather);
@@ -489,7 +491,7 @@ impl Members {
         }
     }
 
-    /// Runs a command of the program for the home of a member; returns its code and output.
+    /// Runs a `baton` command on a member's home directory. Returns the exit code and the output.
     pub async fn command(&self, number: usize, words: &[&str]) -> (Option<i32>, String) {
         let home = show(self.members[number].home.root());
         let mut command = tokio::process::Command::new(baton());
@@ -501,25 +503,25 @@ impl Members {
         (output.status.code(), text)
     }
 
-    /// A JSON answer of a member.
+    /// Fetches `path` from a member's RPC port as JSON.
     pub async fn get(&self, number: usize, path: &str) -> Option<Value> {
         let url = format!("{}{path}", self.rpc_url(number));
         self.http.get(url).send().await.ok()?.json().await.ok()
     }
 
-    /// The status code and body of an answer.
+    /// Fetches `path` from a member's RPC port. Returns the status code and body.
     pub async fn answer(&self, number: usize, path: &str) -> Option<(u16, String)> {
         let answer = self.http.get(format!("{}{path}", self.rpc_url(number))).send().await.ok()?;
         let code = answer.status().as_u16();
         Some((code, answer.text().await.unwrap_or_default()))
     }
 
-    /// What a member says of itself in `/status`.
+    /// Returns a member's `/status`, or `None` if the member does not respond.
     pub async fn status(&self, number: usize) -> Option<Value> {
         self.get(number, "/status").await
     }
 
-    /// Where peers find a member, which runs.
+    /// Returns the peer-to-peer multiaddress of a running member.
     pub async fn peer_address(&self, number: usize) -> String {
         let url = format!("{}/evnode.v1.P2PService/GetNetInfo", self.rpc_url(number));
         let answer = self.http.post(url).json(&serde_json::json!({})).send().await.expect("it answers");
@@ -527,11 +529,11 @@ impl Members {
         info["netInfo"]["listenAddresses"][0].as_str().expect("it listens").to_owned()
     }
 
-    /// Who holds a grant now, among those that answer.
+    /// Returns the index of a responding leader that holds a grant and is not paused.
     pub async fn granted(&self) -> Option<usize> {
         for number in (0..self.count()).filter(|number| self.is_up(*number)) {
-            let asked = timeout(Duration::from_millis(500), self.status(number)).await;
-            let Ok(Some(status)) = asked else { continue };
+            let reply = timeout(Duration::from_millis(500), self.status(number)).await;
+            let Ok(Some(status)) = reply else { continue };
             let leads = status["raft"]["role"] == "leader" && status["supervisor"]["grant"].is_u64();
             if leads && status["supervisor"]["pause"].is_null() {
                 return Some(number);
@@ -540,7 +542,7 @@ impl Members {
         None
     }
 
-    /// Waits until somebody leads and produces, and says who.
+    /// Waits until a leader is producing, and returns its index.
     pub async fn leader(&self) -> usize {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -552,7 +554,7 @@ impl Members {
         }
     }
 
-    /// The highest tip of all that answer.
+    /// Returns the highest tip among the members that respond.
     pub async fn height(&self) -> u64 {
         let mut height = 0;
         for number in (0..self.count()).filter(|number| self.is_up(*number)) {
@@ -563,17 +565,17 @@ impl Members {
         height
     }
 
-    /// The tip of one member; zero when it does not answer.
+    /// Returns the height of a member's tip, or zero if the member does not respond.
     pub async fn height_of(&self, number: usize) -> u64 {
         self.status(number).await.and_then(|status| status["tip"]["height"].as_u64()).unwrap_or(0)
     }
 
-    /// Waits until somebody has this height.
+    /// Waits until any member reaches `height`.
     pub async fn reach(&self, height: u64) {
         self.until("a height", || async { self.height().await >= height }).await;
     }
 
-    /// Waits until something holds.
+    /// Waits until `holds` returns `true`.
     pub async fn until<F: Future<Output = bool>>(&self, what: &str, holds: impl Fn() -> F) {
         let deadline = Instant::now() + PATIENCE;
         while !holds().await {
@@ -582,16 +584,16 @@ impl Members {
         }
     }
 
-    /// Waits until every member that runs has applied everything, no queue holds anything, and
-    /// every block up to now is on DA and recorded as included.
+    /// Waits until every running member has an empty queue, and has applied all current blocks and recorded
+    /// them as included.
     pub async fn drain(&self) {
         let goal = self.height().await + 1;
         self.until("empty queues, level members, everything on DA", || async {
             for number in (0..self.count()).filter(|number| self.is_up(*number)) {
                 let Some(status) = self.status(number).await else { return false };
                 let included = status["da"]["included"].as_u64().is_some_and(|height| height >= goal);
-                let level = status["tip"]["height"].as_u64().is_some_and(|height| height >= goal);
-                if status["queue"]["txs"] != 0 || !included || !level {
+                let caught_up = status["tip"]["height"].as_u64().is_some_and(|height| height >= goal);
+                if status["queue"]["txs"] != 0 || !included || !caught_up {
                     return false;
                 }
             }
@@ -600,7 +602,7 @@ impl Members {
         .await;
     }
 
-    /// Drains, stops every member, and checks everything that is left (P1, P2, P3, P7).
+    /// Drains the cluster, stops every member, and checks the stored data (P1, P2, P3, P7).
     pub async fn verify(&mut self) -> Found {
         self.drain().await;
         for number in 0..self.count() {
@@ -609,7 +611,7 @@ impl Members {
             }
         }
         let on_da = da_scan::on_da(&self.http, &self.da_url()).await;
-        let homes: Vec<Home> = self.members.iter().map(|one| one.home.clone()).collect();
+        let homes: Vec<Home> = self.members.iter().map(|member| member.home.clone()).collect();
         let keyed = (0..self.count()).filter(|number| !self.is_witness(*number));
         keyed.for_each(|number| check_guard(&homes[number]));
         verify_all(&homes, &self.genesis(), &self.oracle, &on_da)
@@ -621,7 +623,7 @@ impl Members {
 }
 
 impl Drop for Members {
-    /// What a failed test leaves is kept to be looked at.
+    /// Keeps the files of a failed test for inspection.
     fn drop(&mut self) {
         if std::thread::panicking()
             && let Some(directory) = self.directory.take()

@@ -1,8 +1,8 @@
-//! Machines of their own for members, as far as the network goes: network namespaces, each with one
-//! line to a bridge on which clients and the DA server are.
+//! Gives each member its own network namespace, connected by a veth pair to a bridge. Clients and the DA
+//! server use the bridge's address.
 //!
-//! Everything is inside a namespace that the test makes for itself: nothing of it is seen outside,
-//! and all of it is gone with the last process in it.
+//! The test first moves into a private namespace, so the host's network is unaffected. The whole setup
+//! disappears when its last process exits.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -10,24 +10,25 @@ use std::process::{Child, Command, Stdio};
 
 use crate::alone::run_again;
 
-/// Says to the test that it was started again inside.
+/// Environment variable that is set when the test runs inside its private namespaces.
 const INSIDE: &str = "BATON_INSIDE_NAMESPACES";
 
-/// Runs a test again in network and mount namespaces of its own.
+/// The result of moving a test into private network and mount namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Apart {
-    /// The caller is inside and goes on.
+    /// The caller runs inside the namespaces and should continue.
     Inside,
-    /// The test ran inside and has passed, or this machine does not allow it: the caller returns.
+    /// The test has passed in a child process, or was skipped. The caller should return.
     Done,
 }
 
 impl Apart {
-    /// Starts the test of this name again, inside; skips it where the machine does not allow that.
+    /// Reruns the named test inside private namespaces. Skips the test if this machine does not allow
+    /// namespaces.
     ///
     /// # Panics
     ///
-    /// When the test fails inside.
+    /// Panics if the test fails in the child process.
     #[must_use]
     pub fn of(test: &str) -> Self {
         if std::env::var_os(INSIDE).is_some() {
@@ -44,7 +45,7 @@ impl Apart {
     }
 }
 
-/// Whether this machine lets a test make namespaces, lines and a bridge.
+/// Checks that this machine allows creating namespaces, veth pairs, bridges and mounts.
 fn is_allowed() -> Result<(), String> {
     let script =
         "ip link add v0 type veth peer name v1 && ip link add b0 type bridge && mount -t tmpfs none /mnt";
@@ -56,19 +57,19 @@ fn is_allowed() -> Result<(), String> {
     }
 }
 
-/// A namespace for each member.
+/// One network namespace per member.
 #[derive(Debug)]
 pub struct Namespaces {
-    /// A process in each that does nothing but hold it.
+    /// One idle process per namespace, which keeps the namespace alive.
     holders: Vec<Child>,
 }
 
 impl Namespaces {
-    /// Makes so many, in the namespace of the caller, which must be one of its own.
+    /// Creates `count` namespaces and connects them to a bridge in the caller's private namespace.
     ///
     /// # Panics
     ///
-    /// When the caller is not [`Apart::Inside`], or the system refuses.
+    /// Panics if the caller is not [`Apart::Inside`], or if a system command fails.
     #[must_use]
     pub fn new(count: usize) -> Self {
         assert!(std::env::var_os(INSIDE).is_some(), "the network of the machine is not touched");
@@ -79,7 +80,7 @@ impl Namespaces {
             let holder = Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn();
             made.holders.push(holder.expect("unshare was there a moment ago"));
             let pid = made.holders[number].id();
-            // It is in its own namespace once it sleeps.
+            // Once the process runs `sleep`, `unshare` has created the namespace.
             until(|| {
                 std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "sleep\n")
             });
@@ -91,23 +92,23 @@ impl Namespaces {
         made
     }
 
-    /// Where clients and DA are.
+    /// Returns the bridge's address, which clients and the DA server use.
     #[must_use]
     pub const fn hub() -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, 1)
     }
 
-    /// Where a member is.
+    /// Returns the address of a member.
     ///
     /// # Panics
     ///
-    /// When there are more than a hundred.
+    /// Panics if `number` is too large for the subnet.
     #[must_use]
     pub fn address(number: usize) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, 100 + u8::try_from(number).expect("few"))
     }
 
-    /// The command that runs a program with these arguments where a member is.
+    /// Returns a command and its arguments that run `program` in a member's namespace.
     #[must_use]
     pub fn inside(&self, number: usize, program: &Path, args: Vec<String>) -> (PathBuf, Vec<String>) {
         let pid = self.holders[number].id().to_string();
@@ -116,37 +117,37 @@ impl Namespaces {
         (PathBuf::from("nsenter"), words.collect())
     }
 
-    /// Runs a line of shell where a member is.
+    /// Runs a shell command in a member's namespace.
     ///
     /// # Panics
     ///
-    /// When it fails.
+    /// Panics if the command fails.
     pub fn within(&self, number: usize, line: &str) {
         sh(&format!("nsenter --target {} --net sh -c '{line}'", self.holders[number].id()));
     }
 
-    /// What one member sends to another is thrown away from now on.
+    /// Drops all packets from member `from` to member `to`.
     pub fn silence(&self, from: usize, to: usize) {
         self.within(from, &format!("ip route add blackhole {}/32", Self::address(to)));
     }
 
-    /// It arrives again.
+    /// Undoes `silence`.
     pub fn hear(&self, from: usize, to: usize) {
         self.within(from, &format!("ip route del blackhole {}/32", Self::address(to)));
     }
 
-    /// The line of a member carries so much and no more.
+    /// Limits a member's outgoing bandwidth to `kilobits` per second.
     pub fn narrow(&self, number: usize, kilobits: u32) {
         let queue = format!("rate {kilobits}kbit burst 16k latency 300ms");
         self.within(number, &format!("tc qdisc add dev eth0 root tbf {queue}"));
     }
 
-    /// The line of a member is as wide, fast and safe as before.
+    /// Removes a member's bandwidth limit, delay and packet loss.
     pub fn clear(&self, number: usize) {
         self.within(number, "tc qdisc del dev eth0 root");
     }
 
-    /// What a member sends comes late and is sometimes lost. `false`: the kernel has no `netem`.
+    /// Adds delay and loss to a member's outgoing packets. Returns `false` if the kernel lacks `netem`.
     #[must_use]
     pub fn delay(&self, number: usize, milliseconds: u32, percent_lost: u32) -> bool {
         let queue = format!("tc qdisc add dev eth0 root netem delay {milliseconds}ms loss {percent_lost}%");

@@ -1,17 +1,17 @@
-//! Which fail points the code has: read from the code, so that none is forgotten.
+//! Finds fail points by scanning the source code, so that tests cannot overlook a new one.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// What stands before the name of a fail point.
+/// The source text that precedes the name of a fail point.
 const MARKS: [&str; 2] = ["fail_point!(\"", "failpoints::pass(\""];
 
-/// The names of all fail points in the code of storage, actors and node.
+/// Returns the names of all fail points in `storage/src`, `actors/src` and `node/src`.
 ///
 /// # Panics
 ///
-/// When the sources are not there.
+/// Panics if the sources cannot be read.
 #[must_use]
 pub fn fail_points() -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are inside the workspace");

@@ -1,11 +1,11 @@
-//! A scrape of `/metrics`, read as strictly as OpenMetrics is written.
+//! A strict OpenMetrics parser for the output of `/metrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Labels in the order of their names.
+/// Label values, sorted by label name.
 type Labels = BTreeMap<String, String>;
 
-/// Every series of one scrape.
+/// All series of one scrape.
 #[derive(Clone, Debug, Default)]
 pub struct Scrape {
     series: BTreeMap<(String, Labels), f64>,
@@ -13,23 +13,25 @@ pub struct Scrape {
 }
 
 impl Scrape {
-    /// Reads a scrape: families one after the other, each described before its samples, no series
-    /// twice, histograms that add up, and an end.
+    /// Parses and validates a scrape.
+    ///
+    /// Each family must be contiguous, with its metadata before its samples. Series must be unique, histogram
+    /// buckets must be cumulative, and the text must end with `# EOF`.
     ///
     /// # Errors
     ///
-    /// The line and what is wrong with it.
+    /// Returns an error that describes the first violation.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let mut reading = Reading::default();
+        let mut parser = Parser::default();
         let body = text.strip_suffix("# EOF\n").ok_or("the text does not end in `# EOF` and a line feed")?;
         for line in body.lines() {
-            reading.line(line).map_err(|wrong| format!("{wrong}: {line}"))?;
+            parser.line(line).map_err(|wrong| format!("{wrong}: {line}"))?;
         }
-        reading.done.check_histograms()?;
-        Ok(reading.done)
+        parser.done.check_histograms()?;
+        Ok(parser.done)
     }
 
-    /// The sum over all series of a name; `None` when there is none.
+    /// Returns the sum of all series named `name`, or `None` if there are none.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<f64> {
         let values: Vec<f64> =
@@ -37,19 +39,19 @@ impl Scrape {
         (!values.is_empty()).then(|| values.iter().sum())
     }
 
-    /// Every value that a label of a name has.
+    /// Returns the values of `label` in all series named `name`.
     #[must_use]
     pub fn labels(&self, name: &str, label: &str) -> Vec<&str> {
         let all = self.series.keys().filter(|(found, _)| found == name);
         all.filter_map(|(_, labels)| labels.get(label)).map(String::as_str).collect()
     }
 
-    /// All labels of all series.
+    /// Returns the name and labels of every series.
     pub fn series(&self) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
         self.series.keys().map(|(name, labels)| (name.as_str(), labels))
     }
 
-    /// The names of all families.
+    /// Returns the names of all metric families.
     #[must_use]
     pub fn families(&self) -> BTreeSet<&str> {
         self.types.keys().map(String::as_str).collect()
@@ -80,15 +82,15 @@ impl Scrape {
     }
 }
 
-/// A scrape read half way.
+/// The state of a partially parsed scrape.
 #[derive(Default)]
-struct Reading {
+struct Parser {
     done: Scrape,
     family: String,
     described: BTreeSet<(String, String)>,
 }
 
-impl Reading {
+impl Parser {
     fn line(&mut self, line: &str) -> Result<(), &'static str> {
         match line.strip_prefix("# ") {
             Some(about) => self.about(about),
@@ -164,7 +166,7 @@ fn is_name(name: &str) -> bool {
     name.bytes().next().is_some_and(letter) && name.bytes().all(|byte| letter(byte) || byte.is_ascii_digit())
 }
 
-/// Reads `name="value",…}`; returns what follows.
+/// Parses `name="value",…}` into `labels`, and returns the remaining text.
 fn read_labels<'a>(mut text: &'a str, labels: &mut Labels) -> Result<&'a str, &'static str> {
     loop {
         let (name, rest) = text.split_once("=\"").ok_or("a label without a value")?;
@@ -182,7 +184,7 @@ fn read_labels<'a>(mut text: &'a str, labels: &mut Labels) -> Result<&'a str, &'
     }
 }
 
-/// Reads up to the quotation mark that ends a value; returns what follows.
+/// Parses a label value up to its closing quote. Returns the value and the remaining text.
 fn read_value(text: &str) -> Result<(String, &str), &'static str> {
     let (mut value, mut letters) = (String::new(), text.char_indices());
     while let Some((at, letter)) = letters.next() {

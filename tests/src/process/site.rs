@@ -1,4 +1,4 @@
-//! A chain's home, its DA server, and how its node is started.
+//! Runs a single node and its DA server as real processes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::OwnedFd;
@@ -20,13 +20,13 @@ use super::da_scan::{self, NAMESPACES};
 use super::scrape::Scrape;
 use crate::client::Oracle;
 
-/// A node's home, its DA server with a disk of its own, and what clients were told.
+/// A single-node test setup: the home directory, a DA server with its own storage, and the clients' records.
 #[derive(Debug)]
 pub struct Site {
     directory: Option<TempDir>,
-    /// The node's home.
+    /// The node's home directory.
     pub home: Home,
-    /// What the clients were told.
+    /// The replies that clients have received.
     pub oracle: Oracle,
     da: Option<Child>,
     port: u16,
@@ -35,16 +35,17 @@ pub struct Site {
 }
 
 impl Site {
-    /// Makes a home with `baton init` and starts the DA server. The flags are for every start.
+    /// Initialises a home directory with `baton init` and starts the DA server. `flags` apply to every start
+    /// of the node.
     ///
     /// # Panics
     ///
-    /// When something does not work; that is true of all functions here.
+    /// Panics on any failure, as do the other methods of this type.
     pub async fn new(flags: &[&str]) -> Self {
         Self::made_with(flags, &[]).await
     }
 
-    /// As `new`, with flags for `baton init` alone.
+    /// Like `new`, with additional flags that apply only to `baton init`.
     pub async fn made_with(flags: &[&str], of_init: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let root = directory.path();
@@ -74,13 +75,13 @@ impl Site {
         self.directory.as_ref().expect("there is one until the end").path()
     }
 
-    /// The node's log; every life adds to it.
+    /// Returns the path of the node's log file. Every run appends to it.
     #[must_use]
     pub fn log(&self) -> PathBuf {
         self.root().join("log")
     }
 
-    /// The last lines of the node's log.
+    /// Returns the last lines of the node's log.
     #[must_use]
     pub fn tail(&self) -> String {
         let log = fs::read(self.log()).unwrap_or_default();
@@ -107,23 +108,23 @@ impl Site {
         command.split(' ').map(str::to_owned).chain(flags).chain(self.flags.iter().cloned()).collect()
     }
 
-    /// The machine is lost and its key is not: the store and the guard are gone, and `baton init` makes
-    /// the home again. The node must have stopped.
+    /// Simulates restoring a lost machine from its key: deletes the store and the guard, then runs
+    /// `baton init`. The node must be stopped.
     pub async fn restore(&self) {
         fs::remove_file(self.home.guard()).expect("there was a guard");
         self.lose_store().await;
     }
 
-    /// The store is lost, and neither the key nor its guard; `baton init` makes an empty one. The node
-    /// must have stopped.
+    /// Deletes the store and creates an empty one with `baton init`. The key and the guard remain. The node
+    /// must be stopped.
     pub async fn lose_store(&self) {
         fs::remove_dir_all(self.home.data()).expect("there was a store");
         let catch_up = ["--node.catchup_timeout", "10s"];
         assert_eq!(self.command("init", &catch_up).await, Some(0), "{}", self.tail());
     }
 
-    /// Runs another command on the home while the node does not run; its exit code. What it says is in
-    /// the log.
+    /// Runs a `baton` command on the stopped node's home directory, and returns the exit code. The output
+    /// goes to the log.
     pub async fn command(&self, command: &str, words: &[&str]) -> Option<i32> {
         let mut args = self.args(command);
         args.extend(words.iter().map(|word| (*word).to_owned()));
@@ -131,7 +132,7 @@ impl Site {
         ended.and_then(|status| status.code())
     }
 
-    /// Fills the store with so many blocks, before the node's first start.
+    /// Fills the store with `blocks` generated blocks. Must be called before the node's first start.
     pub async fn generate(&self, blocks: u64, txs: u32, tx_bytes: u32) {
         let mut args = self.args("store generate");
         let numbers = [("--blocks", blocks), ("--txs", txs.into()), ("--tx-bytes", tx_bytes.into())];
@@ -141,7 +142,7 @@ impl Site {
         assert!(made.is_some_and(|status| status.success()), "{}", self.tail());
     }
 
-    /// Where its peers find the node, which runs.
+    /// Returns the peer-to-peer multiaddress of the running node.
     pub async fn peer_address(&self) -> String {
         let url = format!("{}/evnode.v1.P2PService/GetNetInfo", self.rpc_url());
         let answer = self.http.post(url).json(&serde_json::json!({})).send().await.expect("it answers");
@@ -149,7 +150,7 @@ impl Site {
         info["netInfo"]["listenAddresses"][0].as_str().expect("it listens").to_owned()
     }
 
-    /// Starts the DA server, with further flags, on the disk it had before.
+    /// Starts the DA server on its existing data, with additional flags.
     pub async fn start_da(&mut self, flags: &[&str]) {
         let home = self.root().join("da");
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port)).to_string();
@@ -162,18 +163,18 @@ impl Site {
         self.until("the DA server", || async { self.http.get(&url).send().await.is_ok() }).await;
     }
 
-    /// Takes the DA server away, to be ended in one way or another.
+    /// Takes the DA server's process, so that the caller can stop it.
     pub fn take_da(&mut self) -> Child {
         self.da.take().expect("it runs")
     }
 
-    /// The DA server.
+    /// Returns the DA server's process.
     #[must_use]
     pub fn da(&self) -> &Child {
         self.da.as_ref().expect("it runs")
     }
 
-    /// `/metrics` of the node.
+    /// Fetches and parses the node's `/metrics`.
     pub async fn scrape(&self) -> Scrape {
         let answer =
             self.http.get(format!("{}/metrics", self.rpc_url())).send().await.expect("the node answers");
@@ -181,7 +182,7 @@ impl Site {
         Scrape::parse(&text).unwrap_or_else(|wrong| panic!("/metrics is not valid: {wrong}"))
     }
 
-    /// Why the node is not ready; empty when it is.
+    /// Returns the reason why the node is not ready, or an empty string if it is ready.
     pub async fn unready(&self) -> String {
         let ready = self.http.get(format!("{}/health/ready", self.rpc_url())).send().await;
         match ready {
@@ -191,32 +192,32 @@ impl Site {
         }
     }
 
-    /// The height of the newest block.
+    /// Returns the height of the node's tip.
     pub async fn height(&self) -> u64 {
         let status = self.status().await.unwrap_or_default();
         status["tip"]["height"].as_u64().unwrap_or_default()
     }
 
-    /// Posts a transaction and says what was answered.
+    /// Posts a transaction. Returns the status code and body.
     pub async fn post(&self, tx: &str, wait: &str) -> (u16, String) {
         let url = format!("{}/tx?wait={wait}&timeout=5s", self.kv_url());
         let answer = self.http.post(url).body(tx.to_owned()).send().await.expect("the node answers");
         (answer.status().as_u16(), answer.text().await.unwrap_or_default())
     }
 
-    /// Starts the node and does not wait for it.
+    /// Starts the node without waiting for it to become ready.
     #[must_use]
     pub fn start(&self, env: &[(&str, String)]) -> Child {
         Child::start("node", &self.args("start"), env, &self.log())
     }
 
-    /// Starts the node with its log into a pipe, for example.
+    /// Starts the node with its output redirected to `log`, which may be a pipe.
     #[must_use]
     pub fn start_into(&self, log: OwnedFd, env: &[(&str, String)]) -> Child {
         Child::writing_to(log, &baton(), "node", &self.args("start"), env)
     }
 
-    /// Starts the node and waits until it makes blocks.
+    /// Starts the node and waits until it is ready.
     pub async fn started(&self) -> Child {
         let node = self.start(&[]);
         self.until("readiness", || async { self.is_ready().await }).await;
@@ -228,19 +229,19 @@ impl Site {
         ready.is_ok_and(|ready| ready.status().is_success())
     }
 
-    /// The key-value app.
+    /// Returns the URL of the key-value app.
     #[must_use]
     pub fn kv_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port + 2)
     }
 
-    /// RPC, health, status, metrics.
+    /// Returns the base URL for RPC, health, status and metrics.
     #[must_use]
     pub fn rpc_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port + 1)
     }
 
-    /// The DA server.
+    /// Returns the URL of the DA server.
     #[must_use]
     pub fn da_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
@@ -255,7 +256,7 @@ impl Site {
         answer["result"].clone()
     }
 
-    /// Anybody writes this to where the chain's headers are on DA.
+    /// Posts `data` to the chain's header namespace on DA, as any third party can.
     pub async fn write_on_da(&self, data: &[u8]) {
         let namespace = Namespace::of(NAMESPACES[0]).to_base64();
         let data = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, data);
@@ -263,30 +264,30 @@ impl Site {
         self.da_call("blob.Submit", serde_json::json!([[blob], {}])).await;
     }
 
-    /// Makes the DA layer one block longer.
+    /// Appends an empty block to the DA layer.
     pub async fn empty_da_block(&self) {
         self.da_call("blob.Submit", serde_json::json!([[], {}])).await;
     }
 
-    /// The newest height of the DA layer.
+    /// Returns the latest height of the DA layer.
     pub async fn da_height(&self) -> u64 {
         let head = self.da_call("header.NetworkHead", serde_json::json!([])).await;
-        // Zero is left out.
+        // The response omits a height of zero.
         head["height"].as_str().map_or(0, |height| height.parse().expect("a height is a number"))
     }
 
-    /// A user puts transactions on DA with `baton force`.
+    /// Posts forced transactions to DA with `baton force`.
     pub async fn force(&self, namespace: &str, txs: &[&str]) {
         let mut command = tokio::process::Command::new(super::baton());
         command.arg("force").args(txs).args(["--da.address", &self.da_url()]);
         command.args(["--da.forced_inclusion_namespace", namespace]);
         let output = command.output().await.expect("the program runs");
-        let told = String::from_utf8_lossy(&output.stdout);
-        let at = (output.status.code(), told.matches(" at DA height ").count());
-        assert_eq!(at, (Some(0), txs.len()), "{told}");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let at = (output.status.code(), printed.matches(" at DA height ").count());
+        assert_eq!(at, (Some(0), txs.len()), "{printed}");
     }
 
-    /// Whether the key-value app knows a key.
+    /// Returns whether the key-value app has a value for `key`.
     pub async fn kv_has(&self, key: &str) -> bool {
         let url = format!("{}/kv?key={key}", self.kv_url());
         self.http.get(url).send().await.is_ok_and(|answer| answer.status().is_success())
@@ -297,19 +298,19 @@ impl Site {
         baton::genesis::load(&self.home.genesis()).expect("init made one")
     }
 
-    /// What the node says of itself; `None` when it does not answer.
+    /// Returns the node's `/status`, or `None` if the node does not respond.
     pub async fn status(&self) -> Option<Value> {
         self.http.get(format!("{}/status", self.rpc_url())).send().await.ok()?.json().await.ok()
     }
 
-    /// Calls a method of StoreService in Connect JSON.
+    /// Calls a `StoreService` method with Connect JSON.
     pub async fn store_service(&self, method: &str, request: &Value) -> Value {
         let url = format!("{}/evnode.v1.StoreService/{method}", self.rpc_url());
         let answer = self.http.post(url).json(request).send().await.expect("the node answers");
         answer.json().await.expect("the answer is JSON")
     }
 
-    /// Waits until the queue is empty and every block up to now is on DA and recorded as included.
+    /// Waits until the queue is empty and all current blocks are recorded as included.
     pub async fn drain(&self) {
         let goal = self.status().await.and_then(|status| status["tip"]["height"].as_u64());
         let goal = goal.expect("the node runs") + 1;
@@ -321,11 +322,11 @@ impl Site {
         .await;
     }
 
-    /// Waits until something holds.
+    /// Waits until `holds` returns `true`.
     ///
     /// # Panics
     ///
-    /// After [`PATIENCE`], with the end of the log.
+    /// Panics after [`PATIENCE`], showing the end of the log.
     pub async fn until<F: Future<Output = bool>>(&self, what: &str, holds: impl Fn() -> F) {
         let deadline = Instant::now() + PATIENCE;
         while !holds().await {
@@ -334,14 +335,14 @@ impl Site {
         }
     }
 
-    /// Everything on DA in the order of DA: the blobs of headers, and those of data.
+    /// Returns all header blobs and all data blobs, each in DA order.
     pub async fn on_da(&self) -> [Vec<Vec<u8>>; 2] {
         da_scan::on_da(&self.http, &self.da_url()).await
     }
 }
 
 impl Drop for Site {
-    /// What a failed test leaves is kept to be looked at.
+    /// Keeps the files of a failed test for inspection.
     fn drop(&mut self) {
         if std::thread::panicking()
             && let Some(directory) = self.directory.take()

@@ -1,16 +1,16 @@
-//! What a machine did to everybody: a task that only sleeps sees it.
+//! Measures stalls of the whole machine, such as those caused by CPU overload.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// A task that only sleeps: how long this machine stalled everybody is measured by it.
+/// A background task that sleeps repeatedly, and records each late wake-up as a stall.
 #[derive(Debug)]
 pub struct Stalls(tokio::task::JoinHandle<()>, Arc<Mutex<Vec<(Instant, Duration)>>>);
 
 impl Stalls {
-    /// Begins to watch.
+    /// Starts measuring.
     #[must_use]
     pub fn watch() -> Self {
         let seen: Arc<Mutex<Vec<(Instant, Duration)>>> = std::sync::Arc::default();
@@ -29,7 +29,7 @@ impl Stalls {
         Self(task, seen)
     }
 
-    /// How long everybody stalled since then, together.
+    /// Returns the total duration of the stalls since `then`.
     #[must_use]
     pub fn since(&self, then: Instant) -> Duration {
         let seen = self.1.lock().expect("nobody panics with it");

@@ -1,4 +1,5 @@
-//! The checks on what is left: store, DA layer, guard and record of signatures, and the clients.
+//! Final checks of a process test. They compare the stores, the DA layer, the guards, the audit records and
+//! the clients' replies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,43 +17,48 @@ use baton_storage::{Reader, Store};
 use super::site::Site;
 use crate::client::{Ack, Oracle};
 
-/// How much was compared. A check that found nothing to compare shows nothing.
+/// The amount of data that was checked. Tests use it to confirm that the checks were not vacuous.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Blocks in the store.
+    /// Number of blocks in the store.
     pub blocks: u64,
-    /// Transactions in them.
+    /// Number of transactions in these blocks.
     pub txs: usize,
-    /// Transactions that were acknowledged, as *accepted* or more.
+    /// Number of transactions acknowledged as at least *accepted*.
     pub acknowledged: usize,
-    /// Signatures in the record.
+    /// Number of signed heights in the audit records.
     pub signed: usize,
-    /// Blobs on DA, duplicates counted.
+    /// Number of blobs on DA, including duplicates.
     pub blobs: usize,
-    /// The time of every header, in order.
+    /// The timestamp of every header, in order.
     pub times: Vec<Timestamp>,
 }
 
-/// Checks a site whose node has drained and stopped: heights have no gap, every acknowledged
-/// transaction is in the chain exactly once, DA says the same as the store, at most one header
-/// hash was ever signed per height, and the guard is not behind.
+/// Checks a single node that has drained and stopped:
+///
+/// - The chain has no gaps.
+/// - Every acknowledged transaction is in the chain exactly once.
+/// - DA matches the store.
+/// - At most one header was signed per height.
+/// - The guard is not behind the last signature.
 ///
 /// # Panics
 ///
-/// When a promise is broken.
+/// Panics if a promise is broken.
 pub async fn verify(site: &Site) -> Found {
     let on_da = site.on_da().await;
     check_guard(&site.home);
     verify_all(std::slice::from_ref(&site.home), &site.genesis(), &site.oracle, &on_da)
 }
 
-/// Checks the homes of all members of a cluster that has drained and stopped, as [`verify`] does:
-/// their blocks are the same at every height, and the records of their signers together hold one
-/// header hash per height.
+/// Like [`verify`], but for all members of a cluster that has drained and stopped. Does not check the guards.
+///
+/// The members must have the same block at every common height. Their audit records together must contain
+/// only one header hash per height.
 ///
 /// # Panics
 ///
-/// When a promise is broken.
+/// Panics if a promise is broken.
 pub fn verify_all(homes: &[Home], genesis: &Genesis, oracle: &Oracle, on_da: &[Vec<Vec<u8>>; 2]) -> Found {
     let stores: Vec<Store> =
         homes.iter().map(|home| Store::open(open_options(home, genesis)).expect("the store opens")).collect();
@@ -108,7 +114,7 @@ pub fn verify_all(homes: &[Home], genesis: &Genesis, oracle: &Oracle, on_da: &[V
     found
 }
 
-/// Every block up to the tip, linked to the one before.
+/// Reads all blocks up to the tip, and checks that each one extends its parent.
 fn blocks(reader: &Reader) -> BTreeMap<Height, Arc<Block>> {
     let mut blocks: BTreeMap<Height, Arc<Block>> = BTreeMap::new();
     for height in 1..=reader.tip().height.0 {
@@ -124,7 +130,7 @@ fn blocks(reader: &Reader) -> BTreeMap<Height, Arc<Block>> {
     blocks
 }
 
-/// The signer of an honest node refuses nothing.
+/// Checks that no signer refused a request. A correct node never causes a refusal.
 fn check_refusals(homes: &[Home]) {
     for path in homes.iter().map(Home::audit).filter(|path| path.exists()) {
         for line in audit::read(&path).expect("the record can be read").0 {
@@ -135,7 +141,7 @@ fn check_refusals(homes: &[Home]) {
     }
 }
 
-/// What was ever signed, by the records of all lives of all homes together.
+/// Returns the signed header hash for each height, from the audit records of all `homes`.
 fn signed(homes: &[Home]) -> BTreeMap<Height, Hash> {
     let records = homes.iter().map(Home::audit).filter(|path| path.exists());
     let lines = records.flat_map(|path| audit::read(&path).expect("the record can be read").0);
@@ -160,12 +166,12 @@ fn signed(homes: &[Home]) -> BTreeMap<Height, Hash> {
     signed
 }
 
-/// Checks that the guard is at or above everything that was ever signed. Holds at any moment,
-/// also while the node lies dead.
+/// Checks that the guard is at or above the highest signed height. This must hold at any time, even directly
+/// after a crash.
 ///
 /// # Panics
 ///
-/// When it is behind, or nothing rules.
+/// Panics if the guard is behind, or has no valid slot.
 pub fn check_guard(home: &Home) {
     let slots = FileGuard::peek(&home.guard()).expect("the guard can be read");
     let Verdict::Rules { record, .. } = judge(&slots) else {
@@ -180,8 +186,8 @@ pub fn check_guard(home: &Home) {
     }
 }
 
-/// What DA holds is the chain, byte for byte where it holds something twice, and all of it up to
-/// what was recorded as included.
+/// Checks that DA holds only blocks of the chain, that duplicate blobs are identical, and that no block
+/// recorded as included is missing.
 fn check_da(reader: &Reader, blocks: &BTreeMap<Height, Arc<Block>>, on_da: &[Vec<Vec<u8>>; 2]) {
     let [headers, data] = on_da;
     let mut header_blobs: BTreeMap<Height, &[u8]> = BTreeMap::new();
