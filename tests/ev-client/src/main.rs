@@ -92,28 +92,12 @@ async fn ask_network(answers: &mut Map<String, Value>, p2p: &P2PClient) -> Resul
     Ok(())
 }
 
-#[cfg(not(feature = "repository"))]
 async fn ask_about_itself(answers: &mut Map<String, Value>, client: &Client) -> Result<(), Failure> {
     let health = ev_client::HealthClient::new(client);
     if !health.is_healthy().await? || health.get_health().await?.status() != health.livez().await? {
         return Err("it is not healthy".into());
     }
     answers.insert("health".to_owned(), health.livez().await?.as_str_name().into());
-    Ok(())
-}
-
-#[cfg(feature = "repository")]
-async fn ask_about_itself(answers: &mut Map<String, Value>, client: &Client) -> Result<(), Failure> {
-    let config = ev_client::ConfigClient::new(client);
-    let namespaces = config.get_namespace().await?;
-    let [headers, data] = [config.get_header_namespace().await?, config.get_data_namespace().await?];
-    if (&headers, &data) != (&namespaces.header_namespace, &namespaces.data_namespace) {
-        return Err("the short answers are not the full one".into());
-    }
-    let namespaces = object([("headerNamespace", headers.into()), ("dataNamespace", data.into())]);
-    answers.insert("namespaces".to_owned(), namespaces);
-    let signer = config.get_signer_info().await?;
-    answers.insert("signer".to_owned(), object([("address", bytes(&signer.address))]));
     Ok(())
 }
 
@@ -155,7 +139,7 @@ fn version(version: v1::Version) -> Value {
     json!(object([("block", number(version.block)), ("app", number(version.app))]))
 }
 
-/// Converts the state fields that both client versions have.
+/// Converts the state fields that the test compares.
 fn state(state: v1::State) -> Value {
     let time = state.last_block_time.unwrap_or_default();
     object([

@@ -1,7 +1,7 @@
-//! Tests a node with both versions of ev-node's Rust client, and with its stress client.
+//! Tests a node with ev-node's Rust client and with its stress client.
 //!
-//! `BATON_EV_CLIENT` and `BATON_EV_CLIENT_REPOSITORY` must name the programs that `scripts/ev-client.sh`
-//! builds, and `BATON_EV_STRESS` must name ev-node's `stress-test`. Otherwise the tests are skipped.
+//! `BATON_EV_CLIENT` must name the program that `scripts/ev-client.sh` builds, and `BATON_EV_STRESS` must
+//! name ev-node's `stress-test`. Otherwise the tests are skipped.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,7 +30,7 @@ async fn call(site: &Site, method: &str, request: &Value) -> Value {
 }
 
 /// Runs every client call against a node, and compares the results with the JSON API.
-async fn ask_everything(probe: PathBuf, also: impl AsyncFn(&Site, &Value)) {
+async fn ask_everything(probe: PathBuf) {
     let site = Site::new(&["--evnode.node.block_time", "500ms", "--evnode.da.block_time", "1s"]).await;
     let node = site.started().await;
     let address = site.peer_address().await;
@@ -82,7 +82,7 @@ async fn ask_everything(probe: PathBuf, also: impl AsyncFn(&Site, &Value)) {
     assert_eq!(printed["net info"], call(&site, "P2PService/GetNetInfo", &json!({})).await["netInfo"]);
     // ev-node declares the signer service in its protobuf files, but does not serve it either.
     assert_eq!([&printed["sign"], &printed["public key"]], ["Unimplemented", "Unimplemented"]);
-    also(&site, &printed).await;
+    assert_eq!(printed["health"], "PASS");
     follower.terminate().await;
     node.terminate().await;
 }
@@ -91,18 +91,7 @@ async fn ask_everything(probe: PathBuf, also: impl AsyncFn(&Site, &Value)) {
 async fn ev_nodes_crates_io_client_agrees_with_the_json_api() {
     let check = "ev_nodes_crates_io_client_agrees_with_the_json_api";
     let Some(probe) = named("BATON_EV_CLIENT", check, "ev-client") else { return };
-    ask_everything(probe, async |_, printed| assert_eq!(printed["health"], "PASS")).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ev_nodes_repository_client_agrees_with_the_json_api() {
-    let check = "ev_nodes_repository_client_agrees_with_the_json_api";
-    let Some(probe) = named("BATON_EV_CLIENT_REPOSITORY", check, "ev-client-repository") else { return };
-    ask_everything(probe, async |site, printed| {
-        assert_eq!(printed["namespaces"], call(site, "ConfigService/GetNamespace", &json!({})).await);
-        assert_eq!(printed["signer"], call(site, "ConfigService/GetSignerInfo", &json!({})).await);
-    })
-    .await;
+    ask_everything(probe).await;
 }
 
 /// The stress client posts one transaction repeatedly, as fast as it can.

@@ -1,7 +1,7 @@
 //! Tests that Baton and ev-node follow each other's chains, from DA and from peers.
 //!
-//! The tests are skipped unless `BATON_EVNODE` names ev-node's `testapp`. `docs/interop.md` explains how to
-//! build it.
+//! The tests are skipped unless `BATON_EVNODE` names ev-node's `testapp`. `docs/interop.md` lists the
+//! required programs and the ev-node commit.
 
 mod clients;
 mod forced;
