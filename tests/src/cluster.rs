@@ -51,7 +51,7 @@ use baton_messages::supervisor::GetSupervisorView;
 use baton_messages::types::{Grant, Height, LogIndex, Member, MemberId, Term, Tx};
 use baton_storage::Reader;
 use baton_storage::memory::Keep;
-use baton_storage::runtime::{keep_to_task_sets, seed_chance};
+use baton_storage::runtime::{keep_to_task_sets, seed_rng};
 use bytes::Bytes;
 
 use crate::app::ChainApp;
@@ -87,7 +87,7 @@ pub fn cluster_run<T: Send + 'static>(seed: u64, check: impl FnOnce(u64) -> T + 
     let inherit = inherit();
     let thread = std::thread::spawn(move || {
         inherit();
-        seed_chance(Some(seed));
+        seed_rng(Some(seed));
         check(seed)
     });
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

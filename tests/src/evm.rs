@@ -9,7 +9,7 @@ use baton_actors::engine::Execution;
 use baton_evm::dev::Key;
 use baton_evm::genesis::{self, Fund};
 use baton_evm::tables::Account;
-use baton_evm::{Chain, Config, Evm, OpenError, Shared, execution, state, tx};
+use baton_evm::{Chain, Config, Evm, EvmHandle, OpenError, execution, state, tx};
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader, StoreError};
@@ -70,7 +70,7 @@ fn account(sender: Sender) -> usize {
 
 impl SimApp for EvmChain {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
-        match Evm::open(state, Shared::new(chain()), Config::default()) {
+        match Evm::open(state, EvmHandle::new(chain()), Config::default()) {
             Ok(evm) => Ok(Box::new(evm)),
             Err(OpenError::Store(StoreError::Io(reason) | StoreError::Full(reason))) => {
                 Err(EngineError::Unavailable(reason))
@@ -109,7 +109,8 @@ impl SimApp for EvmChain {
             // A node that started from a snapshot lacks older block bodies.
             if let Ok(Some(agreed)) = chain.block(Height(number)) {
                 let runs = |raw: &&Tx| {
-                    tx::decode(&raw.0).is_ok_and(|tx| alloy_consensus::Transaction::nonce(&tx) < UNREACHABLE_NONCE)
+                    tx::decode(&raw.0)
+                        .is_ok_and(|tx| alloy_consensus::Transaction::nonce(&tx) < UNREACHABLE_NONCE)
                 };
                 let (ran, sent) = (block.txs.len(), agreed.txs().iter().filter(runs).count());
                 assert_eq!(ran, sent, "P3: block {number} has {sent} transactions and {ran} were executed");

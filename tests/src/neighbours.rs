@@ -10,7 +10,7 @@ use actix::{Actor, Context, Handler, MessageResult};
 use baton::following::PeerPorts;
 use baton_messages::chain::{P2pData, P2pSignedHeader, Signer};
 use baton_messages::p2p::{
-    FetchData, FetchError, FetchHead, FetchHeaders, Fetched, Given, PeerId, ReportPeer,
+    FetchData, FetchError, FetchHead, FetchHeaders, Fetched, FromPeer, PeerId, ReportPeer,
 };
 use baton_messages::types::{Height, Tx};
 use baton_storage::Reader;
@@ -70,7 +70,8 @@ impl Neighbours {
     }
 
     fn should_forge(&self, height: u64) -> bool {
-        self.reported.borrow().is_empty() && self.forge_every.is_some_and(|every| height.is_multiple_of(every))
+        self.reported.borrow().is_empty()
+            && self.forge_every.is_some_and(|every| height.is_multiple_of(every))
     }
 
     fn range<T>(
@@ -85,8 +86,8 @@ impl Neighbours {
         let given = (from.0..=last).map(|height| {
             let honest = item(Height(height));
             match self.should_forge(height) {
-                true => Given { peer: PeerId::from("liar"), item: Arc::new(forge(honest)) },
-                false => Given { peer: PeerId::from("honest"), item: Arc::new(honest) },
+                true => FromPeer { peer: PeerId::from("liar"), item: Arc::new(forge(honest)) },
+                false => FromPeer { peer: PeerId::from("honest"), item: Arc::new(honest) },
             }
         });
         let given: Fetched<T> = given.collect();

@@ -12,8 +12,8 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use baton::cluster::boots::{Boot, BootRecords, judge};
 use baton::cluster::hello::{Cause, Expected, Hello, Refusal};
-use baton::cluster::lives::{Life, Seen, judge};
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
 use baton_messages::types::{Hash, Member};
 use bytes::Bytes;
@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 /// The latest boot that a member has seen of each peer, by storage ID.
-pub type SeenLives = Arc<Mutex<Seen>>;
+pub type SeenLives = Arc<Mutex<BootRecords>>;
 
 /// Network conditions: latency, loss and duplication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -345,9 +345,9 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Applies the real transport's admission checks to `peer`, and records its boot.
 fn admit(expected: &Expected<'_>, peer: &Hello, seen: &SeenLives) -> Result<(), Refusal> {
     expected.check(peer)?;
-    let mut seen: MutexGuard<'_, Seen> = locked(seen);
+    let mut seen: MutexGuard<'_, BootRecords> = locked(seen);
     if judge(&seen, peer)? {
-        seen.insert(peer.storage, Life { boot: peer.boot, run: peer.run });
+        seen.insert(peer.storage, Boot { boot: peer.boot, run: peer.run });
     }
     Ok(())
 }
@@ -410,7 +410,12 @@ impl Endpoint {
         }
     }
 
-    async fn round_trip(self, to: Member, class: Class, request: Bytes) -> Result<(Caller, Bytes), CallError> {
+    async fn round_trip(
+        self,
+        to: Member,
+        class: Class,
+        request: Bytes,
+    ) -> Result<(Caller, Bytes), CallError> {
         let own = self.own();
         let (reply, answered) = oneshot::channel();
         let refused = {

@@ -12,7 +12,7 @@ use actix::{Actor, Context, Handler, Recipient};
 use baton::wiring::{self, Parts, Settings, Threads, Wiring};
 use baton_actors::da::DaLayer;
 use baton_actors::engine::Execution;
-use baton_actors::raft::transport::{Nobody, Transport};
+use baton_actors::raft::transport::{NoTransport, Transport};
 use baton_actors::signer::audit::{Event, MemoryAudit};
 use baton_actors::signer::guard::{Guard, Progress};
 use baton_actors::signer::key::Key;
@@ -569,7 +569,7 @@ fn parts(plan: &Plan, machine: &Machine, store: &Store, clock: &SimClock) -> Par
     Parts {
         world: World::bounded(Arc::new(clock.clone()), machine.seed, MAX_CLOCK_DRIFT),
         store: store.clone(),
-        transport: plan.transport.clone().unwrap_or_else(|| Arc::new(Nobody)),
+        transport: plan.transport.clone().unwrap_or_else(|| Arc::new(NoTransport)),
         execution: (!plan.witness)
             .then(|| -> wiring::Make<Box<dyn Execution>> { Box::new(move || execution.take()) }),
         da: (!plan.witness).then(|| -> Rc<dyn DaLayer> {

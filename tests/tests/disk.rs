@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use baton_messages::supervisor::FILLS_UP;
+use baton_messages::supervisor::LOW_DISK_MARKER;
 use sim::process::{Load, Site, verify};
 
 const BLOCKS: [&str; 4] = ["--node.block_time", "50ms", "--da.block_time", "300ms"];
@@ -23,7 +23,7 @@ async fn production_stops_on_low_disk_space_and_resumes_with_room() {
     let node = site.start(&[("FAILPOINTS", low)]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     let load = load(&site);
-    let is_low = |why: &str| why.contains(FILLS_UP) && why.contains("100000");
+    let is_low = |why: &str| why.contains(LOW_DISK_MARKER) && why.contains("100000");
     let low = || async { is_low(&site.unready().await) };
     site.until("the disk to be low", low).await;
     site.until("an end of production", || async {
@@ -143,24 +143,24 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
 
     // Below `disk.min_free`, production stops.
     let filler = small.fill(12 << 20);
-    site.until("the disk to be low", || async { site.unready().await.contains(FILLS_UP) }).await;
+    site.until("the disk to be low", || async { site.unready().await.contains(LOW_DISK_MARKER) }).await;
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
-    assert!(answer.contains(FILLS_UP), "{answer}");
+    assert!(answer.contains(LOW_DISK_MARKER), "{answer}");
     // On a full disk, the node deletes its reserve file. When that space fills up too, the node keeps running
     // and reports the cause.
     small.fill(0);
     site.until("no reserve", || async { !reserve.exists() }).await;
     small.fill(0);
     site.until("the disk to be low again", || async {
-        small.free() == 0 && site.unready().await.contains(FILLS_UP)
+        small.free() == 0 && site.unready().await.contains(LOW_DISK_MARKER)
     })
     .await;
     let height = site.height().await;
     for number in 0..20 {
         let (code, answer) = site.post(&format!("while-the-disk-is-full={number}"), "accepted").await;
         assert_eq!(code, 503, "{answer}");
-        assert!(site.unready().await.contains(FILLS_UP));
+        assert!(site.unready().await.contains(LOW_DISK_MARKER));
     }
     assert_eq!(site.height().await, height, "a block was made on a full disk");
 

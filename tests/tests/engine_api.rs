@@ -173,7 +173,7 @@ fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
 
 /// Returns an engine with an in-memory store.
 fn engine(config: remote::Config, disk: &Disk) -> Remote {
-    Remote::new(config, Arc::new(disk.attach()), remote::Shared::default()).expect("there is a client")
+    Remote::new(config, Arc::new(disk.attach()), remote::RemoteHandle::default()).expect("there is a client")
 }
 
 fn block(number: u64, txs: &[Tx]) -> Arc<Block> {
@@ -223,7 +223,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let config = |first: &str| config(&geth, proxy.as_ref(), first);
     let (disk, own) = (Disk::new(), Disk::new());
     let mut theirs = engine(config(&first), &disk);
-    let shared = baton_evm::Shared::new(Arc::new(Chain::read(&genesis).expect("a genesis")));
+    let shared = baton_evm::EvmHandle::new(Arc::new(Chain::read(&genesis).expect("a genesis")));
     let mut ours =
         Evm::open(Arc::new(own.attach()), shared, baton_evm::Config::default()).expect("a new store");
     assert_eq!(theirs.init_chain(init()).await, ours.init_chain(init()).await);

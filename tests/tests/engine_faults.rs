@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use baton_actors::engine::HANGS;
+use baton_actors::engine::HUNG_CALL_PREFIX;
 use baton_actors::syncer;
 use baton_messages::engine::EngineError;
 use baton_messages::sequencer::Level;
@@ -95,12 +95,12 @@ fn a_hanging_engine_stops_production_until_it_answers_again() {
         let node = Node::start(&plan(&machine, &script));
         node.reach(5).await;
         script.hang();
-        wait_for_reason(&node, HANGS).await;
+        wait_for_reason(&node, HUNG_CALL_PREFIX).await;
         let stuck = node.tip().height;
         node.submit("meanwhile=1").await.expect("P8: transactions are accepted without an engine");
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(node.tip().height, stuck, "nothing is produced on an engine that hangs");
-        wait_for_reason(&node, HANGS).await;
+        wait_for_reason(&node, HUNG_CALL_PREFIX).await;
         script.release();
         check_working(&node, &machine).await;
     });
@@ -115,7 +115,7 @@ fn a_restart_gets_rid_of_an_engine_that_never_answers() {
         node.reach(5).await;
         hanging.hang();
         node.submit("meanwhile=1").await.expect("accepted");
-        wait_for_reason(&node, HANGS).await;
+        wait_for_reason(&node, HUNG_CALL_PREFIX).await;
     });
     machine.lose_power(Keep::None);
     script.release();

@@ -10,7 +10,7 @@ use baton_messages::chain::{
     Block, DaHeaderEnvelope, Data, Header, LegacyHeaderFields, Metadata, SignedData, SignedHeader, Signer,
 };
 use baton_messages::da::{Blob, Namespace};
-use baton_messages::follow::{Candidate, DaRead, Judged, Offer, Origin, Piece, Taken};
+use baton_messages::follow::{Candidate, DaRead, Offer, Origin, Piece, PieceStatus, Taken};
 use baton_messages::p2p::{Gossiped, Item, PeerId, Verdict};
 use baton_messages::types::{DaHeight, Height, StateRoot, Timestamp, Tx};
 use baton_storage::memory::Keep;
@@ -242,15 +242,15 @@ fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
         let second = peers.header(Height(height + 1)).signed;
         offer(&node, vec![(header_of(&peers, height + 1), peer("honest"))], None).await;
         let taken = offer(&node, on_da(none(&second), 4), read(5)).await;
-        assert!(matches!(taken.judged[0], Judged::Invalid(_)), "{taken:?}");
+        assert!(matches!(taken.judged[0], PieceStatus::Invalid(_)), "{taken:?}");
         offer(&node, vec![(header_of(&peers, height), peer("honest"))], None).await;
         node.until("the block", |node| node.tip().height >= Height(height)).await;
         let taken = offer(&node, on_da(none(&first), 5), read(6)).await;
-        assert!(matches!(taken.judged[0], Judged::Invalid(_)), "{taken:?}");
+        assert!(matches!(taken.judged[0], PieceStatus::Invalid(_)), "{taken:?}");
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(node.reader().da_progress().included, below);
         let taken = offer(&node, on_da(first, 6), read(7)).await;
-        assert_eq!(taken.judged, [Judged::Known]);
+        assert_eq!(taken.judged, [PieceStatus::Known]);
         node.until("inclusion", |node| node.reader().da_progress().included >= Height(height)).await;
     });
 }
@@ -275,7 +275,7 @@ fn data_that_peers_made_up_stop_a_follower_at_no_height() {
         };
         for liar in 0..8 {
             let taken = offer(&node, made_up(liar), None).await;
-            let expected = if liar < 4 { Judged::Unproven } else { Judged::Ignored };
+            let expected = if liar < 4 { PieceStatus::Unproven } else { PieceStatus::Ignored };
             assert_eq!(taken.judged, [expected]);
         }
         for height in 1..height {
@@ -284,10 +284,10 @@ fn data_that_peers_made_up_stop_a_follower_at_no_height() {
         }
         node.until("the blocks before", |node| node.tip().height >= Height(height - 1)).await;
         let taken = offer(&node, made_up(9), None).await;
-        assert!(matches!(taken.judged[0], Judged::Invalid(_)), "it shows now: {taken:?}");
+        assert!(matches!(taken.judged[0], PieceStatus::Invalid(_)), "it shows now: {taken:?}");
         let pieces = [header_of(&peers, height), data_of(&peers, height)];
         let taken = offer(&node, pieces.map(|piece| (piece, peer("honest"))).into(), None).await;
-        assert_eq!(taken.judged, [Judged::New, Judged::New]);
+        assert_eq!(taken.judged, [PieceStatus::New, PieceStatus::New]);
         node.until("the block", |node| node.tip().height >= Height(height)).await;
     });
 }
@@ -306,7 +306,7 @@ fn the_order_to_read_again_waits_for_who_reads() {
         let read = |next| Some(DaRead { next: DaHeight(next), head: DaHeight(99), strict_from: None });
         let far = vec![(header_of(&peers, 6), Origin::Da(DaHeight(7)))];
         let taken = offer(&node, far, read(8)).await;
-        assert_eq!((taken.judged, taken.reread), (vec![Judged::Ignored], None));
+        assert_eq!((taken.judged, taken.reread), (vec![PieceStatus::Ignored], None));
         give(&node, &peers, 5).await;
         node.until("the blocks before", |node| node.tip().height >= Height(5)).await;
         assert_eq!(offer(&node, vec![], None).await.reread, None, "a peer's blocks are not on DA");
@@ -341,7 +341,11 @@ fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
                 far.signature = source.sign(&far.header.encode());
             }
             let hinted = vec![(Piece::Header(Arc::new(far)), Origin::Da(DaHeight(50)))];
-            assert_eq!(offer(&node, hinted, None).await.judged, [Judged::Ignored], "too far, or too early");
+            assert_eq!(
+                offer(&node, hinted, None).await.judged,
+                [PieceStatus::Ignored],
+                "too far, or too early"
+            );
             give(&node, &peers, 5).await;
             node.until("the blocks before", |node| node.tip().height >= Height(5)).await;
             tokio::time::sleep(Duration::from_secs(10)).await;
@@ -369,10 +373,14 @@ fn what_is_in_the_chain_is_seen_on_da_whatever_the_clock_says() {
             vec![(Piece::Data(Arc::new(data)), Origin::Da(DaHeight(7)))]
         };
         let early = (1..=6).find(|height| !peers.data(Height(*height)).data.txs.is_empty()).expect("one has");
-        assert_eq!(offer(&node, late(early), None).await.judged, [Judged::Ignored], "it is not there yet");
+        assert_eq!(
+            offer(&node, late(early), None).await.judged,
+            [PieceStatus::Ignored],
+            "it is not there yet"
+        );
         give(&node, &peers, 6).await;
         node.until("the blocks", |node| node.tip().height >= Height(6)).await;
-        assert_eq!(offer(&node, late(early), None).await.judged, [Judged::Known]);
+        assert_eq!(offer(&node, late(early), None).await.judged, [PieceStatus::Known]);
     });
 }
 
@@ -391,7 +399,7 @@ fn a_second_future_header_for_a_known_height_is_a_fork() {
         second.header.time = second.header.time.plus(Duration::from_secs(3600));
         second.signature = source.sign(&second.header.encode());
         let piece = vec![(Piece::Header(Arc::new(second)), Origin::Da(DaHeight(7)))];
-        assert_eq!(offer(&node, piece, None).await.judged, [Judged::Fork]);
+        assert_eq!(offer(&node, piece, None).await.judged, [PieceStatus::Fork]);
         node.until("the evidence", |node| node.reader().evidence().len() == 1).await;
         assert_eq!(node.reader().evidence()[0].height, Height(4));
     });
@@ -435,8 +443,8 @@ fn another_encoding_of_a_signed_header_is_no_second_header() {
         twin.header.legacy = Some(LegacyHeaderFields { consensus_hash: zeros, ..Default::default() });
         assert_ne!(signed.header.hash(), twin.header.hash());
         let piece = |signed: SignedHeader| vec![(Piece::Header(Arc::new(signed)), peer("one"))];
-        assert_eq!(offer(&node, piece(signed), None).await.judged, [Judged::New]);
-        assert_eq!(offer(&node, piece(twin), None).await.judged, [Judged::Ignored]);
+        assert_eq!(offer(&node, piece(signed), None).await.judged, [PieceStatus::New]);
+        assert_eq!(offer(&node, piece(twin), None).await.judged, [PieceStatus::Ignored]);
         assert_eq!((node.observer().await.fork, node.reader().evidence().len()), (None, 0));
     });
 }
@@ -463,14 +471,14 @@ fn the_next_header_decides_which_encoding_of_its_parent_counts() {
             above.header.last_header_hash = right.header.hash().to_bytes();
             above.signature = source.sign(&above.header.encode());
             let piece = |signed: &SignedHeader| vec![(Piece::Header(Arc::new(signed.clone())), peer("one"))];
-            assert_eq!(offer(&node, piece(&twin), None).await.judged, [Judged::New]);
-            assert_eq!(offer(&node, piece(&right), None).await.judged, [Judged::Ignored]);
+            assert_eq!(offer(&node, piece(&twin), None).await.judged, [PieceStatus::New]);
+            assert_eq!(offer(&node, piece(&right), None).await.judged, [PieceStatus::Ignored]);
             for height in 9..=10 {
                 offer(&node, vec![(data_of(&peers, height), peer("one"))], None).await;
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
             assert_eq!(node.tip().height, Height(8), "nothing says yet which of the two it is");
-            assert_eq!(offer(&node, piece(&above), None).await.judged, [Judged::New]);
+            assert_eq!(offer(&node, piece(&above), None).await.judged, [PieceStatus::New]);
             node.until("height 10", |node| node.tip().height == Height(10)).await;
             assert_eq!(node.reader().hash(Height(9)), Ok(Some(right.header.hash())));
             assert_eq!((node.alarms(), node.reader().evidence().len()), (vec![], 0));
@@ -519,7 +527,7 @@ fn two_headers_for_one_height_are_reported_and_stop_finality() {
         let evidence = node.reader().evidence().remove(0);
         assert_eq!((evidence.height, &evidence.second.header), (Height(7), &sibling));
         let fork = node.observer().await.fork.expect("it is told");
-        assert_eq!(fork, forks::said(&evidence, false));
+        assert_eq!(fork, forks::describe(&evidence, false));
         assert_eq!(node.metrics.follow.forks.get(), 1);
         assert_eq!(node.alarms(), [""; 0], "the node stays up");
         node.until("the rest of the chain", |node| node.tip().height >= height).await;

@@ -9,7 +9,7 @@ use baton_actors::syncer::candidates::Limits;
 use baton_actors::syncer::follow::forks;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::da::{Blob, Namespace};
-use baton_messages::follow::{Candidate, Judged, Offer, Origin, Piece, Taken};
+use baton_messages::follow::{Candidate, Offer, Origin, Piece, PieceStatus, Taken};
 use baton_messages::p2p::{Gossiped, Item, PeerId, Verdict};
 use baton_messages::types::{Height, Timestamp};
 use baton_messages::wire::p2p::Service;
@@ -199,7 +199,7 @@ async fn halted(node: &FollowingNode, at: u64, fork: u64) {
     let told = node.observer().await.fork.expect("it is told");
     let evidence = node.reader().evidence();
     let evidence = evidence.iter().find(|evidence| evidence.height == Height(fork)).expect("it is kept");
-    assert_eq!(told, forks::said(evidence, true));
+    assert_eq!(told, forks::describe(evidence, true));
     assert_eq!(node.observer().await.reasons, [told], "it is not ready any more");
     assert_eq!(node.alarms(), [""; 0], "and answers on");
     assert_eq!(node.tip().height, Height(at));
@@ -217,7 +217,7 @@ fn two_headers_at_one_height_halt_a_light_node_across_restarts() {
         assert_eq!(node.tip().height, Height(9));
         let other = sibling(&source, 7);
         let taken = offer(&node, vec![Piece::Header(Arc::new(other.clone()))]).await;
-        assert_eq!(taken.judged, [Judged::Fork]);
+        assert_eq!(taken.judged, [PieceStatus::Fork]);
         node.until("evidence", |node| node.reader().evidence().len() == 1).await;
         let evidence = node.reader().evidence().remove(0);
         let first = peers.header(Height(7)).signed;
@@ -248,7 +248,7 @@ fn two_headers_that_both_wait_are_a_fork_before_either_enters() {
         offer(&node, headers(&peers, 1..=4)).await;
         offer(&node, headers(&peers, [7])).await;
         let taken = offer(&node, vec![Piece::Header(Arc::new(sibling(&source, 7)))]).await;
-        assert_eq!(taken.judged, [Judged::Fork]);
+        assert_eq!(taken.judged, [PieceStatus::Fork]);
         node.until("evidence", |node| node.reader().evidence().len() == 1).await;
         offer(&node, headers(&peers, 5..=12)).await;
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -291,7 +291,7 @@ fn what_is_not_the_proposers_or_goes_back_in_time_never_enters() {
         let elsewhere = signed(&source, Header { chain_id: "another".to_owned(), ..real.header.clone() });
         let wrong = [forged, foreign, elsewhere].map(|header| Piece::Header(Arc::new(header)));
         for judged in offer(&node, wrong.into()).await.judged {
-            assert!(matches!(judged, Judged::Invalid(_)), "{judged:?}");
+            assert!(matches!(judged, PieceStatus::Invalid(_)), "{judged:?}");
         }
         // An invalid header from the proposer is dropped, and does not block the valid header.
         let before = peers.header(Height(3)).signed.header.time;
@@ -299,7 +299,7 @@ fn what_is_not_the_proposers_or_goes_back_in_time_never_enters() {
         offer(&node, vec![Piece::Header(Arc::new(late))]).await;
         assert_eq!(node.tip().height, Height(3));
         let taken = offer(&node, vec![Piece::Header(Arc::new(real))]).await;
-        assert_eq!((taken.judged, node.tip().height), (vec![Judged::New], Height(4)));
+        assert_eq!((taken.judged, node.tip().height), (vec![PieceStatus::New], Height(4)));
     });
 }
 

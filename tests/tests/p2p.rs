@@ -10,8 +10,8 @@ use baton_actors::world::{Clock, World};
 use baton_messages::chain::{Block, LegacyHeaderFields, P2pData, P2pSignedHeader, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature};
 use baton_messages::p2p::{
-    FetchByHash, FetchData, FetchError, FetchHead, FetchHeaders, GetNetInfo, Gossiped, Item, MeetMembers,
-    NotPublished, Offence, PeerChanged, PeerId, PublishBlock, PublishTail, ReportPeer, Verdict,
+    ExchangePeerAddresses, FetchByHash, FetchData, FetchError, FetchHead, FetchHeaders, GetNetInfo, Gossiped,
+    Item, NotPublished, Offence, PeerChanged, PeerId, PublishBlock, PublishTail, ReportPeer, Verdict,
 };
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::types::{Grant, Height, Role, Term, Timestamp, Tx};
@@ -45,7 +45,8 @@ impl Node {
 
     /// Starts a member whose cluster also contains `other`.
     fn member_beside(net: &P2pNet, id: &str, blocks: u64, other: &'static str) -> Self {
-        let (members, _) = probe(move |_: &MeetMembers| vec![format!("/memory/{other}/p2p/{other}")]);
+        let (members, _) =
+            probe(move |_: &ExchangePeerAddresses| vec![format!("/memory/{other}/p2p/{other}")]);
         Self::linked(net, id, blocks, Links { members: Some(members), ..Links::default() }, |config| config)
     }
 
@@ -311,7 +312,7 @@ fn a_witness_hears_gossip_until_it_knows_the_signer() {
     sim_run(4, || async {
         let net = P2pNet::new(4);
         let leader = Node::member_beside(&net, "leader", 5, "witness");
-        let (members, _) = probe(|_: &MeetMembers| vec!["/memory/leader/p2p/leader".to_owned()]);
+        let (members, _) = probe(|_: &ExchangePeerAddresses| vec!["/memory/leader/p2p/leader".to_owned()]);
         let links = Links { members: Some(members), ..Links::default() };
         let _witness = Node::linked(&net, "witness", 5, links, |config| {
             let signer = Signer { pub_key: Bytes::new(), ..config.signer };
@@ -827,8 +828,9 @@ fn questions_that_nobody_honest_asks_are_reset() {
         net.ask("peer", "server", Service::Data, HeaderRequest::Range { from: Height(u64::MAX), amount: 2 });
         net.ask("peer", "server", Service::Data, HeaderRequest::ByHash(Bytes::from_static(b"short")));
         pass(100).await;
-        let refused =
-            |service| server.metrics.refused.get_or_create(&baton_actors::p2p::metrics::Of { service }).get();
+        let refused = |service| {
+            server.metrics.refused.get_or_create(&baton_actors::p2p::metrics::ServiceLabel { service }).get()
+        };
         assert_eq!((refused("headers"), refused("data")), (3, 1));
     });
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baton_storage::backend::Go;
+use baton_storage::backend::SyncContinuation;
 use baton_storage::memory::SyncWait;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -16,7 +16,7 @@ struct State {
     slow: Option<Duration>,
     hanging: bool,
     /// Completion callbacks of the hanging syncs.
-    waiting: Vec<Go>,
+    waiting: Vec<SyncContinuation>,
     hung: u64,
 }
 
@@ -52,7 +52,7 @@ impl Gate {
 
     /// Ends the hang, and returns the callbacks of the hanging syncs. The caller must run them in one of the
     /// node's tasks.
-    pub(super) fn release(&self) -> Vec<Go> {
+    pub(super) fn release(&self) -> Vec<SyncContinuation> {
         let mut state = self.lock();
         state.hanging = false;
         std::mem::take(&mut state.waiting)
@@ -74,7 +74,7 @@ impl Gate {
         Some(Arc::new(move |go| gate.pass(go)))
     }
 
-    fn pass(&self, go: Go) -> Option<Go> {
+    fn pass(&self, go: SyncContinuation) -> Option<SyncContinuation> {
         let mut state = self.lock();
         if state.hanging {
             state.hung += 1;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use baton::cluster::net::Listen;
-use baton::cluster::{Cluster, Config, Identity, Limits, MemoryLives, Metrics, Net, Parts, Security};
+use baton::cluster::{Cluster, Config, Identity, Limits, MemoryBootStore, Metrics, Net, Parts, Security};
 use baton_actors::raft::transport::Transport;
 use baton_actors::world::World;
 use baton_messages::types::Member;
@@ -67,7 +67,7 @@ pub(super) async fn transport(store: &Store, member: &Member, world: World) -> A
         security: Security::InsecureLoopback,
         limits: Limits::default(),
     };
-    let lives = Arc::new(MemoryLives::default());
+    let lives = Arc::new(MemoryBootStore::default());
     let parts = Parts { world, lives, names: None, audit: None, metrics: Metrics::default() };
     Cluster::listen(config, SimTcp, parts).await.expect("a fresh host has its port")
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use baton::wiring::Wiring;
 use baton_messages::mutation::inherit;
 use baton_messages::types::Hash;
-use baton_storage::runtime::seed_chance;
+use baton_storage::runtime::seed_rng;
 
 use super::clients::Clients;
 use super::deeds::{End, HandingOff};
@@ -48,7 +48,7 @@ pub(super) fn run(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     #[allow(clippy::disallowed_methods)] // A new thread has no thread-local state from an earlier run.
     let thread = std::thread::spawn(move || {
         inherit();
-        seed_chance(Some(history.seed));
+        seed_rng(Some(history.seed));
         panics::listen();
         // The receiver is gone if the run exceeded the time limit.
         let _ = sender.send(in_thread(&history, app, adjust));

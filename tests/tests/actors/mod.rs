@@ -27,9 +27,9 @@ use baton_actors::signer::key::{FileKey, Key};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Block;
 use baton_messages::cluster::{
-    AskDa, Campaign, Condition, FetchBlocks, FetchError, FetchedBlock, ForwardError, ForwardTxs,
-    ForwardedTxs, HandOff, HandOffError, HandedOff, Heartbeats, MemberTold, MembersChanged, PrepareStop,
-    Stand, StopRefused, TellCondition, TransferError, TransferLeadership,
+    BroadcastCondition, Campaign, CollectDaHeads, Condition, ConditionReceived, FetchBlocks, FetchError,
+    FetchedBlock, ForwardError, ForwardTxs, ForwardedTxs, HandOff, HandOffError, HandedOff, Heartbeats,
+    MembersChanged, PrepareStop, StartElection, StopRefused, TransferError, TransferLeadership,
 };
 use baton_messages::command::{Command, Lane, Refusal, Submitted};
 use baton_messages::da::DaStateChanged;
@@ -57,7 +57,7 @@ use baton_messages::types::{
     DaHeight, Hash, Height, Member, MemberId, Place, Role, StateRoot, Term, Timestamp, Tip, Tx,
 };
 use baton_storage::Backfill;
-use baton_storage::backend::Go;
+use baton_storage::backend::SyncContinuation;
 use baton_storage::memory::{Disk, EffectOutcome, Keep};
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng};

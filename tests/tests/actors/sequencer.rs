@@ -373,7 +373,7 @@ fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
         let sequencer = start(&stage, small());
         assert!(batch(&sequencer, 1).await.current);
         stage.committed(&stage.next_block(&root_of(Height(0)), &["a=1"]));
-        let held: Arc<Mutex<Vec<Go>>> = Arc::default();
+        let held: Arc<Mutex<Vec<SyncContinuation>>> = Arc::default();
         let hold = held.clone();
         stage.machine.disk.set_sync_wait(Some(Arc::new(move |go| {
             hold.lock().expect("one thread").push(go);
@@ -403,7 +403,7 @@ fn a_tx_leaving_the_window_while_queued_for_disk_is_not_new() {
         commit(&stage, &sequencer, &["a=1"]).await;
         stage.grow(3);
         sequencer.send(Applied { tip: stage.tip() }).await.expect("alive");
-        let held: Arc<Mutex<Vec<Go>>> = Arc::default();
+        let held: Arc<Mutex<Vec<SyncContinuation>>> = Arc::default();
         let hold = held.clone();
         stage.machine.disk.set_sync_wait(Some(Arc::new(move |go| {
             hold.lock().expect("one thread").push(go);

@@ -7,7 +7,7 @@ use baton_actors::raft::admit::Denial;
 use baton_actors::raft::transport::{CallError, Class};
 use baton_actors::raft::wire::{self, Append, Ballot, Call, Content, RaftCall, Record, Request};
 use baton_messages::cluster::{ChangeMembers, GetCluster, MemberChange};
-use baton_messages::supervisor::{DiskHealthChanged, FILLS_UP};
+use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};
 use baton_messages::types::{MemberId, Term};
 use baton_storage::memory::Keep;
 use baton_storage::{LogIdRecord, VoteRecord};
@@ -38,7 +38,7 @@ fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
         let leader = cluster.wait_for_leader();
         let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
         for other in &others {
-            disk(&mut cluster, *other, Some(format!("7 {FILLS_UP}")));
+            disk(&mut cluster, *other, Some(format!("7 {LOW_DISK_MARKER}")));
         }
         cluster.pass(Duration::from_secs(2));
         let height = cluster.heights()[leader];
@@ -257,7 +257,7 @@ fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
         });
         for answer in answers.expect("the node is up") {
             let denied =
-                matches!(&answer, Err(CallError::Denied(reason)) if Denial::Malformed.is_said_in(reason));
+                matches!(&answer, Err(CallError::Denied(reason)) if Denial::Malformed.matches_text(reason));
             assert!(denied, "{answer:?}");
         }
         assert_eq!(cluster.reader(witness).last_log().map(|(term, _)| term), Some(term));

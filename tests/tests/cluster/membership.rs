@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton_actors::raft::Bootstrap;
-use baton_actors::raft::bootstrap::Waiting;
+use baton_actors::raft::bootstrap::WaitReason;
 use baton_actors::raft::membership::Refusal;
 use baton_messages::cluster::{MemberChange, TransferError};
 use baton_messages::types::Height;
@@ -158,7 +158,7 @@ fn empty_nodes_never_form_a_cluster_beside_the_one_there_is() {
         cluster.pass(Duration::from_secs(5));
         assert_eq!(cluster.heights()[0].0, 0);
         let waits = cluster.view(0).waits_for.expect("it says what it waits for");
-        assert_eq!(waits, Waiting::NoLeader.to_string());
+        assert_eq!(waits, WaitReason::NoLeader.to_string());
     });
 }
 

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use baton_actors::engine::Execution;
 use baton_evm::dev::blocks::{Blocks, CHAIN_ID, funds};
 use baton_evm::dev::evnode;
-use baton_evm::{Chain, Config, Evm, Shared, execution, genesis};
+use baton_evm::{Chain, Config, Evm, EvmHandle, execution, genesis};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::InitChain;
 use baton_messages::types::{Hash, Height, Timestamp, Tx};
@@ -177,7 +177,7 @@ impl Geth {
 
 /// Returns the built-in engine at block 0, and its disk.
 async fn begin(genesis: &str) -> (Disk, Evm) {
-    let shared = Shared::new(Arc::new(Chain::read(genesis).unwrap()));
+    let shared = EvmHandle::new(Arc::new(Chain::read(genesis).unwrap()));
     let disk = Disk::new();
     let mut engine = Evm::open(Arc::new(disk.attach()), shared, Config::default()).unwrap();
     let (time, initial_height) = (Timestamp(0), Height(1));

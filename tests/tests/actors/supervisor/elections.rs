@@ -33,7 +33,7 @@ fn a_caught_up_member_reports_at_once_to_a_waiting_leader() {
         rig.advance(60, &[Condition { producing: true, ..fit(2) }]).await;
         pass(5).await;
         let _ = rig.reported.take();
-        rig.supervisor.do_send(MemberTold { condition: fit(2), leads: true });
+        rig.supervisor.do_send(ConditionReceived { condition: fit(2), leads: true });
         pass(1).await;
         assert_eq!(rig.reported.count(), 1, "L4: the leader waits for it");
     });
@@ -50,7 +50,7 @@ fn a_returned_former_leader_does_not_prevent_a_caretaker() {
         rig.advance(900, &[fit(2)]).await;
         assert_eq!(rig.stand.count(), 0, "it is heard as a leader");
         for _ in 0..60 {
-            rig.supervisor.do_send(MemberTold { condition: fit(2), leads: false });
+            rig.supervisor.do_send(ConditionReceived { condition: fit(2), leads: false });
             pass(30).await;
         }
         assert!(rig.stand.count() >= 1, "P6: a cluster without a leader helps nobody");

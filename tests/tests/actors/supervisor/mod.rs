@@ -82,12 +82,12 @@ fn finishing(log: &Log, takes: u64) -> Producer {
 struct Rig {
     supervisor: Addr<Supervisor>,
     alarms: Probe<IntegrityStop>,
-    reported: Probe<TellCondition>,
+    reported: Probe<BroadcastCondition>,
     campaign: Probe<Campaign>,
-    stand: Probe<Stand>,
+    stand: Probe<StartElection>,
     heartbeats: Probe<Heartbeats>,
     transfers: Probe<TransferLeadership>,
-    da_questions: Probe<AskDa>,
+    da_questions: Probe<CollectDaHeads>,
     audited: Probe<LeadershipAudited>,
     /// This member's chain.
     stage: Stage,
@@ -110,9 +110,9 @@ impl Rig {
 
     fn over(config: supervisor::Config, producers: Vec<Producer>, stage: Stage) -> Self {
         let (integrity_stop, alarms) = probe(|_: &IntegrityStop| ());
-        let (tell, reported) = probe(|_: &TellCondition| ());
+        let (tell, reported) = probe(|_: &BroadcastCondition| ());
         let (campaign, campaigns) = probe(|_: &Campaign| ());
-        let (stand, stood) = probe(|_: &Stand| ());
+        let (stand, stood) = probe(|_: &StartElection| ());
         let (heartbeats, beats) = probe(|_: &Heartbeats| ());
         let (audit, audited) = probe(|_: &LeadershipAudited| ());
         let answer = Rc::new(RefCell::new(Ok((Term(2), MemberId(2)))));
@@ -120,7 +120,7 @@ impl Rig {
         let (transfer, transfers) = probe(move |_: &TransferLeadership| answers.borrow().clone());
         let da = Rc::new(RefCell::new(BTreeMap::new()));
         let heads = da.clone();
-        let (ask_da, da_questions) = probe(move |_: &AskDa| heads.borrow().clone());
+        let (ask_da, da_questions) = probe(move |_: &CollectDaHeads| heads.borrow().clone());
         let cluster = supervisor::ClusterLinks { tell, campaign, stand, heartbeats, transfer, ask_da };
         let links = supervisor::Links { integrity_stop, cluster, signer_view: None, audit: vec![audit] };
         let busy = Rc::new(Cell::new(None));
@@ -187,7 +187,7 @@ impl Rig {
     async fn advance(&self, milliseconds: u64, members: &[Condition]) {
         for _ in 0..milliseconds.div_ceil(30) {
             for condition in members {
-                self.supervisor.do_send(MemberTold { condition: condition.clone(), leads: true });
+                self.supervisor.do_send(ConditionReceived { condition: condition.clone(), leads: true });
             }
             pass(30).await;
         }
