@@ -28,7 +28,7 @@ use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::exit::ExitError;
-use crate::following::{self, ChainClock, NoIntake};
+use crate::following::{self, Following, NoIntake};
 use crate::namespaces::{self, Role};
 use crate::place::open_options;
 use crate::rpc::{self, Limits};
@@ -65,7 +65,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let (config, genesis) = (outside.config.clone(), outside.genesis.clone());
     let (alarm, alarmed) = Alarm::new();
     let world = World::bounded(clock, seed(), config.node.max_clock_drift);
-    let following = ChainClock {
+    let following = Following {
         settings: following::Settings { p2p: for_actors.network_config, ..settings(&config, &genesis) },
         metrics: following::Metrics::default(),
         parts: following::Parts {

@@ -18,7 +18,7 @@ use baton_storage::{FollowError, Reader, StoreError};
 
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
 use super::{EnginePorts, PeerPorts, port};
-use crate::following::{ChainClock, FullNode};
+use crate::following::{Following, FullNode};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
@@ -33,7 +33,7 @@ struct Actors {
     hint: Option<Recipient<DaHint>>,
 }
 
-impl ChainClock {
+impl Following {
     /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
     ///
     /// # Errors
