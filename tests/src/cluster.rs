@@ -28,8 +28,8 @@ mod host;
 mod observe;
 mod proposals;
 mod relay;
+mod shared_runtime;
 mod tcp;
-mod together;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,17 +63,17 @@ use crate::power::{Cut, Power, Touched};
 
 pub(crate) use answers::Accepting;
 pub(crate) use checks::ALARM;
-use checks::{Checks, Notes};
+use checks::{Checks, Recorder};
 pub use full::Sources;
 pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
-use together::Together;
+use shared_runtime::SharedRuntime;
 
 /// Heartbeat interval in simulated clusters.
 pub const HEARTBEAT: Duration = Duration::from_millis(30);
 
 /// Limit for every wait, in virtual time.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// Runs a cluster test in a new thread, and seeds openraft's randomness with `seed`.
 ///
@@ -184,16 +184,16 @@ impl Default for ClusterPlan {
 }
 
 /// The runtime that drives the hosts.
-enum Ground {
+enum HostRuntime {
     /// One tokio runtime for all hosts.
-    Together(Together),
+    Shared(SharedRuntime),
     /// One turmoil runtime per host, which simulated TCP requires.
     Turmoil(Box<turmoil::Sim<'static>>),
 }
 
 /// A simulated cluster that a test drives from outside. Virtual time advances only inside its methods.
 pub struct Cluster {
-    ground: Ground,
+    runtime: HostRuntime,
     net: Net,
     plan: ClusterPlan,
     hosts: Vec<Rc<Host>>,
@@ -244,14 +244,14 @@ impl Cluster {
     /// Creates the machines for a cluster of `count` voters without starting them.
     #[must_use]
     pub fn of(count: usize, seed: u64, plan: ClusterPlan) -> Self {
-        let ground = match plan.way {
-            Way::Calls => Ground::Together(Together::new(seed)),
-            Way::Tcp => Ground::Turmoil(Box::new(turmoil_of(seed, plan.weather))),
+        let runtime = match plan.way {
+            Way::Calls => HostRuntime::Shared(SharedRuntime::new(seed)),
+            Way::Tcp => HostRuntime::Turmoil(Box::new(turmoil_of(seed, plan.weather))),
         };
         keep_to_task_sets(plan.way == Way::Calls);
         let net = Net::new(seed, plan.weather);
         let mut cluster = Self {
-            ground,
+            runtime,
             net,
             plan,
             hosts: vec![],
@@ -288,13 +288,13 @@ impl Cluster {
     }
 
     fn make_host(&self, index: usize, machine: Machine, bootstrap: Bootstrap) -> Host {
-        let started = match &self.ground {
-            Ground::Together(together) => Some(together.started()),
-            Ground::Turmoil(_) => None,
+        let started = match &self.runtime {
+            HostRuntime::Shared(shared) => Some(shared.started()),
+            HostRuntime::Turmoil(_) => None,
         };
-        let touched = match &self.ground {
-            Ground::Together(together) => together.touched(),
-            Ground::Turmoil(_) => Touched::default(),
+        let touched = match &self.runtime {
+            HostRuntime::Shared(shared) => shared.touched(),
+            HostRuntime::Turmoil(_) => Touched::default(),
         };
         Host::new(index, machine, bootstrap, self.net.clone(), self.plan.clone(), started, touched)
     }
@@ -334,9 +334,9 @@ impl Cluster {
     /// Returns the virtual time since the cluster was created.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
-        match &self.ground {
-            Ground::Together(together) => together.elapsed(),
-            Ground::Turmoil(sim) => sim.elapsed(),
+        match &self.runtime {
+            HostRuntime::Shared(shared) => shared.elapsed(),
+            HostRuntime::Turmoil(sim) => sim.elapsed(),
         }
     }
 
@@ -346,12 +346,12 @@ impl Cluster {
     ///
     /// Panics if a promise is broken or a node requires manual intervention.
     pub fn step(&mut self) {
-        match &mut self.ground {
-            Ground::Together(together) => {
-                let until = together.elapsed() + Duration::from_millis(1);
+        match &mut self.runtime {
+            HostRuntime::Shared(shared) => {
+                let until = shared.elapsed() + Duration::from_millis(1);
                 loop {
-                    let reached = together.run(until);
-                    let now = u64::try_from(together.elapsed().as_millis()).unwrap_or(u64::MAX);
+                    let reached = shared.run(until);
+                    let now = u64::try_from(shared.elapsed().as_millis()).unwrap_or(u64::MAX);
                     if reached {
                         self.checks.notes.now_ms = now;
                         return;
@@ -360,7 +360,7 @@ impl Cluster {
                     self.checks.full(self.full.as_deref(), &self.hosts);
                 }
             }
-            Ground::Turmoil(sim) => {
+            HostRuntime::Turmoil(sim) => {
                 if let Err(error) = sim.step() {
                     panic!("a node ended: {error}");
                 }
@@ -387,7 +387,7 @@ impl Cluster {
         let since = self.elapsed();
         while !holds(self) {
             let waited = self.elapsed() - since;
-            if waited >= PATIENCE {
+            if waited >= WAIT_LIMIT {
                 let views = self.supervisors();
                 panic!("no progress: waited {waited:?} for {what}: {}; {views:?}", self.describe());
             }
@@ -491,9 +491,9 @@ impl Cluster {
         let host = self.hosts[index].clone();
         host.ended();
         host.gate().forget();
-        match &mut self.ground {
-            Ground::Together(together) => together.end(index),
-            Ground::Turmoil(sim) => sim.crash(name(index)),
+        match &mut self.runtime {
+            HostRuntime::Shared(shared) => shared.end(index),
+            HostRuntime::Turmoil(sim) => sim.crash(name(index)),
         }
         // Only a killed process has its connections closed. A machine that loses power cannot close them.
         if matches!(keep, Keep::All) {
@@ -514,10 +514,10 @@ impl Cluster {
     /// Starts a node as a standalone node without a cluster address. A later `restart` gives the node its
     /// name and address, so that other members can join.
     pub fn start_alone(&mut self, index: usize) {
-        self.hosts[index].stay_alone(true);
+        self.hosts[index].set_standalone(true);
         self.restart(index);
         self.pass(HEARTBEAT);
-        self.hosts[index].stay_alone(false);
+        self.hosts[index].set_standalone(false);
     }
 
     /// Starts or restarts a node.
@@ -530,13 +530,13 @@ impl Cluster {
     pub fn restart_with(&mut self, index: usize, cut: Cut) {
         let host = self.hosts[index].clone();
         host.prepare(Power::new(cut));
-        match &mut self.ground {
-            Ground::Together(together) => together.start(index, host::live(host)),
-            Ground::Turmoil(sim) if host.registered() => sim.bounce(name(index)),
-            Ground::Turmoil(sim) => sim.host(name(index), move || {
-                let life = host::live(host.clone());
+        match &mut self.runtime {
+            HostRuntime::Shared(shared) => shared.start(index, host::run_node(host)),
+            HostRuntime::Turmoil(sim) if host.registered() => sim.bounce(name(index)),
+            HostRuntime::Turmoil(sim) => sim.host(name(index), move || {
+                let node_task = host::run_node(host.clone());
                 async move {
-                    life.await;
+                    node_task.await;
                     Ok(())
                 }
             }),
@@ -560,7 +560,7 @@ impl Cluster {
         for inside in away {
             for outside in (0..self.hosts.len()).filter(|other| !away.contains(other)) {
                 self.net.cut(&address(*inside), &address(outside));
-                if let Ground::Turmoil(sim) = &self.ground {
+                if let HostRuntime::Turmoil(sim) = &self.runtime {
                     // TCP retransmits lost segments, so the data arrives once the link is restored.
                     sim.hold(name(*inside), name(outside));
                 }
@@ -577,7 +577,7 @@ impl Cluster {
     pub fn heal(&mut self) {
         self.net.heal();
         self.cut_from_peers(&(0..self.hosts.len()).collect::<Vec<_>>(), false);
-        if let Ground::Turmoil(sim) = &self.ground {
+        if let HostRuntime::Turmoil(sim) = &self.runtime {
             for (one, other) in (0..self.hosts.len()).flat_map(|one| (0..one).map(move |other| (one, other)))
             {
                 sim.release(name(one), name(other));
@@ -594,7 +594,7 @@ impl Cluster {
     {
         let answer = self.begin(index, question);
         let since = self.elapsed();
-        while answer.borrow().is_none() && self.hosts[index].is_up() && self.elapsed() - since < PATIENCE {
+        while answer.borrow().is_none() && self.hosts[index].is_up() && self.elapsed() - since < WAIT_LIMIT {
             self.step();
         }
         answer.borrow_mut().take()
@@ -625,10 +625,10 @@ impl Cluster {
     fn supervisors(&mut self) -> Vec<String> {
         let up: Vec<usize> = self.up().collect();
         let views = up.into_iter().map(|index| {
-            let asked = self
+            let reply = self
                 .begin(index, |node| async move { node.ports().supervisor.send(GetSupervisorView).await });
             self.pass(HEARTBEAT);
-            let answer = asked.borrow_mut().take();
+            let answer = reply.borrow_mut().take();
             format!("n{index}: {answer:?}")
         });
         views.collect()
@@ -640,8 +640,8 @@ impl Cluster {
     ///
     /// Panics if the node's Raft actor does not reply.
     pub fn view(&mut self, index: usize) -> ClusterView {
-        let asked = self.ask(index, |node| async move { node.ports().cluster.view.send(GetCluster).await });
-        asked.expect("the node runs").expect("raft answers in every state")
+        let reply = self.ask(index, |node| async move { node.ports().cluster.view.send(GetCluster).await });
+        reply.expect("the node runs").expect("raft answers in every state")
     }
 
     /// Requests a membership change from a node.
@@ -655,11 +655,11 @@ impl Cluster {
         change: MemberChange,
         force: bool,
     ) -> Result<LogIndex, ChangeError> {
-        let asked = self.ask(index, move |node| async move {
+        let reply = self.ask(index, move |node| async move {
             let message = ChangeMembers { change, version: None, force };
             node.ports().cluster.change.send(message).timeout(Duration::from_secs(20)).await
         });
-        match asked {
+        match reply {
             Some(Ok(changed)) => changed,
             Some(Err(error)) => Err(ChangeError::Unconfirmed(error.to_string())),
             None => Err(ChangeError::Unconfirmed("the node went down".to_owned())),
@@ -690,13 +690,13 @@ impl Cluster {
     ///
     /// Returns an error if Raft reports a failed transfer or does not reply.
     pub fn transfer(&mut self, from: usize, to: usize) -> Result<(Term, MemberId), TransferError> {
-        let asked = self.begin_transfer(from, to);
+        let reply = self.begin_transfer(from, to);
         let since = self.elapsed();
-        while asked.borrow().is_none() && self.hosts[from].is_up() && self.elapsed() - since < PATIENCE {
+        while reply.borrow().is_none() && self.hosts[from].is_up() && self.elapsed() - since < WAIT_LIMIT {
             self.step();
         }
-        let asked = asked.borrow_mut().take();
-        match asked {
+        let reply = reply.borrow_mut().take();
+        match reply {
             Some(Ok(transferred)) => transferred,
             Some(Err(error)) => Err(TransferError::Stopped(error.to_string())),
             None => Err(TransferError::Stopped("the node went down".to_owned())),
@@ -720,11 +720,11 @@ impl Cluster {
     /// Returns an error if Raft refuses the proposal or its outcome is unknown.
     pub fn record(&mut self, index: usize, command: Command) -> Result<(), ProposeError> {
         let term = Term(self.hosts[index].vote().map_or(0, |vote| vote.leader_id.term));
-        let asked = self.ask(index, move |node| async move {
+        let reply = self.ask(index, move |node| async move {
             let message = Record { grant: Grant { term }, command };
             node.ports().raft.record.send(message).timeout(Duration::from_secs(20)).await
         });
-        match asked {
+        match reply {
             Some(Ok(recorded)) => recorded,
             Some(Err(error)) => Err(ProposeError::Unknown(error.to_string())),
             None => Err(ProposeError::Unknown("the node went down".to_owned())),
@@ -733,14 +733,14 @@ impl Cluster {
 
     /// Like `restart`, but simulates a release of Baton that supports log entries up to `version`.
     pub fn restart_knowing(&mut self, index: usize, version: u8) {
-        self.hosts[index].know(version);
+        self.hosts[index].set_command_version(version);
         self.restart(index);
     }
 
     /// Posts a transaction to a node, and waits for its outcome in the background. The replies are recorded
     /// for the final checks.
     pub fn submit(&mut self, index: usize, text: &str) {
-        drop(self.hand_in(index, Tx(Bytes::copy_from_slice(text.as_bytes())), None, None));
+        drop(self.post_tracked(index, Tx(Bytes::copy_from_slice(text.as_bytes())), None, None));
     }
 
     /// Ends all faults, and checks that the cluster recovers.
@@ -788,14 +788,14 @@ impl Cluster {
             let up: Vec<usize> = self.up().collect();
             let mut waiting = 0;
             for index in up {
-                let asked = self
+                let reply = self
                     .ask(index, |node| async move { node.ports().sequencer.view.send(GetQueueView).await });
-                waiting += asked.and_then(Result::ok).map_or(0, |view| view.txs);
+                waiting += reply.and_then(Result::ok).map_or(0, |view| view.txs);
             }
             if waiting == 0 {
                 return;
             }
-            assert!(self.elapsed() - since < PATIENCE, "{waiting} transactions are never committed");
+            assert!(self.elapsed() - since < WAIT_LIMIT, "{waiting} transactions are never committed");
             self.pass(HEARTBEAT * 4);
         }
     }
@@ -814,7 +814,7 @@ impl Cluster {
         }
         self.crash_full(Keep::All);
         if let Some(full) = &self.full {
-            self.checks.followed_chain(full);
+            self.checks.full_node_disk(full);
         }
         let belong = self.hosts.iter().filter(|host| !self.left_out.contains(&host.index()));
         let machines: Vec<(Machine, bool)> =

@@ -15,6 +15,7 @@
 //! assert_eq!(outcome.broken, None);
 //! ```
 
+mod cache;
 mod clients;
 mod coverage;
 mod deeds;
@@ -22,15 +23,14 @@ mod draw;
 mod drive;
 mod event;
 mod forced;
+mod forgeries;
 mod form;
 mod full;
-mod known;
-mod lies;
+mod invalid_requests;
 mod mistakes;
 mod operator;
 pub(crate) mod panics;
-mod rest;
-mod sinks;
+mod recovery;
 mod trials;
 mod triggers;
 
@@ -52,7 +52,7 @@ pub use coverage::{Coverage, Situation};
 pub use event::{Event, EventKind};
 pub use form::{Form, NoForm};
 pub use full::{FullDeed, FullNode};
-pub use lies::Lie;
+pub use forgeries::Lie;
 pub use triggers::{Strike, Trigger};
 
 /// A cluster configuration and a schedule of deeds (faults and operator actions).
@@ -407,7 +407,7 @@ impl History {
     /// (mutation) enabled.
     #[must_use]
     pub fn outcome_of(seed: u64) -> Arc<Outcome> {
-        known::outcome(seed)
+        cache::outcome(seed)
     }
 
     /// Generates the history of a seed for another cluster size. The same seed gives different deeds for

@@ -40,11 +40,11 @@ pub fn story(history: &History, outcome: &Outcome) -> String {
             routine.take(event);
             continue;
         }
-        routine.tell(&mut text);
+        routine.flush(&mut text);
         let column = event.node.and_then(|node| nodes.iter().position(|known| *known == node));
         line(&mut text, event.at_ms, column, &event_text(&event.what));
     }
-    routine.tell(&mut text);
+    routine.flush(&mut text);
     if let Some(broken) = &outcome.broken {
         line(&mut text, broken.at_ms, None, &format!("BROKEN {}", named(broken)));
     }
@@ -147,7 +147,7 @@ impl Routine {
         }
     }
 
-    fn tell(&mut self, text: &mut String) {
+    fn flush(&mut self, text: &mut String) {
         let Self { at_ms, blocks, txs, applied, included } = std::mem::take(self);
         let mut parts = vec![];
         match blocks {

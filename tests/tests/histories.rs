@@ -23,7 +23,7 @@ const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7
 const LAST: usize = 80;
 
 /// Returns the requested number of histories with the default cluster size.
-fn asked() -> u64 {
+fn requested_count() -> u64 {
     number("BATON_SEEDS").unwrap_or(USUAL)
 }
 
@@ -68,7 +68,7 @@ fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
             broken.at_ms, broken.promise, broken.text
         );
         // Print the last events before the failure, without the routine events of each block.
-        let told = outcome.events.iter().filter(|event| {
+        let notable = outcome.events.iter().filter(|event| {
             !matches!(
                 event.what,
                 EventKind::Applied { .. }
@@ -78,8 +78,8 @@ fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
                     | EventKind::Posted { .. }
             )
         });
-        let told: Vec<_> = told.collect();
-        for event in &told[told.len().saturating_sub(LAST)..] {
+        let notable: Vec<_> = notable.collect();
+        for event in &notable[notable.len().saturating_sub(LAST)..] {
             eprintln!("  {:>8} {:?} {:?}", event.at_ms, event.node, event.what);
         }
         batch.broken.push((form, seed, broken.promise.clone()));
@@ -149,7 +149,7 @@ fn failed_appends_count_towards_the_queue_limit() {
 fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
     let mut signed_again = 0;
     for (form, count) in [("1", 8), ("3", 24)] {
-        for seed in 0..count * asked() / USUAL {
+        for seed in 0..count * requested_count() / USUAL {
             let history = History::with(form.parse().expect("a form"), seed);
             let outcome = history.run_with(|_, wiring| sim::sign_ahead(wiring));
             assert_eq!(outcome.broken, None, "{form} voters, seed {seed}");
@@ -166,7 +166,7 @@ fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
     let mut seeds = vec![];
     for (form, count) in OTHERS {
         let form: Form = form.parse().expect("a form");
-        let count = count * asked() / USUAL;
+        let count = count * requested_count() / USUAL;
         seeds.extend(listed(&story::listed_as(form)).into_iter().chain(0..count).map(|seed| (form, seed)));
     }
     let batch = unbroken(&seeds);
@@ -188,7 +188,7 @@ fn no_history_breaks_a_promise_and_all_situations_are_covered() {
         None => {
             let first = number("BATON_FIRST_SEED").unwrap_or_default();
             let mut seen = BTreeSet::new();
-            let all = listed(story::HISTORIES).into_iter().chain(first..first + asked());
+            let all = listed(story::HISTORIES).into_iter().chain(first..first + requested_count());
             all.filter(|seed| seen.insert(*seed)).collect()
         }
     };

@@ -16,14 +16,14 @@ use crate::node::Node;
 use crate::power::Power;
 
 /// A node's reply to a submitted transaction, or a timeout.
-pub(crate) type Answered = Result<Result<Vec<Receipt>, SubmitError>, actix::MailboxError>;
+pub(crate) type SubmitReply = Result<Result<Vec<Receipt>, SubmitError>, actix::MailboxError>;
 
 /// A cell that receives whether the node accepted a request.
 pub(crate) type Accepting = Rc<RefCell<Option<bool>>>;
 
 /// A client's connection to one boot of a node.
 #[derive(Clone)]
-struct Line {
+struct Connection {
     index: usize,
     oracle: Oracle,
     power: Power,
@@ -35,7 +35,7 @@ struct Line {
 /// How long a client waits for an outcome. This is longer than a history, so that a missing reply is noticed.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Line {
+impl Connection {
     /// Posts transactions and records their receipts. Returns whether the node accepted them.
     async fn post(&self, node: &Node, post: PostTxs, sitting: Option<u64>) -> bool {
         let Self { index, oracle, power, .. } = self;
@@ -93,9 +93,9 @@ impl Line {
 }
 
 impl Cluster {
-    fn line(&self, index: usize) -> Line {
+    fn connection(&self, index: usize) -> Connection {
         let host = &self.hosts[index];
-        Line {
+        Connection {
             index,
             oracle: host.with_machine(|machine| machine.oracle.clone()),
             power: host.power(),
@@ -107,8 +107,8 @@ impl Cluster {
     /// Posts a transaction to a node, and retries until the transaction is executed. The returned cell
     /// receives its place in the chain.
     pub(crate) fn serve(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Place>>> {
-        let line = self.line(index);
-        line.oracle.attempt(&tx);
+        let connection = self.connection(index);
+        connection.oracle.attempt(&tx);
         // A retry may come after the replay window has moved past the first attempt.
         let since = Some(self.hosts[index].tip().height);
         self.begin(index, move |node| async move {
@@ -116,8 +116,8 @@ impl Cluster {
             loop {
                 let post = PostTxs { txs: vec![tx.clone()], since };
                 if let Ok(Ok(_)) = sequencer.post_txs.send(post).timeout(within).await {
-                    line.oracle.told_by(index, &tx, Ack::Accepted);
-                    if let Some(place) = line.outcome(&node, &tx, Level::Executed, within).await {
+                    connection.oracle.told_by(index, &tx, Ack::Accepted);
+                    if let Some(place) = connection.outcome(&node, &tx, Level::Executed, within).await {
                         return place;
                     }
                 }
@@ -129,18 +129,18 @@ impl Cluster {
     /// Posts a transaction to a node, and records the replies and the transaction's position in its sitting.
     ///
     /// For a repeated transaction, `since` is the chain height at the time of the first post.
-    pub(crate) fn hand_in(
+    pub(crate) fn post_tracked(
         &mut self,
         index: usize,
         tx: Tx,
         sitting: Option<u64>,
         since: Option<Height>,
     ) -> Accepting {
-        self.hand_in_all(index, vec![tx], sitting, since, Duration::ZERO)
+        self.post_all_tracked(index, vec![tx], sitting, since, Duration::ZERO)
     }
 
-    /// Like [`Self::hand_in`], for several transactions in one request that is sent after `delay`.
-    pub(crate) fn hand_in_all(
+    /// Like [`Self::post_tracked`], for several transactions in one request that is sent after `delay`.
+    pub(crate) fn post_all_tracked(
         &mut self,
         index: usize,
         txs: Vec<Tx>,
@@ -148,21 +148,21 @@ impl Cluster {
         since: Option<Height>,
         delay: Duration,
     ) -> Accepting {
-        let (line, open_waits) = (self.line(index), self.hosts[index].open_waits());
-        txs.iter().for_each(|tx| line.oracle.attempt(tx));
+        let (connection, open_waits) = (self.connection(index), self.hosts[index].open_waits());
+        txs.iter().for_each(|tx| connection.oracle.attempt(tx));
         let accepting: Accepting = Rc::default();
         let answer = accepting.clone();
         drop(self.begin(index, move |node| async move {
             if !delay.is_zero() {
                 tokio::time::sleep(delay).await;
             }
-            let is_accepted = line.post(&node, PostTxs { txs: txs.clone(), since }, sitting).await;
+            let is_accepted = connection.post(&node, PostTxs { txs: txs.clone(), since }, sitting).await;
             *answer.borrow_mut() = Some(is_accepted);
             if is_accepted {
                 open_waits.set(open_waits.get() + 1);
                 let outcomes = txs.iter().flat_map(|tx| {
                     [Level::Committed, Level::Executed]
-                        .map(|level| line.outcome(&node, tx, level, OUTCOME_TIMEOUT))
+                        .map(|level| connection.outcome(&node, tx, level, OUTCOME_TIMEOUT))
                 });
                 futures::future::join_all(outcomes).await;
                 open_waits.set(open_waits.get() - 1);
@@ -173,7 +173,7 @@ impl Cluster {
 
     /// Submits a transaction to a node. Only the attempt is recorded, and the returned cell receives the
     /// reply.
-    pub(crate) fn post(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Answered>>> {
+    pub(crate) fn post(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<SubmitReply>>> {
         self.machine(index).oracle.attempt(&tx);
         self.begin(index, move |node| async move {
             let submit = &node.ports().sequencer.submit_txs;

@@ -30,10 +30,10 @@ use super::name;
 use crate::da::Posted;
 use crate::history::{EventKind, Situation};
 
-use followed::{Chain, Followed};
-use log::{Logs, SeenLog};
-pub(super) use notes::Notes;
-use replicated::{SeenState, States};
+use followed::{Chain, FullNodeChecks};
+use log::{Logs, LogState};
+pub(super) use notes::Recorder;
+use replicated::{MemberState, States};
 
 /// Part of the panic message for a node that unexpectedly requires manual intervention.
 pub(crate) const ALARM: &str = "requires manual intervention";
@@ -48,7 +48,7 @@ pub(super) struct Checks {
     /// The leader of each term.
     leaders: BTreeMap<u64, MemberId>,
     /// The state of each node at its last check.
-    seen: BTreeMap<usize, Seen>,
+    tracked: BTreeMap<usize, NodeState>,
     logs: Logs,
     states: States,
     txs: restart::TxIndex,
@@ -57,15 +57,15 @@ pub(super) struct Checks {
     /// Number of headers on DA that have been checked.
     posted: usize,
     /// Number of commit replies to clients that have been checked.
-    told: usize,
+    checked_replies: usize,
     /// The highest block that was gossiped.
     gossiped: Height,
     /// Height and term of each proposal with an unknown outcome.
     unknown: Vec<(Height, u64)>,
     /// The checks of the full node.
-    followed: Followed,
+    followed: FullNodeChecks,
     /// The recorder of events and situations.
-    pub(super) notes: Notes,
+    pub(super) notes: Recorder,
 }
 
 /// A leader at the moment of its election.
@@ -80,13 +80,13 @@ pub(crate) struct Elected {
     /// The highest block that the leader's engine had executed in any boot.
     pub(crate) ever_executed: Height,
     /// The number of times that the leader had been started.
-    pub(crate) lives: u64,
+    pub(crate) starts: u64,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct NodeState {
     storage: uuid::Uuid,
-    lives: u64,
+    starts: u64,
     generation: u64,
     tip: Height,
     audited: usize,
@@ -96,8 +96,8 @@ struct Seen {
     leads: Option<u64>,
     led_until_ms: u64,
     granted: Option<u64>,
-    log: SeenLog,
-    state: SeenState,
+    log: LogState,
+    state: MemberState,
     restart: restart::Progress,
     /// Number of transactions in the node's queue.
     queued: Option<i64>,
@@ -118,13 +118,13 @@ impl Checks {
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
         self.notes.now_ms = now_ms;
         for host in hosts.iter().filter(|host| host.is_up()) {
-            self.life(host);
+            self.track_restart(host);
             // The cluster does not rely on the vote or the log of a disk that was declared lost.
             if !self.logs.lost.contains(&host.id()) {
                 self.votes(host, hosts);
                 self.logs(host, hosts);
-                let seen = self.seen.entry(host.index()).or_default();
-                self.states.step(host, &mut seen.state);
+                let tracked = self.tracked.entry(host.index()).or_default();
+                self.states.step(host, &mut tracked.state);
             }
             self.queue(host);
             self.commits(host);
@@ -134,12 +134,12 @@ impl Checks {
             self.alarms(host);
             snapshots(host);
             if self.notes.is_on() && !self.logs.lost.contains(&host.id()) {
-                let progress = &mut self.seen.entry(host.index()).or_default().restart;
+                let progress = &mut self.tracked.entry(host.index()).or_default().restart;
                 restart::check(host, now_ms, progress, &self.committed, &mut self.txs);
             }
         }
         if let Some(host) = hosts.first() {
-            self.outside(host, hosts);
+            self.da_and_replies(host, hosts);
         }
         if self.notes.is_on() {
             for host in hosts.iter().filter(|host| host.is_up()) {
@@ -166,8 +166,8 @@ impl Checks {
     }
 
     /// Checks the disk of the stopped full node.
-    pub(super) fn followed_chain(&self, full: &Full) {
-        self.followed.rest(full, &self.committed);
+    pub(super) fn full_node_disk(&self, full: &Full) {
+        self.followed.check_disk(full, &self.committed);
     }
 
     /// Returns the highest height that any node has applied.
@@ -187,8 +187,8 @@ impl Checks {
 
     /// Returns the newest term that a host's guard is known to have seen in the current boot.
     pub(super) fn signed_under(&self, host: &Host) -> Term {
-        let seen = self.seen.get(&host.index()).filter(|seen| seen.lives == host.lives());
-        seen.map_or(Term(0), |seen| seen.signed_under)
+        let tracked = self.tracked.get(&host.index()).filter(|tracked| tracked.starts == host.starts());
+        tracked.map_or(Term(0), |tracked| tracked.signed_under)
     }
 
     /// Returns whether a member has durably stored the last committed log entry.
@@ -202,43 +202,43 @@ impl Checks {
     }
 
     /// Resets the tracked state of a node after a restart, a change of identity or a reopened store.
-    fn life(&mut self, host: &Host) {
+    fn track_restart(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
-        if self.seen.get(&host.index()).is_some_and(|seen| seen.lives != host.lives()) {
+        if self.tracked.get(&host.index()).is_some_and(|tracked| tracked.starts != host.starts()) {
             // Check the previous boot's last signatures before the reset. The new boot's signatures are
             // checked later.
             self.commits(host);
             self.signatures(host, host.audited_before());
         }
-        let seen = self.seen.entry(host.index()).or_default();
-        let (storage, lives) = (host.storage(), host.lives());
+        let tracked = self.tracked.entry(host.index()).or_default();
+        let (storage, starts) = (host.storage(), host.starts());
         let generation = host.with_machine(|machine| machine.disk.generation());
-        if seen.storage != storage {
-            let (audited, signed_under) = (seen.audited, seen.signed_under);
-            *seen = Seen { storage, audited, signed_under, ..Seen::default() };
+        if tracked.storage != storage {
+            let (audited, signed_under) = (tracked.audited, tracked.signed_under);
+            *tracked = NodeState { storage, audited, signed_under, ..NodeState::default() };
         }
-        if seen.lives != lives {
-            seen.lives = lives;
+        if tracked.starts != starts {
+            tracked.starts = starts;
             // After a restart, the guard knows only the term in its file. The signer may have seen a newer
             // term while repeating a known signature, which is not written. Forgetting that term is safe,
             // because the producers of older terms ended with the process.
-            seen.signed_under = host.with_machine(|machine| match slot::judge(&machine.guard.slots()) {
+            tracked.signed_under = host.with_machine(|machine| match slot::judge(&machine.guard.slots()) {
                 Verdict::Rules { record, .. } => record.term,
                 _ => Term(0),
             });
-            seen.counts = [0; COUNTS];
-            seen.snapshots = 0;
-            seen.alarms = 0;
-            seen.leads = None;
-            seen.queued = None;
-            seen.log.restarted();
+            tracked.counts = [0; COUNTS];
+            tracked.snapshots = 0;
+            tracked.alarms = 0;
+            tracked.leads = None;
+            tracked.queued = None;
+            tracked.log.restarted();
             let boot = node.store().identity().boot;
             self.notes.note(Some(host.index()), || EventKind::Started { boot });
         }
-        if seen.generation != generation {
-            seen.generation = generation;
-            seen.queued = None;
-            seen.log.restarted();
+        if tracked.generation != generation {
+            tracked.generation = generation;
+            tracked.queued = None;
+            tracked.log.restarted();
         }
     }
 
@@ -246,39 +246,39 @@ impl Checks {
     fn votes(&mut self, host: &Host, hosts: &[Rc<Host>]) {
         let Some(vote) = host.vote() else { return };
         let index = host.index();
-        let seen = self.seen.entry(index).or_default();
-        if seen.vote == Some(vote) {
+        let tracked = self.tracked.entry(index).or_default();
+        if tracked.vote == Some(vote) {
             return;
         }
-        let (term, whom) = (vote.leader_id.term, vote.leader_id.voted_for);
-        if let Some(before) = seen.vote {
+        let (term, chosen) = (vote.leader_id.term, vote.leader_id.voted_for);
+        if let Some(before) = tracked.vote {
             // A member that voted for the losing candidate may still follow the winner of that term.
-            let same = whom == before.leader_id.voted_for && vote.committed >= before.committed;
+            let same = chosen == before.leader_id.voted_for && vote.committed >= before.committed;
             let kept = term > before.leader_id.term
                 || (term == before.leader_id.term && (same || (vote.committed && !before.committed)));
             assert!(kept, "I10: n{index} promised {before} and says {vote} now");
         }
-        seen.vote = Some(vote);
-        let candidate = hosts.iter().find(|host| host.id() == whom).map(|host| host.index());
+        tracked.vote = Some(vote);
+        let candidate = hosts.iter().find(|host| host.id() == chosen).map(|host| host.index());
         if !vote.committed {
-            seen.leads = None;
+            tracked.leads = None;
             self.notes.note(Some(index), || EventKind::Voted { term, candidate });
             return;
         }
         let newest = self.leaders.last_key_value().map_or(0, |(term, _)| *term);
-        let before = self.leaders.insert(term, whom);
-        assert!(before.is_none_or(|before| before == whom), "A8: two leaders of term {term}");
-        if host.id() != whom {
+        let before = self.leaders.insert(term, chosen);
+        assert!(before.is_none_or(|before| before == chosen), "A8: two leaders of term {term}");
+        if host.id() != chosen {
             self.notes.note(Some(index), || EventKind::Follows { term, leader: candidate });
             return;
         }
-        if seen.leads == Some(term) {
+        if tracked.leads == Some(term) {
             return;
         }
-        if seen.led_until_ms > 0 && self.notes.now_ms - seen.led_until_ms < 100 {
+        if tracked.led_until_ms > 0 && self.notes.now_ms - tracked.led_until_ms < 100 {
             self.notes.reached(Situation::Flap);
         }
-        seen.leads = Some(term);
+        tracked.leads = Some(term);
         if term > newest {
             self.logs.complete(host);
         }
@@ -297,7 +297,7 @@ impl Checks {
                 tip,
                 executed,
                 ever_executed: host.executions().highest(),
-                lives: host.lives(),
+                starts: host.starts(),
             },
         );
         self.notes.note(Some(index), || EventKind::Leads { term });
@@ -307,9 +307,9 @@ impl Checks {
     /// unsynced removals are undone.
     fn queue(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
-        let seen = self.seen.entry(host.index()).or_default();
+        let tracked = self.tracked.entry(host.index()).or_default();
         let (queued, limit) = (metrics.sequencer.txs.get(), host.queue_limit());
-        let grows = seen.queued.replace(queued).is_some_and(|before| queued > before);
+        let grows = tracked.queued.replace(queued).is_some_and(|before| queued > before);
         assert!(
             !grows || queued <= limit,
             "P9: n{} took a transaction into a queue of {limit}, which holds {queued} now",
@@ -318,21 +318,21 @@ impl Checks {
     }
 
     fn logs(&mut self, host: &Host, hosts: &[Rc<Host>]) {
-        let seen = self.seen.entry(host.index()).or_default();
-        self.logs.step(host, hosts, &mut seen.log);
+        let tracked = self.tracked.entry(host.index()).or_default();
+        self.logs.step(host, hosts, &mut tracked.log);
     }
 
     /// Checks that all nodes apply the same block at each height (I2), and that each block links to its
     /// parent (I6).
     fn commits(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
-        let seen = self.seen.entry(host.index()).or_default();
+        let tracked = self.tracked.entry(host.index()).or_default();
         let tip = node.tip().height;
-        if tip == seen.tip {
+        if tip == tracked.tip {
             return;
         }
         // After a crash, the node applies its unsynced blocks again.
-        let mut height = if tip < seen.tip { tip } else { seen.tip.next() };
+        let mut height = if tip < tracked.tip { tip } else { tracked.tip.next() };
         while height <= tip {
             // Blocks may be unreadable if the node has lost power or has installed a snapshot.
             if height > Height(0)
@@ -370,16 +370,16 @@ impl Checks {
             }
             height = height.next();
         }
-        seen.tip = tip;
+        tracked.tip = tip;
         self.notes.note(Some(host.index()), || EventKind::Applied { height: tip.0 });
     }
 
     /// Checks that a Raft snapshot is durable before the node reports it as installed (B13).
     fn installed_snapshots(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
-        let seen = self.seen.entry(host.index()).or_default();
+        let tracked = self.tracked.entry(host.index()).or_default();
         let snapshots = metrics.raft.snapshots_installed.get();
-        if std::mem::replace(&mut seen.snapshots, snapshots) < snapshots {
+        if std::mem::replace(&mut tracked.snapshots, snapshots) < snapshots {
             let covered = u64::try_from(metrics.raft.snapshot_index.get()).unwrap_or_default();
             let durable = host.with_machine(|machine| machine.disk.durably_applied());
             assert!(
@@ -393,10 +393,10 @@ impl Checks {
     /// Records the node's included height, which is the highest height that its engine may make final (P7).
     fn inclusions(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
-        let seen = self.seen.entry(host.index()).or_default();
+        let tracked = self.tracked.entry(host.index()).or_default();
         let included = node.reader().da_progress().included;
-        if included > seen.included {
-            seen.included = included;
+        if included > tracked.included {
+            tracked.included = included;
             host.script().saw_included(included);
             host.executions().record_included(included);
             self.notes.note(Some(host.index()), || EventKind::Included { height: included.0 });
@@ -409,10 +409,10 @@ impl Checks {
     /// (I5). The guard is on disk before the signature is made (I11).
     pub(super) fn signatures(&mut self, host: &Host, up_to: usize) {
         let index = host.index();
-        let seen = self.seen.entry(index).or_default();
-        let mut lines = host.with_machine(|machine| machine.audit.since(seen.audited));
-        lines.truncate(up_to.saturating_sub(seen.audited));
-        seen.audited += lines.len();
+        let tracked = self.tracked.entry(index).or_default();
+        let mut lines = host.with_machine(|machine| machine.audit.since(tracked.audited));
+        lines.truncate(up_to.saturating_sub(tracked.audited));
+        tracked.audited += lines.len();
         let guarded = || {
             let guard = host.with_machine(|machine| {
                 let (name, genesis) = (machine.genesis.chain_id.clone(), machine.genesis.hash());
@@ -431,8 +431,8 @@ impl Checks {
                         Some(&hash),
                         "P2: n{index} signed {hash} of height {height}, which is not what is committed"
                     );
-                    assert!(term >= seen.signed_under, "I5: n{index} signed under {term} after a newer term");
-                    seen.signed_under = term;
+                    assert!(term >= tracked.signed_under, "I5: n{index} signed under {term} after a newer term");
+                    tracked.signed_under = term;
                     let guarded = guarded();
                     assert!(
                         guarded.is_some_and(|(at, what)| at > height || (at == height && what == hash))
@@ -475,7 +475,7 @@ impl Checks {
     ///
     /// A header on DA must be committed and signed, and the posting node must have executed its block (I3,
     /// I7, P10). A block named in a reply must be committed (P3).
-    fn outside(&mut self, host: &Host, hosts: &[Rc<Host>]) {
+    fn da_and_replies(&mut self, host: &Host, hosts: &[Rc<Host>]) {
         let posted = host.with_machine(|machine| machine.ledger.posted_since(self.posted));
         self.posted += posted.len();
         for Posted { height, hash, poster } in &posted {
@@ -490,9 +490,9 @@ impl Checks {
                 poster.index()
             );
         }
-        let told = host.with_machine(|machine| machine.oracle.places_since(self.told));
-        self.told += told.len();
-        for place in told {
+        let places = host.with_machine(|machine| machine.oracle.places_since(self.checked_replies));
+        self.checked_replies += places.len();
+        for place in places {
             let committed = self.committed.get(&place.height);
             assert_eq!(
                 committed,
@@ -510,13 +510,13 @@ impl Checks {
     /// (I3, P10).
     pub(super) fn gossip(&mut self, published: &[(PeerId, Service, Bytes)], hosts: &[Rc<Host>]) {
         for (from, service, message) in published {
-            let Some(teller) = hosts.iter().find(|host| *from.0 == *name(host.index())) else { continue };
+            let Some(sender) = hosts.iter().find(|host| *from.0 == *name(host.index())) else { continue };
             if *service != Service::Headers {
                 continue;
             }
-            let index = teller.index();
-            let told = P2pSignedHeader::decode(message).map(|told| told.signed.header);
-            let Ok(header) = told else { panic!("I3: n{index} told peers something that is no header") };
+            let index = sender.index();
+            let decoded = P2pSignedHeader::decode(message).map(|decoded| decoded.signed.header);
+            let Ok(header) = decoded else { panic!("I3: n{index} told peers something that is no header") };
             let (height, hash) = (header.height, header.hash());
             assert_eq!(
                 self.committed.get(&height),
@@ -527,7 +527,7 @@ impl Checks {
                 self.signed.contains_key(&height),
                 "I3: n{index} told peers of block {height}, which nobody signed"
             );
-            let executed = teller.executions().highest();
+            let executed = sender.executions().highest();
             assert!(
                 height <= executed,
                 "P10: n{index} told peers of block {height}, and its engine was never beyond {executed}"
@@ -544,14 +544,14 @@ impl Checks {
     fn alarms(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         let alarms = node.alarms();
-        let seen = self.seen.entry(host.index()).or_default();
-        if alarms.len() == seen.alarms {
+        let tracked = self.tracked.entry(host.index()).or_default();
+        if alarms.len() == tracked.alarms {
             return;
         }
-        for alarm in alarms.iter().skip(seen.alarms) {
+        for alarm in alarms.iter().skip(tracked.alarms) {
             self.notes.note(Some(host.index()), || EventKind::Alarm { text: alarm.clone() });
         }
-        seen.alarms = alarms.len();
+        tracked.alarms = alarms.len();
         let allowed = node.announced_alarms();
         assert!(
             alarms.iter().all(|alarm| allowed.iter().any(|word| alarm.contains(word))),
@@ -565,16 +565,16 @@ impl Checks {
     fn observe(&mut self, host: &Host) {
         let (Some(node), Some(metrics)) = (host.node(), host.metrics()) else { return };
         let index = host.index();
-        let seen = self.seen.entry(index).or_default();
-        let vote = seen.vote.filter(|vote| vote.committed && vote.leader_id.voted_for == host.id());
-        if seen.leads.is_some() && vote.is_none() {
-            seen.leads = None;
+        let tracked = self.tracked.entry(index).or_default();
+        let vote = tracked.vote.filter(|vote| vote.committed && vote.leader_id.voted_for == host.id());
+        if tracked.leads.is_some() && vote.is_none() {
+            tracked.leads = None;
         }
-        if seen.leads.is_some() {
-            seen.led_until_ms = self.notes.now_ms;
+        if tracked.leads.is_some() {
+            tracked.led_until_ms = self.notes.now_ms;
         }
-        let granted = (metrics.supervisor.producing.get() == 1).then(|| seen.leads.unwrap_or_default());
-        if granted != seen.granted {
+        let granted = (metrics.supervisor.producing.get() == 1).then(|| tracked.leads.unwrap_or_default());
+        if granted != tracked.granted {
             let elected = granted.and_then(|term| self.elected.get(&term));
             if let Some(Elected { tip, .. }) = elected {
                 let executed = host.executions().reached();
@@ -583,7 +583,7 @@ impl Checks {
                     "P6: n{index} got a grant, and has executed {executed} of {tip} blocks"
                 );
             }
-            let before = std::mem::replace(&mut seen.granted, granted);
+            let before = std::mem::replace(&mut tracked.granted, granted);
             self.notes.note(Some(index), || match (granted, before) {
                 (Some(term), _) => EventKind::Granted { term },
                 (None, term) => EventKind::GrantEnded { term: term.unwrap_or_default() },
@@ -595,9 +595,9 @@ impl Checks {
             metrics.raft.fenced.get(),
             metrics.raft.snapshots_installed.get(),
         ];
-        let before = std::mem::replace(&mut seen.counts, counts);
+        let before = std::mem::replace(&mut tracked.counts, counts);
         if counts[0] > before[0] {
-            self.unknown.push((node.tip().height.next(), seen.leads.unwrap_or_default()));
+            self.unknown.push((node.tip().height.next(), tracked.leads.unwrap_or_default()));
         }
         let height = node.tip().height.0;
         for (count, situation, event) in [
@@ -614,25 +614,25 @@ impl Checks {
             }
         }
         let members = node.reader().membership().log_id().map(|log| log.index);
-        if members != seen.members {
-            if seen.members.is_some() {
+        if members != tracked.members {
+            if tracked.members.is_some() {
                 self.notes.reached(Situation::MembersChanged);
                 self.notes.note(Some(index), || EventKind::MembershipApplied {
                     index: members.unwrap_or_default(),
                 });
             }
-            seen.members = members;
+            tracked.members = members;
         }
         let version = node.reader().command_version();
-        if version != seen.version {
-            if seen.version > 0 {
+        if version != tracked.version {
+            if tracked.version > 0 {
                 self.notes.reached(Situation::VersionRaised);
             }
-            seen.version = version;
+            tracked.version = version;
         }
         let trouble = node.trouble();
-        if trouble.is_some() != seen.trouble {
-            seen.trouble = trouble.is_some();
+        if trouble.is_some() != tracked.trouble {
+            tracked.trouble = trouble.is_some();
             self.notes.note(Some(index), || EventKind::Trouble { text: trouble });
         }
     }

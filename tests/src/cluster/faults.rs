@@ -15,7 +15,7 @@ use baton_storage::memory::Disk;
 use baton_storage::raft_types::StoredMembership;
 
 use super::checks::Elected;
-use super::{Cluster, Ground, Host, Notes, Rc, RefCell, address, name};
+use super::{Cluster, HostRuntime, Host, Recorder, Rc, RefCell, address, name};
 use crate::da::Ledger;
 use crate::engine::Script;
 use crate::node::Machine;
@@ -26,7 +26,7 @@ pub(super) const FIRST_GUEST: usize = 100;
 
 impl Cluster {
     /// Returns the recorder of events and situations.
-    pub(crate) fn notes(&mut self) -> &mut Notes {
+    pub(crate) fn notes(&mut self) -> &mut Recorder {
         &mut self.checks.notes
     }
 
@@ -40,8 +40,8 @@ impl Cluster {
 
     /// Suspends or resumes a node, like SIGSTOP and SIGCONT.
     pub fn freeze(&mut self, index: usize, frozen: bool) {
-        if let Ground::Together(together) = &mut self.ground {
-            together.sleep(index, frozen);
+        if let HostRuntime::Shared(shared) = &mut self.runtime {
+            shared.sleep(index, frozen);
         }
     }
 
@@ -127,10 +127,10 @@ impl Cluster {
 
     /// Runs all nodes until the time `until` or the next effect. After an effect, checks every promise.
     pub(crate) fn run_until(&mut self, until: Duration) {
-        match &mut self.ground {
-            Ground::Together(together) => {
-                let reached = together.run(until);
-                let now = u64::try_from(together.elapsed().as_millis()).unwrap_or(u64::MAX);
+        match &mut self.runtime {
+            HostRuntime::Shared(shared) => {
+                let reached = shared.run(until);
+                let now = u64::try_from(shared.elapsed().as_millis()).unwrap_or(u64::MAX);
                 self.checks.notes.now_ms = now;
                 if !reached {
                     self.checks.step(now, &self.hosts);
@@ -141,7 +141,7 @@ impl Cluster {
                     }
                 }
             }
-            Ground::Turmoil(_) => self.step(),
+            HostRuntime::Turmoil(_) => self.step(),
         }
     }
 
@@ -159,17 +159,17 @@ impl Cluster {
         node.is_some_and(|node| node.reader().has_belonged() == Ok(true))
     }
 
-    fn start_guest(&mut self, machine: Machine, bootstrap: Bootstrap, called: Option<usize>) -> usize {
+    fn start_guest(&mut self, machine: Machine, bootstrap: Bootstrap, named_as: Option<usize>) -> usize {
         let index = FIRST_GUEST + self.guests.len();
         let host = self.make_host(index, machine, bootstrap);
-        let host = Rc::new(match called {
-            Some(called) => host.called(called),
+        let host = Rc::new(match named_as {
+            Some(named_as) => host.named_as(named_as),
             None => host,
         });
         host.prepare(Power::default());
         self.guests.insert(index, host.clone());
-        if let Ground::Together(together) = &mut self.ground {
-            together.start(index, super::host::live(host));
+        if let HostRuntime::Shared(shared) = &mut self.runtime {
+            shared.start(index, super::host::run_node(host));
         }
         index
     }
@@ -202,8 +202,8 @@ impl Cluster {
         let Some(host) = self.guests.get(&index).cloned().filter(|host| host.is_up()) else { return };
         self.checks.guests(&self.guests);
         host.ended();
-        if let Ground::Together(together) = &mut self.ground {
-            together.end(index);
+        if let HostRuntime::Shared(shared) = &mut self.runtime {
+            shared.end(index);
         }
         self.net.gone(&address(index));
     }
@@ -216,8 +216,8 @@ impl Cluster {
 
     /// Starts or stops holding back the leadership notifications to a node's supervisor. Only the last held
     /// notification is delivered.
-    pub(crate) fn late_hints(&self, index: usize, late: bool) {
-        self.hosts[index].late_hints(late);
+    pub(crate) fn hold_leadership_events(&self, index: usize, late: bool) {
+        self.hosts[index].hold_leadership_events(late);
     }
 
     /// Returns the fake DA layer.
@@ -258,7 +258,7 @@ impl Cluster {
     }
 
     /// Returns whether a running node's supervisor reports the node as eligible (P6).
-    pub(crate) fn is_fit(&self, index: usize) -> bool {
+    pub(crate) fn is_eligible(&self, index: usize) -> bool {
         let Some(metrics) = self.hosts[index].metrics() else { return false };
         let ineligible = &metrics.supervisor.ineligible;
         !Part::ALL.into_iter().any(|part| {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::{Cluster, Ground, name};
+use super::{Cluster, HostRuntime, name};
 use crate::following::{FollowPlan, FollowingNode};
 use crate::node::Machine;
 use crate::p2p_net::{P2pNet, Peering};
@@ -59,7 +59,7 @@ pub(crate) struct Full {
     node: RefCell<Option<Rc<FollowingNode>>>,
     jobs: RefCell<Option<mpsc::UnboundedSender<Job>>>,
     up: Cell<bool>,
-    lives: Cell<u64>,
+    starts: Cell<u64>,
     da_cut: Arc<AtomicBool>,
     /// The last known tip.
     last: Cell<Tip>,
@@ -95,7 +95,7 @@ impl Full {
     /// Runs the app's own check on the node's state. The node must be stopped.
     pub(crate) fn check_app(&self) {
         // A node that never started has no store.
-        if !self.light && self.lives.get() > 0 {
+        if !self.light && self.starts.get() > 0 {
             self.machine.app.check(Arc::new(self.machine.disk.attach()), &self.machine.open().reader());
         }
     }
@@ -105,8 +105,8 @@ impl Full {
     }
 
     /// Returns the number of times that the node was started.
-    pub(super) fn lives(&self) -> u64 {
-        self.lives.get()
+    pub(super) fn starts(&self) -> u64 {
+        self.starts.get()
     }
 
     /// Returns the node's tip, or its last known tip if the node is down.
@@ -169,10 +169,10 @@ impl Full {
 }
 
 /// Runs one boot of the full node, until it crashes.
-async fn live(full: Rc<Full>) {
+async fn run_node(full: Rc<Full>) {
     let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
     *full.jobs.borrow_mut() = Some(jobs);
-    full.lives.set(full.lives.get() + 1);
+    full.starts.set(full.starts.get() + 1);
     // The start fails if the node loses power. The caller detects that through `Full::power`.
     let adjust = |following: &mut Following| full.adjust.iter().for_each(|adjust| adjust(following));
     let Some(node) = FollowingNode::start_adjusted(&full.plan(), adjust).await else { return };
@@ -196,7 +196,7 @@ impl Cluster {
 
     /// Like [`Self::add_full`], with a function that changes the node's wiring before each start.
     pub(crate) fn add_adjusted_full(&mut self, sources: Sources, light: bool, adjust: Option<AdjustFull>) {
-        let Ground::Together(together) = &self.ground else { panic!("full nodes run on the common clock") };
+        let HostRuntime::Shared(shared) = &self.runtime else { panic!("full nodes run on the common clock") };
         let full = Full {
             machine: self.hosts[0].machine().another(FULL),
             sources,
@@ -205,13 +205,13 @@ impl Cluster {
             light,
             snapshots_every: self.plan.snapshots_every.filter(|_| !light),
             dials: (0..self.hosts.len()).map(name).collect(),
-            started: together.started(),
-            touched: together.touched(),
+            started: shared.started(),
+            touched: shared.touched(),
             power: RefCell::default(),
             node: RefCell::default(),
             jobs: RefCell::default(),
             up: Cell::new(false),
-            lives: Cell::new(0),
+            starts: Cell::new(0),
             da_cut: Arc::default(),
             last: Cell::default(),
             adjust,
@@ -235,8 +235,8 @@ impl Cluster {
         let Some(full) = self.full().filter(|full| !full.is_up()) else { return };
         *full.power.borrow_mut() = Power::default().watched(&full.touched);
         full.up.set(true);
-        if let Ground::Together(together) = &mut self.ground {
-            together.start(FULL, live(full));
+        if let HostRuntime::Shared(shared) = &mut self.runtime {
+            shared.start(FULL, run_node(full));
         }
     }
 
@@ -244,8 +244,8 @@ impl Cluster {
     pub fn crash_full(&mut self, keep: Keep) {
         let Some(full) = self.full().filter(|full| full.is_up()) else { return };
         full.ended();
-        if let Ground::Together(together) = &mut self.ground {
-            together.end(FULL);
+        if let HostRuntime::Shared(shared) = &mut self.runtime {
+            shared.end(FULL);
         }
         if let Some(net) = &full.net {
             net.leave(FULL_NAME);
@@ -255,8 +255,8 @@ impl Cluster {
 
     /// Suspends or resumes the full node, like SIGSTOP and SIGCONT.
     pub(crate) fn freeze_full(&mut self, frozen: bool) {
-        if let Ground::Together(together) = &mut self.ground {
-            together.sleep(FULL, frozen);
+        if let HostRuntime::Shared(shared) = &mut self.runtime {
+            shared.sleep(FULL, frozen);
         }
     }
 

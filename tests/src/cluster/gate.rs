@@ -22,9 +22,9 @@ struct State {
 
 /// Controls when the syncs of one disk complete. Clones share their state.
 #[derive(Clone)]
-pub(super) struct Gate(Arc<Mutex<State>>);
+pub(super) struct SyncGate(Arc<Mutex<State>>);
 
-impl Gate {
+impl SyncGate {
     pub(super) fn new(seed: u64, usual: Duration) -> Self {
         Self(Arc::new(Mutex::new(State {
             random: StdRng::seed_from_u64(seed ^ 0x6761_7465),

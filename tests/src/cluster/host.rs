@@ -21,9 +21,9 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::faults::FIRST_GUEST;
-use super::gate::Gate;
+use super::gate::SyncGate;
 use super::observe::{Delays, Executions, Observers, adjust_history};
-use super::relay::{Late, Relay};
+use super::relay::{HoldBack, Relay};
 use super::{ClusterPlan, Way, member, name, tcp};
 use crate::engine::{FakeEngine, Script};
 use crate::history::Port;
@@ -52,12 +52,12 @@ pub(crate) struct Host {
     last: Cell<Tip>,
     wiped: Cell<u64>,
     /// The newest log entry version that the node supports. `None` selects the version of this build.
-    knows: Cell<Option<u8>>,
+    command_version: Cell<Option<u8>>,
     /// The cluster's creation time, if the hosts share one clock.
     started: Option<Instant>,
     touched: Touched,
     /// Controls the duration of disk syncs.
-    gate: Gate,
+    gate: SyncGate,
     /// Controls the engine, if the plan has `observed`.
     script: Script,
     /// Whether the connection to DA is cut.
@@ -77,7 +77,7 @@ pub(crate) struct Host {
     open_waits: RefCell<Rc<Cell<usize>>>,
     /// The relay that can delay Raft's leadership notifications to the supervisor.
     relay: Rc<RefCell<Option<Addr<Relay>>>>,
-    lives: Cell<u64>,
+    starts: Cell<u64>,
     /// Number of audit lines that earlier boots have written.
     audited_before: Cell<usize>,
     /// Number of damaged records that earlier boots have read.
@@ -90,9 +90,9 @@ pub(crate) struct Host {
     /// A copy of the disk from before the current boot.
     image: RefCell<Option<Disk>>,
     /// The index of another node whose name this node uses.
-    called: Option<usize>,
+    named_as: Option<usize>,
     /// Whether the node starts as a standalone node.
-    alone: Cell<bool>,
+    standalone: Cell<bool>,
 }
 
 impl Host {
@@ -105,8 +105,8 @@ impl Host {
         started: Option<Instant>,
         touched: Touched,
     ) -> Self {
-        let gate = Gate::new(machine.storage.as_u64_pair().0, plan.fsync);
-        let knows = Cell::new(plan.command_versions.get(&index).copied());
+        let gate = SyncGate::new(machine.storage.as_u64_pair().0, plan.fsync);
+        let command_version = Cell::new(plan.command_versions.get(&index).copied());
         Self {
             index,
             machine: RefCell::new(machine),
@@ -120,7 +120,7 @@ impl Host {
             up: Cell::new(false),
             last: Cell::default(),
             wiped: Cell::new(0),
-            knows,
+            command_version,
             started,
             touched,
             gate,
@@ -134,26 +134,26 @@ impl Host {
             uses_stored_queue: Cell::new(true),
             open_waits: RefCell::default(),
             relay: Rc::default(),
-            lives: Cell::new(0),
+            starts: Cell::new(0),
             audited_before: Cell::new(0),
             damage_before: Cell::new(0),
             boot: Cell::new(0),
             damage_expected: Cell::new(false),
             refused_to_start: Cell::new(false),
             image: RefCell::default(),
-            called: None,
-            alone: Cell::new(false),
+            named_as: None,
+            standalone: Cell::new(false),
         }
     }
 
     /// Sets whether the node starts as a standalone node, with the default name and no cluster address.
-    pub(super) fn stay_alone(&self, alone: bool) {
-        self.alone.set(alone);
+    pub(super) fn set_standalone(&self, standalone: bool) {
+        self.standalone.set(standalone);
     }
 
     /// Makes this host use the name of the node `index`.
-    pub(super) fn called(self, index: usize) -> Self {
-        Self { called: Some(index), ..self }
+    pub(super) fn named_as(self, index: usize) -> Self {
+        Self { named_as: Some(index), ..self }
     }
 
     /// Returns a copy of the disk from before the current boot.
@@ -238,7 +238,7 @@ impl Host {
         look(&self.machine.borrow())
     }
 
-    pub(super) const fn gate(&self) -> &Gate {
+    pub(super) const fn gate(&self) -> &SyncGate {
         &self.gate
     }
 
@@ -295,8 +295,8 @@ impl Host {
     }
 
     /// Returns the number of times that the node was started.
-    pub(crate) fn lives(&self) -> u64 {
-        self.lives.get()
+    pub(crate) fn starts(&self) -> u64 {
+        self.starts.get()
     }
 
     /// Returns the number of audit lines that earlier boots have written.
@@ -403,9 +403,9 @@ impl Host {
 
     /// Starts or stops holding back the leadership notifications to the supervisor. Only the last held
     /// notification is delivered.
-    pub(super) fn late_hints(&self, late: bool) {
+    pub(super) fn hold_leadership_events(&self, late: bool) {
         if let Some(relay) = &*self.relay.borrow() {
-            relay.do_send(Late(late));
+            relay.do_send(HoldBack(late));
         }
     }
 
@@ -416,8 +416,8 @@ impl Host {
         *self.machine.borrow_mut() = wiped;
     }
 
-    pub(super) fn know(&self, version: u8) {
-        self.knows.set(Some(version));
+    pub(super) fn set_command_version(&self, version: u8) {
+        self.command_version.set(Some(version));
     }
 
     pub(super) fn send(&self, job: Job) {
@@ -443,15 +443,15 @@ fn announce_damage(node: &Node) {
 }
 
 /// Runs one boot of a node, until it crashes.
-pub(super) async fn live(host: Rc<Host>) {
+pub(super) async fn run_node(host: Rc<Host>) {
     let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
     *host.jobs.borrow_mut() = Some(jobs);
     let machine = host.machine();
-    host.lives.set(host.lives.get() + 1);
+    host.starts.set(host.starts.get() + 1);
     host.audited_before.set(machine.audit.lines().len());
     host.damage_before.set(machine.disk.damage_seen());
     machine.disk.set_sync_wait(host.gate.wait());
-    let store = match machine.try_open(host.knows.get().unwrap_or(COMMAND_VERSION)) {
+    let store = match machine.try_open(host.command_version.get().unwrap_or(COMMAND_VERSION)) {
         Ok(store) => store,
         Err(OpenError::Damaged(_)) if host.damage_expected.get() => {
             host.refused_to_start.set(true);
@@ -461,8 +461,8 @@ pub(super) async fn live(host: Rc<Host>) {
         Err(error) => panic!("the store does not open again: {error}"),
     };
     let mut member = Member { witness: host.is_witness(), ..member(host.index, &machine) };
-    if let Some(called) = host.called {
-        member.name = name(called);
+    if let Some(named_as) = host.named_as {
+        member.name = name(named_as);
     }
     let identity = store.identity();
     host.boot.set(identity.boot);
@@ -482,7 +482,7 @@ pub(super) async fn live(host: Rc<Host>) {
     let clock_offset = elapsed.saturating_add(host.skew.get());
     let wired_host = host.clone();
     let adjust = move |wiring: &mut Wiring| wired_host.wire(wiring);
-    if host.alone.get() {
+    if host.standalone.get() {
         (member.name, member.address) = ("baton".to_owned(), String::new());
     }
     let execution = host.plan.observed.then(|| match host.plan.snapshots_every {

@@ -11,12 +11,12 @@ use baton_messages::types::{Grant, Hash, Height};
 pub(super) struct Proposals {
     index: usize,
     to: Recipient<ProposeBlock>,
-    doubt: Option<(Grant, Height, Hash)>,
+    undecided: Option<(Grant, Height, Hash)>,
 }
 
 impl Proposals {
     pub(super) const fn new(index: usize, to: Recipient<ProposeBlock>) -> Self {
-        Self { index, to, doubt: None }
+        Self { index, to, undecided: None }
     }
 }
 
@@ -29,13 +29,13 @@ impl Handler<ProposeBlock> for Proposals {
 
     fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
         let (grant, height, hash) = (message.grant, message.block.height(), message.block.hash());
-        let before = self.doubt;
+        let before = self.undecided;
         let sibling = before.filter(|(under, at, what)| *under == grant && *at == height && *what != hash);
         if sibling.is_none() {
-            self.doubt = Some((grant, height, hash));
+            self.undecided = Some((grant, height, hash));
         }
-        let asked = self.to.send(message).into_actor(self);
-        Box::pin(asked.map(move |answer, this, _| {
+        let reply = self.to.send(message).into_actor(self);
+        Box::pin(reply.map(move |answer, this, _| {
             let answer = answer.unwrap_or_else(|error| Err(ProposeError::Unknown(error.to_string())));
             if let Some((.., what)) = sibling {
                 // A producer may learn late that its term has ended. The sibling is then harmless, because
@@ -50,10 +50,10 @@ impl Handler<ProposeBlock> for Proposals {
                 return answer;
             }
             match &answer {
-                Ok(_) | Err(ProposeError::Refused { .. }) => this.doubt = None,
+                Ok(_) | Err(ProposeError::Refused { .. }) => this.undecided = None,
                 // Nothing was appended, so an earlier undecided proposal remains undecided.
                 Err(ProposeError::NotLeader { .. } | ProposeError::NoQuorum | ProposeError::NoRoom(_)) => {
-                    this.doubt = before;
+                    this.undecided = before;
                 }
                 Err(ProposeError::Unknown(_) | ProposeError::Stopped(_)) => {}
             }

@@ -8,7 +8,7 @@ use baton_messages::raft::LeadershipChanged;
 /// Starts (`true`) or stops (`false`) holding back notifications.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct Late(pub(super) bool);
+pub(super) struct HoldBack(pub(super) bool);
 
 pub(super) struct Relay {
     to: Recipient<LeadershipChanged>,
@@ -37,10 +37,10 @@ impl Handler<LeadershipChanged> for Relay {
     }
 }
 
-impl Handler<Late> for Relay {
+impl Handler<HoldBack> for Relay {
     type Result = ();
 
-    fn handle(&mut self, message: Late, _: &mut Context<Self>) {
+    fn handle(&mut self, message: HoldBack, _: &mut Context<Self>) {
         self.late = message.0;
         if let (false, Some(last)) = (self.late, self.last.take()) {
             self.to.do_send(last);

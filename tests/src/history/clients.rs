@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use baton_messages::types::{Height, Tx};
 
-use super::draw::Chance;
+use super::draw::SeededRng;
 use crate::app::Sender;
 use crate::cluster::{Accepting, Cluster};
 
 /// How long a client waits for a reply before it switches to another node.
-const PATIENCE_MS: u64 = 1_000;
+const REPLY_TIMEOUT_MS: u64 = 1_000;
 
 /// Appends `bytes` dots to a transaction's text. Callers use one key for all large transactions, so that the
 /// state stays small.
@@ -38,7 +38,7 @@ pub(super) struct Clients {
     every_ms: u64,
     sittings: u64,
     /// Whether the clients are paused.
-    silent: bool,
+    is_paused: bool,
 }
 
 impl Clients {
@@ -57,18 +57,18 @@ impl Clients {
             clients: (0..count).map(client).collect(),
             every_ms: every_ms.max(1),
             sittings: 0,
-            silent: false,
+            is_paused: false,
         }
     }
 
     /// Pauses or resumes all clients.
-    pub(super) const fn silence(&mut self, silent: bool) {
-        self.silent = silent;
+    pub(super) const fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
     /// Returns the next time at which a client acts.
     pub(super) fn next_ms(&self) -> u64 {
-        if self.silent {
+        if self.is_paused {
             return u64::MAX;
         }
         self.clients.iter().map(|client| client.next_ms).min().unwrap_or(u64::MAX)
@@ -89,17 +89,17 @@ impl Clients {
         let tx = |number| {
             app.tx(Sender::Sitting(sitting), number, padded(format!("burst={sitting}.{number}"), bytes))
         };
-        drop(cluster.hand_in_all(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
+        drop(cluster.post_all_tracked(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
     }
 
     /// Posts the same transaction from a new client to every running member, at intervals of `apart_ms`.
-    pub(super) fn broadcast(&mut self, cluster: &mut Cluster, apart_ms: u64, chance: &mut Chance) {
+    pub(super) fn broadcast(&mut self, cluster: &mut Cluster, apart_ms: u64, rng: &mut SeededRng) {
         let mut members: Vec<usize> =
             cluster.up().filter(|index| !cluster.host(*index).is_witness()).collect();
         if members.is_empty() {
             return;
         }
-        let first = chance.index(members.len());
+        let first = rng.index(members.len());
         members.rotate_left(first);
         self.sittings += 1;
         let machine = cluster.machine(members[0]);
@@ -107,12 +107,12 @@ impl Clients {
         let since = Some(cluster.reached_heights().0);
         for (turn, member) in (0..).zip(members) {
             let delay = Duration::from_millis(turn * apart_ms);
-            drop(cluster.hand_in_all(member, vec![tx.clone()], None, since, delay));
+            drop(cluster.post_all_tracked(member, vec![tx.clone()], None, since, delay));
         }
     }
 
-    pub(super) fn step(&mut self, now_ms: u64, cluster: &mut Cluster, chance: &mut Chance) {
-        if self.silent {
+    pub(super) fn step(&mut self, now_ms: u64, cluster: &mut Cluster, rng: &mut SeededRng) {
+        if self.is_paused {
             return;
         }
         let Self { clients, every_ms, sittings, .. } = self;
@@ -123,7 +123,7 @@ impl Clients {
                 match accepted {
                     Some(true) => {}
                     Some(false) => client.node = None,
-                    None if now_ms - since < PATIENCE_MS => continue,
+                    None if now_ms - since < REPLY_TIMEOUT_MS => continue,
                     None => client.node = None,
                 }
                 client.waits = None;
@@ -134,16 +134,16 @@ impl Clients {
                 if open.is_empty() {
                     continue;
                 }
-                client.node = Some(open[chance.index(open.len())]);
+                client.node = Some(open[rng.index(open.len())]);
                 *sittings += 1;
                 client.sitting = *sittings;
                 client.sent_there = 0;
             }
             let Some(node) = client.node else { continue };
-            if let Some((tx, since)) = client.before.clone().filter(|_| chance.percent(5)) {
+            if let Some((tx, since)) = client.before.clone().filter(|_| rng.percent(5)) {
                 // Repeat the last transaction, possibly on another node. It must not be executed twice (B5).
                 cluster.machine(node).oracle.repeats(&tx);
-                drop(cluster.hand_in(node, tx, None, Some(since)));
+                drop(cluster.post_tracked(node, tx, None, Some(since)));
                 continue;
             }
             client.sent += 1;
@@ -151,7 +151,7 @@ impl Clients {
             let tx = cluster.machine(node).app.tx(Sender::Sitting(client.sitting), client.sent_there, text);
             client.sent_there += 1;
             client.before = Some((tx.clone(), cluster.host(node).tip().height));
-            let answer = cluster.hand_in(node, tx, Some(client.sitting), None);
+            let answer = cluster.post_tracked(node, tx, Some(client.sitting), None);
             client.waits = Some((now_ms, answer));
         }
     }

@@ -11,8 +11,8 @@ use baton_messages::types::{Term, Tx};
 use baton_storage::backend::StoreError;
 use baton_storage::memory::Keep;
 
-use super::drive::Drive;
-use super::lies::Lie;
+use super::drive::Driver;
+use super::forgeries::Lie;
 use super::triggers::Armed;
 use super::{Among, DaFault, DiskFault, EngineFault, EventKind, Left, Port, Situation, What, Who};
 use crate::cluster::{Sources, address, name};
@@ -28,7 +28,7 @@ pub(super) struct HandingOff {
     /// The term at the time of the request.
     term: Term,
     /// The number of times that the target had been started at the time of the request.
-    lives: u64,
+    starts: u64,
     answer: HandOffAnswer,
 }
 
@@ -39,14 +39,14 @@ type Stopping = Rc<RefCell<Option<Result<(), MailboxError>>>>;
 pub(super) const RESUME_AGAIN_MS: u64 = 200;
 
 /// A scheduled action, usually the end of a fault.
-pub(super) enum End {
+pub(super) enum Action {
     /// Applies a triggered fault.
     Deed(What),
     Delay(usize, Port),
     /// Restarts a node.
     Start(usize),
     /// Reinstalls a node whose disk is lost, damaged or outdated.
-    Anew(usize),
+    Reinstall(usize),
     Rejoin(Vec<usize>),
     RejoinOneWay(usize, usize),
     Release(usize, usize),
@@ -100,11 +100,11 @@ pub(super) fn fail(power: &Power, fault: DiskFault) {
 }
 
 /// Maximum number of machines that join during a history.
-const MOST_JOINED: usize = 2;
+const MAX_JOINED: usize = 2;
 /// Time from the start of a node with a damaged or outdated disk until the operator reinstalls the node.
-const NOTICED_MS: u64 = 1_200;
+const REINSTALL_AFTER_MS: u64 = 1_200;
 
-impl Drive {
+impl Driver {
     pub(super) fn who(&self, who: Who) -> Option<usize> {
         let leader = self.cluster.leader();
         let found = match who {
@@ -131,7 +131,7 @@ impl Drive {
     /// change is pending.
     fn spare(&self, who: Who) -> Option<usize> {
         let index = self.up(who)?;
-        let pending = self.later.values().any(|end| matches!(end, End::Anew(_)));
+        let pending = self.scheduled.values().any(|action| matches!(action, Action::Reinstall(_)));
         let all = !self.operator.is_busy() && !pending && self.cluster.can_spare(index);
         all.then_some(index)
     }
@@ -140,9 +140,9 @@ impl Drive {
         if !self.cluster.is_up(index) {
             return;
         }
-        self.crashing(index);
+        self.record_crash_situations(index);
         let before = self.cluster.machine(index).disk.losses();
-        self.doomed.remove(&index);
+        self.pending_crashes.remove(&index);
         self.cluster.crash(index, keep(left));
         let machine = self.cluster.machine(index);
         let after = machine.disk.losses();
@@ -155,16 +155,16 @@ impl Drive {
         // The engine is a separate process on the same machine, so a power loss also affects its disk.
         machine.engine_disk.crash(match left {
             Left::All => Keep::All,
-            _ => Keep::Prefix(self.chance.index(12)),
+            _ => Keep::Prefix(self.rng.index(12)),
         });
         self.clients.gone(index);
         self.note(Some(index), EventKind::Ended { reason: reason.to_owned() });
-        self.later(down_ms, End::Start(index));
+        self.schedule(down_ms, Action::Start(index));
     }
 
     /// Records the situations that a crash of this node reaches, such as a leader's crash between commit and
     /// signature.
-    fn crashing(&mut self, index: usize) {
+    fn record_crash_situations(&mut self, index: usize) {
         if self.cluster.host(index).power().last() == Some("guard.tear") {
             self.reached(Situation::TornGuard);
         }
@@ -179,11 +179,11 @@ impl Drive {
         if signed > posted {
             self.reached(Situation::CrashBetweenSignAndDa);
         }
-        if let Some(told) = self.cluster.gossiped() {
-            if signed > told {
+        if let Some(gossiped_height) = self.cluster.gossiped() {
+            if signed > gossiped_height {
                 self.reached(Situation::CrashBetweenSignAndGossip);
             }
-            if told > posted {
+            if gossiped_height > posted {
                 self.reached(Situation::CrashBetweenGossipAndDa);
             }
         }
@@ -214,7 +214,7 @@ impl Drive {
                     Among::Da => "da.",
                 };
                 self.cluster.host(index).power().cut_at(prefix, *after);
-                self.doomed.insert(index, (*left, *down_ms));
+                self.pending_crashes.insert(index, (*left, *down_ms));
             }
             What::Blackout { left, down_ms, apart_ms } => {
                 let all: Vec<usize> = self.cluster.up().collect();
@@ -232,7 +232,7 @@ impl Drive {
                     self.reached(Situation::Apart);
                 }
                 for index in all {
-                    self.later(*for_ms, End::Rejoin(vec![index]));
+                    self.schedule(*for_ms, Action::Rejoin(vec![index]));
                 }
             }
             What::Partition { away, for_ms } => {
@@ -247,21 +247,21 @@ impl Drive {
                     self.reached(Situation::LeaderInMinority);
                 }
                 self.cluster.partition(&away);
-                self.later(*for_ms, End::Rejoin(away));
+                self.schedule(*for_ms, Action::Rejoin(away));
             }
             What::CutOneWay { from, to, for_ms } => {
                 let (from, to) = self.pair(*from, *to)?;
                 self.cluster.cut_one_way(from, to);
-                self.later(*for_ms, End::RejoinOneWay(from, to));
+                self.schedule(*for_ms, Action::RejoinOneWay(from, to));
             }
             What::Hold { from, to, for_ms } => {
                 let (from, to) = self.pair(*from, *to)?;
                 self.cluster.hold(from, to);
-                self.later(*for_ms, End::Release(from, to));
+                self.schedule(*for_ms, Action::Release(from, to));
             }
             What::Weather { storm, for_ms } => {
                 self.cluster.net().set_weather(storm.weather());
-                self.later(*for_ms, End::Weather);
+                self.schedule(*for_ms, Action::Weather);
             }
             What::Freeze { node, for_ms } => {
                 let index = self.up(*node)?;
@@ -269,7 +269,7 @@ impl Drive {
                 if *for_ms > 150 {
                     self.reached(Situation::Slept);
                 }
-                self.later(*for_ms, End::Thaw(index));
+                self.schedule(*for_ms, Action::Thaw(index));
             }
             What::Clock { node, by_ms } => {
                 let index = self.who(*node)?;
@@ -278,7 +278,7 @@ impl Drive {
             What::Disk { node, fault, for_ms } => {
                 let index = self.up(*node)?;
                 self.disk(index, *fault);
-                self.later(*for_ms, End::Disk(index, *fault));
+                self.schedule(*for_ms, Action::Disk(index, *fault));
             }
             What::Flip { .. } | What::Wipe { .. } | What::Restore { .. } => return self.damage(what),
             What::Engine { node, fault, for_ms } => {
@@ -289,9 +289,9 @@ impl Drive {
                     EngineFault::Hang => script.hang(),
                     EngineFault::Picky => script.picky(true),
                     EngineFault::Away => script.unavailable(&CALLS),
-                    EngineFault::Lost => script.restart(Keep::Prefix(self.chance.index(12))),
+                    EngineFault::Lost => script.restart(Keep::Prefix(self.rng.index(12))),
                 }
-                self.later(*for_ms, End::Engine(index));
+                self.schedule(*for_ms, Action::Engine(index));
             }
             What::Da { fault, for_ms } => {
                 let ledger = self.cluster.ledger();
@@ -301,20 +301,20 @@ impl Drive {
                     DaFault::FalseError => ledger.set_false_error(true),
                     DaFault::Late(ms) => ledger.set_late(Duration::from_millis(*ms)),
                 }
-                self.later(*for_ms, End::Da);
+                self.schedule(*for_ms, Action::Da);
             }
             What::DaOf { node, for_ms } => {
                 let index = self.who(*node)?;
                 self.cluster.cut_da(index, true);
-                self.later(*for_ms, End::DaOf(index));
+                self.schedule(*for_ms, Action::DaOf(index));
             }
             What::Guard { node, for_ms } => {
                 let index = self.up(*node)?;
                 self.cluster.machine(index).guard.fail(true);
-                self.later(*for_ms, End::Guard(index));
+                self.schedule(*for_ms, Action::Guard(index));
             }
             What::Join => {
-                if self.joined >= MOST_JOINED {
+                if self.joined >= MAX_JOINED {
                     return None;
                 }
                 self.joined += 1;
@@ -332,30 +332,30 @@ impl Drive {
             }
             What::HandOff { to } => {
                 let (leader, to) = (self.cluster.leader()?, self.who(*to)?);
-                let asked = HandOff { to: Some(name(to)), reason: "scripted".to_owned() };
+                let request = HandOff { to: Some(name(to)), reason: "scripted".to_owned() };
                 let answer = self.cluster.begin(leader, move |node| async move {
-                    node.ports().hand_off.send(asked).timeout(Duration::from_secs(10)).await
+                    node.ports().hand_off.send(request).timeout(Duration::from_secs(10)).await
                 });
                 let term = Term(self.cluster.host(leader).vote().map_or(0, |vote| vote.leader_id.term));
-                self.handing_off.push(HandingOff { to, term, lives: self.cluster.host(to).lives(), answer });
+                self.handing_off.push(HandingOff { to, term, starts: self.cluster.host(to).starts(), answer });
             }
             What::Pause { for_ms } => {
                 let leader = self.cluster.leader()?;
                 drop(self.cluster.begin(leader, |node| async move {
                     node.ports().pause.do_send(Pause { reason: "scripted".to_owned() });
                 }));
-                self.later(*for_ms, End::Resume);
+                self.schedule(*for_ms, Action::Resume);
             }
             What::Upgrade { node, down_ms } => {
                 let index = self.up(*node)?;
                 let stopping = self.cluster.begin_shutdown(index);
-                self.later(20, End::Stopped(index, stopping, *down_ms));
+                self.schedule(20, Action::Stopped(index, stopping, *down_ms));
             }
             What::Twin { .. } | What::Stray { .. } | What::WrongCluster { .. } => return self.mistake(what),
             What::Full(deed) => return self.full_deed(deed),
             What::Stale => {
                 let leader = self.cluster.leader()?;
-                self.ask_sinks(leader)?;
+                self.send_invalid_requests(leader)?;
             }
             &What::On { trigger, after_ms, strike, for_ms } => {
                 self.triggers.armed.push(Armed { trigger, after_ms, strike, for_ms });
@@ -363,7 +363,7 @@ impl Drive {
             What::Delay { node, port, by_ms, for_ms } => {
                 let index = self.up(*node)?;
                 self.cluster.host(index).delay(*port, Duration::from_millis(*by_ms));
-                self.later(*for_ms, End::Delay(index, *port));
+                self.schedule(*for_ms, Action::Delay(index, *port));
             }
             What::Burst { node, txs, bytes } => {
                 let index = self.serving(*node)?;
@@ -371,7 +371,7 @@ impl Drive {
             }
             What::ForcedBurst { txs, bytes } => self.users.burst(&self.cluster, *txs, *bytes)?,
             What::Broadcast { apart_ms } => {
-                self.clients.broadcast(&mut self.cluster, *apart_ms, &mut self.chance)
+                self.clients.broadcast(&mut self.cluster, *apart_ms, &mut self.rng)
             }
             What::Rejected { node } => {
                 let index =
@@ -389,7 +389,7 @@ impl Drive {
 
     fn disk(&mut self, index: usize, fault: DiskFault) {
         let (power, disk) = (self.cluster.host(index).power(), self.cluster.machine(index).disk);
-        let left = Keep::Prefix(self.chance.index(4));
+        let left = Keep::Prefix(self.rng.index(4));
         if fault == DiskFault::Sync {
             disk.keep_at_reopen(left);
         }
@@ -411,7 +411,7 @@ impl Drive {
         if let What::Wipe { .. } = what {
             self.crash(index, Left::Nothing, u64::MAX / 2, "its disk is lost");
             self.cluster.write_off(index);
-            self.later(down_ms, End::Anew(index));
+            self.schedule(down_ms, Action::Reinstall(index));
             return Some(());
         }
         let image = self.cluster.host(index).image();
@@ -431,7 +431,7 @@ impl Drive {
             }
             _ => self.cluster.replace_disk(index, image?),
         }
-        self.later(down_ms + NOTICED_MS, End::Anew(index));
+        self.schedule(down_ms + REINSTALL_AFTER_MS, Action::Reinstall(index));
         Some(())
     }
 
@@ -439,7 +439,7 @@ impl Drive {
         let leader = self.cluster.leader()?;
         // Skip clusters with mixed versions: an older learner would correctly stop once the voters switch to
         // newer entries.
-        if self.operator.is_busy() || !self.knows.is_empty() {
+        if self.operator.is_busy() || !self.command_versions.is_empty() {
             return None;
         }
         let change = match what {
@@ -471,86 +471,86 @@ impl Drive {
                     return None;
                 }
                 let guest = self.cluster.start_twin(index)?;
-                self.later(*for_ms, End::Guest(guest));
+                self.schedule(*for_ms, Action::Guest(guest));
             }
             What::Stray { for_ms } => {
                 let guest = self.cluster.start_stray(self.cluster.leader()?)?;
-                self.later(*for_ms, End::Guest(guest));
+                self.schedule(*for_ms, Action::Guest(guest));
             }
             What::WrongCluster { for_ms } => {
                 let leader = self.cluster.leader()?;
                 let guest = self.cluster.start_stray(leader)?;
-                self.later((*for_ms).max(400), End::WrongCluster(guest));
+                self.schedule((*for_ms).max(400), Action::WrongCluster(guest));
             }
             _ => return None,
         }
         Some(())
     }
 
-    pub(super) fn end(&mut self, end: End) {
-        match end {
-            End::Deed(what) => self.deed(&what),
-            End::Delay(index, port) => self.cluster.host(index).delay(port, Duration::ZERO),
-            End::Start(index) => {
+    pub(super) fn run_action(&mut self, action: Action) {
+        match action {
+            Action::Deed(what) => self.deed(&what),
+            Action::Delay(index, port) => self.cluster.host(index).delay(port, Duration::ZERO),
+            Action::Start(index) => {
                 if !self.cluster.is_up(index) && !self.operator.retired.contains(&index) {
                     self.start(index);
                 }
             }
-            End::Anew(index) => self.anew(index),
-            End::Rejoin(away) => self.cluster.rejoin(&away),
-            End::RejoinOneWay(from, to) => self.cluster.rejoin_one_way(from, to),
-            End::Release(from, to) => self.cluster.release(from, to),
-            End::Weather => self.cluster.net().set_weather(self.usual),
-            End::Thaw(index) => self.cluster.freeze(index, false),
-            End::Disk(index, fault) => self.disk_is_well(index, fault),
-            End::Engine(index) => self.engine_is_well(index),
-            End::Da => self.cluster.ledger().heal(),
-            End::DaOf(index) => self.cluster.cut_da(index, false),
-            End::Guard(index) => self.cluster.machine(index).guard.fail(false),
-            End::Resume => {
+            Action::Reinstall(index) => self.reinstall(index),
+            Action::Rejoin(away) => self.cluster.rejoin(&away),
+            Action::RejoinOneWay(from, to) => self.cluster.rejoin_one_way(from, to),
+            Action::Release(from, to) => self.cluster.release(from, to),
+            Action::Weather => self.cluster.net().set_weather(self.usual),
+            Action::Thaw(index) => self.cluster.freeze(index, false),
+            Action::Disk(index, fault) => self.heal_disk(index, fault),
+            Action::Engine(index) => self.heal_engine(index),
+            Action::Da => self.cluster.ledger().heal(),
+            Action::DaOf(index) => self.cluster.cut_da(index, false),
+            Action::Guard(index) => self.cluster.machine(index).guard.fail(false),
+            Action::Resume => {
                 self.resume();
                 // The request has no effect while there is no leader, so the operator repeats it.
                 if self.is_paused() {
-                    self.later(RESUME_AGAIN_MS, End::Resume);
+                    self.schedule(RESUME_AGAIN_MS, Action::Resume);
                 }
             }
-            End::Stopped(index, stopping, down_ms) => {
+            Action::Stopped(index, stopping, down_ms) => {
                 if !self.cluster.is_up(index) {
                     return;
                 }
                 if stopping.borrow().is_none() {
-                    return self.later(20, End::Stopped(index, stopping, down_ms));
+                    return self.schedule(20, Action::Stopped(index, stopping, down_ms));
                 }
-                if !self.knows.is_empty() {
-                    self.knows.insert(index, 2);
+                if !self.command_versions.is_empty() {
+                    self.command_versions.insert(index, 2);
                 }
                 self.crash(index, Left::All, down_ms, "told to stop");
             }
-            End::Guest(guest) => self.cluster.end_guest(guest),
-            End::FullStarts => self.cluster.start_full(),
-            End::FullThaws => self.cluster.freeze_full(false),
-            End::FullDisk => self.full_disk_is_well(),
-            End::FullJoins(ways) => self.cut_full(ways, false),
-            End::Lie { id, lie, until_ms } => self.lie_on(id, lie, until_ms),
-            End::WrongCluster(guest) => {
+            Action::Guest(guest) => self.cluster.end_guest(guest),
+            Action::FullStarts => self.cluster.start_full(),
+            Action::FullThaws => self.cluster.freeze_full(false),
+            Action::FullDisk => self.heal_full_disk(),
+            Action::FullJoins(ways) => self.cut_full(ways, false),
+            Action::Lie { id, lie, until_ms } => self.send_forgeries(id, lie, until_ms),
+            Action::WrongCluster(guest) => {
                 if let Some(leader) = self.cluster.leader() {
                     let (name, address) = (name(guest), address(guest));
                     let change = MemberChange::Add { name, address };
                     self.operator.change(leader, change, false, &mut self.cluster);
                 }
-                self.later(400, End::Guest(guest));
+                self.schedule(400, Action::Guest(guest));
             }
         }
     }
 
     pub(super) fn start(&mut self, index: usize) {
-        match self.knows.get(&index).copied() {
+        match self.command_versions.get(&index).copied() {
             Some(version) => self.cluster.restart_knowing(index, version),
             None => self.cluster.restart(index),
         }
     }
 
-    pub(super) fn disk_is_well(&mut self, index: usize, fault: DiskFault) {
+    pub(super) fn heal_disk(&mut self, index: usize, fault: DiskFault) {
         let power = self.cluster.host(index).power();
         match fault {
             DiskFault::Full if power.failed() > 0 => self.reached(Situation::DiskFull),
@@ -562,7 +562,7 @@ impl Drive {
         self.cluster.release_disk(index);
     }
 
-    pub(super) fn engine_is_well(&mut self, index: usize) {
+    pub(super) fn heal_engine(&mut self, index: usize) {
         let script = self.cluster.script(index);
         script.slow(Duration::ZERO);
         script.picky(false);
@@ -583,48 +583,48 @@ impl Drive {
     }
 
     /// Wipes and restarts a node, as an operator would after finding its disk lost, damaged or outdated.
-    fn anew(&mut self, index: usize) {
-        self.looked_after(index);
+    fn reinstall(&mut self, index: usize) {
+        self.check_damage_reported(index);
         if self.cluster.is_up(index) {
             self.crash(index, Left::All, u64::MAX / 2, "a person sets it up anew");
         }
-        self.operator.set_up_anew(index, &mut self.cluster);
-        if !self.knows.is_empty() {
+        self.operator.wipe_and_readmit(index, &mut self.cluster);
+        if !self.command_versions.is_empty() {
             // The operator installs the newest release.
-            self.knows.insert(index, 2);
+            self.command_versions.insert(index, 2);
         }
         self.start(index);
     }
 
     /// Checks that a node has reported any damaged record that it has read (P8).
-    fn looked_after(&mut self, index: usize) {
+    fn check_damage_reported(&mut self, index: usize) {
         let host = self.cluster.host(index);
         if !host.has_read_damage() {
             return;
         }
-        let told = host.node().is_some_and(|node| !node.alarms().is_empty() || node.trouble().is_some());
+        let reported = host.node().is_some_and(|node| !node.alarms().is_empty() || node.trouble().is_some());
         let refused = self.cluster.refused_to_start(index);
         assert!(
-            told || refused || !host.is_up(),
+            reported || refused || !host.is_up(),
             "P8: n{index} read a damaged record and says nothing; {}",
             self.cluster.describe()
         );
-        if told || refused {
+        if reported || refused {
             self.reached(Situation::DamageRefused);
         }
     }
 
     /// Checks that the target of a hand-off had executed every block (F2).
-    fn was_fit(&self, to: usize, asked_in: Term, lives: u64, handed: &HandedOff) {
+    fn check_hand_off_target(&self, to: usize, request_term: Term, starts: u64, handed: &HandedOff) {
         // Any other leader won an ordinary election, and was not chosen by the hand-off.
-        if handed.to != name(to) || handed.term != Term(asked_in.0 + 1) {
+        if handed.to != name(to) || handed.term != Term(request_term.0 + 1) {
             return;
         }
         let Some(elected) = self.cluster.elected_in(handed.term).filter(|elected| elected.node == to) else {
             return;
         };
         // A target that crashes after the leader's check may lose executions. P6 then delays its grant.
-        let executed = if elected.lives == lives { elected.executed } else { elected.ever_executed };
+        let executed = if elected.starts == starts { elected.executed } else { elected.ever_executed };
         assert!(
             executed >= elected.tip,
             "F2: leadership was handed to n{to}, whose engine had executed {executed} of {} blocks",
@@ -635,17 +635,17 @@ impl Drive {
     /// Processes the replies to hand-offs and invalid requests that have arrived.
     pub(super) fn answers(&mut self) {
         let mut answered = vec![];
-        self.handing_off.retain(|asked| match asked.answer.borrow_mut().take() {
+        self.handing_off.retain(|request| match request.answer.borrow_mut().take() {
             Some(answer) => {
-                answered.push((asked.to, asked.term, asked.lives, answer));
+                answered.push((request.to, request.term, request.starts, answer));
                 false
             }
             None => true,
         });
-        for (to, term, lives, answer) in answered {
+        for (to, term, starts, answer) in answered {
             let Ok(answer) = answer else { continue };
             if let Ok(handed) = &answer {
-                self.was_fit(to, term, lives, handed);
+                self.check_hand_off_target(to, term, starts, handed);
             }
             match &answer {
                 Ok(_) => self.reached(Situation::HandedOff),
@@ -655,6 +655,6 @@ impl Drive {
             let (ok, text) = (answer.is_ok(), format!("{answer:?}"));
             self.note(None, EventKind::HandedOff { ok, text });
         }
-        self.sink_answers();
+        self.check_invalid_request_replies();
     }
 }

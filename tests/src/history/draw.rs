@@ -74,9 +74,9 @@ const KINDS: [Kind; 20] = [
 ];
 
 /// A seeded random generator.
-pub(super) struct Chance(StdRng);
+pub(super) struct SeededRng(StdRng);
 
-impl Chance {
+impl SeededRng {
     pub(super) fn new(seed: u64) -> Self {
         Self(StdRng::seed_from_u64(seed))
     }
@@ -94,9 +94,9 @@ impl Chance {
         from + self.below(to.saturating_sub(from) + 1)
     }
 
-    /// Returns true with a probability of `chance` percent.
-    pub(super) fn percent(&mut self, chance: u64) -> bool {
-        self.below(100) < chance
+    /// Returns true with a probability of `rng` percent.
+    pub(super) fn percent(&mut self, percentage: u64) -> bool {
+        self.below(100) < percentage
     }
 
     fn pick<T: Copy>(&mut self, of: &[T]) -> T {
@@ -105,7 +105,7 @@ impl Chance {
 
     /// Returns a roughly log-uniform number in `from..=to`, so that every order of magnitude is equally
     /// likely.
-    fn spread(&mut self, from: u64, to: u64) -> u64 {
+    fn log_uniform(&mut self, from: u64, to: u64) -> u64 {
         let (mut low, mut steps) = (from.max(1), 0);
         while low < to {
             low *= 2;
@@ -117,8 +117,8 @@ impl Chance {
 }
 
 pub(super) fn history(seed: u64, form: Form) -> History {
-    let mut chance = Chance::new(seed ^ 0x6869_7374_6f72_7900);
-    let shape = shape(&mut chance, form);
+    let mut rng = SeededRng::new(seed ^ 0x6869_7374_6f72_7900);
+    let shape = shape(&mut rng, form);
     let near = limits::near(seed, form);
     // The older log entry version cannot record the progress of forced inclusion.
     let forced_ms = if shape.older.is_empty() {
@@ -132,25 +132,25 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     let shape = Shape { forced_ms, full, rates_ppm, snapshots_every, ..shape };
     // Most histories get a few kinds. Some get none, which tests a cluster without faults.
     let kinds: Vec<Kind> = {
-        let often = chance.pick(&[5, 15, 25, 35]);
-        KINDS.into_iter().filter(|_| chance.percent(often)).collect()
+        let often = rng.pick(&[5, 15, 25, 35]);
+        KINDS.into_iter().filter(|_| rng.percent(often)).collect()
     };
     for kind in kinds {
-        let every = chance.spread(250, 8_000);
-        let mut at_ms = CALM_MS + chance.below(every);
+        let every = rng.log_uniform(250, 8_000);
+        let mut at_ms = CALM_MS + rng.below(every);
         while at_ms < SPAN_MS {
-            let what = deed(kind, &mut chance, &shape);
+            let what = deed(kind, &mut rng, &shape);
             deeds.push(Deed { at_ms, what });
-            at_ms += 1 + chance.below(2 * every);
+            at_ms += 1 + rng.below(2 * every);
         }
     }
     if !shape.older.is_empty() {
         for node in shape.older.clone() {
-            let at_ms = chance.between(CALM_MS, SPAN_MS);
+            let at_ms = rng.between(CALM_MS, SPAN_MS);
             deeds.push(Deed { at_ms, what: What::Upgrade { node: Who::Node(node), down_ms: 50 } });
         }
     }
-    deeds.extend(now_and_then(seed));
+    deeds.extend(rare_deeds(seed));
     let mut shape = match near {
         Some(near) => {
             deeds.extend(near.deeds);
@@ -169,24 +169,24 @@ pub(super) fn history(seed: u64, form: Form) -> History {
 ///
 /// These include faults of all nodes at once, and an engine that takes as long for a block as a signature
 /// needs to reach the log.
-fn now_and_then(seed: u64) -> Vec<Deed> {
-    let mut chance = Chance::new(seed ^ 0x6576_6572_7977_6865);
+fn rare_deeds(seed: u64) -> Vec<Deed> {
+    let mut rng = SeededRng::new(seed ^ 0x6576_6572_7977_6865);
     let mut deeds = vec![];
-    if chance.percent(8) {
+    if rng.percent(8) {
         let (left, down_ms, apart_ms) =
-            (left(&mut chance), down(&mut chance).min(4_000), chance.spread(1, 500));
+            (left(&mut rng), down(&mut rng).min(4_000), rng.log_uniform(1, 500));
         let what = What::Blackout { left, down_ms, apart_ms };
-        deeds.push(Deed { at_ms: chance.between(CALM_MS, SPAN_MS), what });
+        deeds.push(Deed { at_ms: rng.between(CALM_MS, SPAN_MS), what });
     }
-    if chance.percent(8) {
-        let what = What::Apart { for_ms: chance.spread(100, 6_000) };
-        deeds.push(Deed { at_ms: chance.between(CALM_MS, SPAN_MS), what });
+    if rng.percent(8) {
+        let what = What::Apart { for_ms: rng.log_uniform(100, 6_000) };
+        deeds.push(Deed { at_ms: rng.between(CALM_MS, SPAN_MS), what });
     }
-    if chance.percent(8) {
+    if rng.percent(8) {
         let (fault, for_ms) =
-            (EngineFault::Slow(chance.pick(&[400, 700, 1_000])), chance.spread(1_000, 6_000));
+            (EngineFault::Slow(rng.pick(&[400, 700, 1_000])), rng.log_uniform(1_000, 6_000));
         let what = What::Engine { node: Who::Leader, fault, for_ms };
-        deeds.push(Deed { at_ms: chance.between(CALM_MS, SPAN_MS), what });
+        deeds.push(Deed { at_ms: rng.between(CALM_MS, SPAN_MS), what });
     }
     deeds.extend(da_of_one(seed));
     deeds.extend(replaced(seed));
@@ -196,73 +196,73 @@ fn now_and_then(seed: u64) -> Vec<Deed> {
 
 /// Draws the replacement of a voter by a new machine during a partition.
 fn replaced(seed: u64) -> Vec<Deed> {
-    let mut chance = Chance::new(seed ^ 0x7265_706c_6163_6564);
-    if !chance.percent(6) {
+    let mut rng = SeededRng::new(seed ^ 0x7265_706c_6163_6564);
+    if !rng.percent(6) {
         return vec![];
     }
-    let at_ms = chance.between(4_000, SPAN_MS);
-    let node = |chance: &mut Chance| chance.pick(&[Who::Leader, Who::Node(0), Who::Node(1), Who::Node(2)]);
+    let at_ms = rng.between(4_000, SPAN_MS);
+    let node = |rng: &mut SeededRng| rng.pick(&[Who::Leader, Who::Node(0), Who::Node(1), Who::Node(2)]);
     let mut deeds = vec![Deed { at_ms: CALM_MS, what: What::Join }];
-    for later in 0..chance.between(1, 4) {
-        let what = What::Replace { node: node(&mut chance) };
+    for later in 0..rng.between(1, 4) {
+        let what = What::Replace { node: node(&mut rng) };
         deeds.push(Deed { at_ms: at_ms + 300 * later, what });
     }
-    let away = vec![node(&mut chance)];
-    let what = What::Partition { away, for_ms: chance.spread(20, 3_000) };
-    deeds.push(Deed { at_ms: at_ms + chance.below(40), what });
+    let away = vec![node(&mut rng)];
+    let what = What::Partition { away, for_ms: rng.log_uniform(20, 3_000) };
+    deeds.push(Deed { at_ms: at_ms + rng.below(40), what });
     deeds
 }
 
 /// Draws a temporary write failure of the leader's guard.
 fn guard_fails(seed: u64) -> Vec<Deed> {
-    let mut chance = Chance::new(seed ^ 0x6775_6172_6400);
-    if !chance.percent(6) {
+    let mut rng = SeededRng::new(seed ^ 0x6775_6172_6400);
+    if !rng.percent(6) {
         return vec![];
     }
-    let what = What::Guard { node: Who::Leader, for_ms: chance.spread(20, 6_000) };
-    vec![Deed { at_ms: chance.between(CALM_MS, SPAN_MS), what }]
+    let what = What::Guard { node: Who::Leader, for_ms: rng.log_uniform(20, 6_000) };
+    vec![Deed { at_ms: rng.between(CALM_MS, SPAN_MS), what }]
 }
 
 /// Draws up to four outages, each of a single member's connection to DA.
 fn da_of_one(seed: u64) -> Vec<Deed> {
-    let mut chance = Chance::new(seed ^ 0x6461_6f66_6f6e_6500);
-    if !chance.percent(10) {
+    let mut rng = SeededRng::new(seed ^ 0x6461_6f66_6f6e_6500);
+    if !rng.percent(10) {
         return vec![];
     }
-    let times = chance.between(1, 4);
+    let times = rng.between(1, 4);
     let cut = |_| {
-        let node = chance.pick(&[Who::Leader, Who::Leader, Who::Node(0), Who::Node(1), Who::Node(2)]);
-        let what = What::DaOf { node, for_ms: chance.spread(100, 12_000) };
-        Deed { at_ms: chance.between(CALM_MS, SPAN_MS), what }
+        let node = rng.pick(&[Who::Leader, Who::Leader, Who::Node(0), Who::Node(1), Who::Node(2)]);
+        let what = What::DaOf { node, for_ms: rng.log_uniform(100, 12_000) };
+        Deed { at_ms: rng.between(CALM_MS, SPAN_MS), what }
     };
     (0..times).map(cut).collect()
 }
 
-fn shape(chance: &mut Chance, form: Form) -> Shape {
+fn shape(rng: &mut SeededRng, form: Form) -> Shape {
     let voters = form.voters();
     let older =
-        if chance.percent(15) { (0..voters).filter(|_| chance.percent(50)).collect() } else { vec![] };
-    let max_ms = chance.pick(&[0, 1, 2, 2, 4, 8]);
+        if rng.percent(15) { (0..voters).filter(|_| rng.percent(50)).collect() } else { vec![] };
+    let max_ms = rng.pick(&[0, 1, 2, 2, 4, 8]);
     let weather = Storm {
         min_ms: 0,
         max_ms,
-        lost: chance.pick(&[0, 0, 0, 1, 5]),
-        twice: chance.pick(&[0, 0, 2, 10]),
-        late: chance.pick(&[0, 0, 2, 5]),
+        lost: rng.pick(&[0, 0, 0, 1, 5]),
+        twice: rng.pick(&[0, 0, 2, 10]),
+        late: rng.pick(&[0, 0, 2, 5]),
     };
-    let (snapshot_after, keep_entries) = chance.pick(&[(20, 5), (50, 20), (50, 20), (1_000, 1_000)]);
+    let (snapshot_after, keep_entries) = rng.pick(&[(20, 5), (50, 20), (50, 20), (1_000, 1_000)]);
     Shape {
         voters,
-        learners: usize::from(chance.percent(10)),
-        witness: form.witness(chance.percent(15)),
+        learners: usize::from(rng.percent(10)),
+        witness: form.witness(rng.percent(15)),
         older,
         block_time_ms: 100,
         snapshot_after,
         keep_entries,
         weather,
-        fsync_ms: chance.pick(&[0, 0, 0, 1, 3]),
-        clients: chance.index(4) + 1,
-        client_ms: chance.spread(20, 300),
+        fsync_ms: rng.pick(&[0, 0, 0, 1, 3]),
+        clients: rng.index(4) + 1,
+        client_ms: rng.log_uniform(20, 300),
         forced_ms: 0,
         full: None,
         rates_ppm: vec![],
@@ -275,120 +275,120 @@ fn shape(chance: &mut Chance, form: Form) -> Shape {
 /// Draws the interval of engine state snapshots, or zero. About one history in six has these snapshots, and a
 /// member that is far behind then catches up from one.
 fn snapshots_every(seed: u64) -> u64 {
-    let mut chance = Chance::new(seed ^ 0x736e_6170_7368_6f74);
-    if chance.percent(16) { chance.spread(10, 40) } else { 0 }
+    let mut rng = SeededRng::new(seed ^ 0x736e_6170_7368_6f74);
+    if rng.percent(16) { rng.log_uniform(10, 40) } else { 0 }
 }
 
 /// Draws the interval of forced transactions, or zero. One history in five has forced inclusion.
 fn forced_ms(seed: u64) -> u64 {
-    let mut chance = Chance::new(seed ^ 0x666f_7263_6564);
-    if chance.percent(20) { chance.spread(100, 1_500) } else { 0 }
+    let mut rng = SeededRng::new(seed ^ 0x666f_7263_6564);
+    if rng.percent(20) { rng.log_uniform(100, 1_500) } else { 0 }
 }
 
 /// Draws the clock drift of each voter, between 0.01 % and 10 % in either direction. About one history in
 /// eight has drifting clocks.
 fn rates_ppm(seed: u64, form: Form) -> Vec<i64> {
-    let mut chance = Chance::new(seed ^ 0x7261_7465_7300);
-    if !chance.percent(12) {
+    let mut rng = SeededRng::new(seed ^ 0x7261_7465_7300);
+    if !rng.percent(12) {
         return vec![];
     }
     let rate = |_| {
-        let off = i64::try_from(chance.spread(100, 100_000)).unwrap_or_default();
-        chance.pick(&[0, off, off, -off, -off])
+        let off = i64::try_from(rng.log_uniform(100, 100_000)).unwrap_or_default();
+        rng.pick(&[0, off, off, -off, -off])
     };
     (0..form.voters()).map(rate).collect()
 }
 
 /// Draws a node, with a bias towards the leader.
-fn who(chance: &mut Chance, shape: &Shape) -> Who {
-    match chance.below(5) {
+fn who(rng: &mut SeededRng, shape: &Shape) -> Who {
+    match rng.below(5) {
         0 | 1 => Who::Leader,
-        2 => Who::Follower(chance.index(shape.voters)),
-        _ => Who::Node(chance.index(shape.voters + shape.learners)),
+        2 => Who::Follower(rng.index(shape.voters)),
+        _ => Who::Node(rng.index(shape.voters + shape.learners)),
     }
 }
 
 /// Draws the duration of a fault, from barely noticeable to much longer than an election.
-fn a_while(chance: &mut Chance) -> u64 {
-    chance.spread(10, 4_000)
+fn a_while(rng: &mut SeededRng) -> u64 {
+    rng.log_uniform(10, 4_000)
 }
 
 /// Draws a downtime. It is usually at most four seconds, and rarely up to a quarter of an hour.
-fn down(chance: &mut Chance) -> u64 {
-    match chance.below(200) {
-        0 => chance.spread(10_000, LONGEST_MS),
+fn down(rng: &mut SeededRng) -> u64 {
+    match rng.below(200) {
+        0 => rng.log_uniform(10_000, LONGEST_MS),
         1..=20 => 0,
-        _ => chance.spread(10, 4_000),
+        _ => rng.log_uniform(10, 4_000),
     }
 }
 
-fn left(chance: &mut Chance) -> Left {
-    match chance.below(4) {
+fn left(rng: &mut SeededRng) -> Left {
+    match rng.below(4) {
         0 => Left::All,
         1 => Left::Nothing,
-        2 => Left::Prefix(chance.index(6)),
-        _ => Left::Torn(chance.index(6)),
+        2 => Left::Prefix(rng.index(6)),
+        _ => Left::Torn(rng.index(6)),
     }
 }
 
-fn storm(chance: &mut Chance) -> Storm {
+fn storm(rng: &mut SeededRng) -> Storm {
     Storm {
-        min_ms: chance.pick(&[0, 0, 1, 5]),
-        max_ms: chance.spread(2, 60),
-        lost: chance.pick(&[0, 10, 50, 200]),
-        twice: chance.pick(&[0, 10, 50]),
-        late: chance.pick(&[0, 10, 50]),
+        min_ms: rng.pick(&[0, 0, 1, 5]),
+        max_ms: rng.log_uniform(2, 60),
+        lost: rng.pick(&[0, 10, 50, 200]),
+        twice: rng.pick(&[0, 10, 50]),
+        late: rng.pick(&[0, 10, 50]),
     }
 }
 
-fn deed(kind: Kind, chance: &mut Chance, shape: &Shape) -> What {
-    let node = who(chance, shape);
-    let for_ms = a_while(chance);
+fn deed(kind: Kind, rng: &mut SeededRng, shape: &Shape) -> What {
+    let node = who(rng, shape);
+    let for_ms = a_while(rng);
     match kind {
-        Kind::Crash => What::Crash { node, left: left(chance), down_ms: down(chance) },
+        Kind::Crash => What::Crash { node, left: left(rng), down_ms: down(rng) },
         Kind::CrashAt => {
-            let among = chance.pick(&[Among::All, Among::Disk, Among::Guard, Among::Da]);
-            let after = chance.between(1, if among == Among::All { 60 } else { 12 });
-            What::CrashAt { node, among, after, left: left(chance), down_ms: down(chance) }
+            let among = rng.pick(&[Among::All, Among::Disk, Among::Guard, Among::Da]);
+            let after = rng.between(1, if among == Among::All { 60 } else { 12 });
+            What::CrashAt { node, among, after, left: left(rng), down_ms: down(rng) }
         }
         Kind::Partition => {
             let mut away = vec![node];
-            if chance.percent(20) {
-                away.push(who(chance, shape));
+            if rng.percent(20) {
+                away.push(who(rng, shape));
             }
             What::Partition { away, for_ms }
         }
-        Kind::CutOneWay => What::CutOneWay { from: node, to: who(chance, shape), for_ms },
-        Kind::Hold => What::Hold { from: node, to: who(chance, shape), for_ms },
-        Kind::Weather => What::Weather { storm: storm(chance), for_ms },
+        Kind::CutOneWay => What::CutOneWay { from: node, to: who(rng, shape), for_ms },
+        Kind::Hold => What::Hold { from: node, to: who(rng, shape), for_ms },
+        Kind::Weather => What::Weather { storm: storm(rng), for_ms },
         Kind::Freeze => What::Freeze { node, for_ms },
         Kind::Clock => {
-            let by = i64::try_from(chance.spread(1, 3_600_000)).unwrap_or_default();
-            What::Clock { node, by_ms: if chance.percent(50) { by } else { -by } }
+            let by = i64::try_from(rng.log_uniform(1, 3_600_000)).unwrap_or_default();
+            What::Clock { node, by_ms: if rng.percent(50) { by } else { -by } }
         }
         Kind::Disk => {
             let faults =
                 [DiskFault::Full, DiskFault::Write, DiskFault::Sync, DiskFault::Synced, DiskFault::Slow(20)];
-            What::Disk { node, fault: chance.pick(&faults), for_ms }
+            What::Disk { node, fault: rng.pick(&faults), for_ms }
         }
         Kind::Hang => What::Disk { node, fault: DiskFault::Hang, for_ms },
         Kind::Damage => {
-            let down_ms = down(chance).min(4_000);
-            match chance.below(3) {
-                0 => What::Flip { node, pick: chance.below(1 << 32), down_ms },
+            let down_ms = down(rng).min(4_000);
+            match rng.below(3) {
+                0 => What::Flip { node, pick: rng.below(1 << 32), down_ms },
                 1 => What::Wipe { node, down_ms },
-                _ => What::Restore { node, age_ms: a_while(chance), down_ms },
+                _ => What::Restore { node, age_ms: a_while(rng), down_ms },
             }
         }
         Kind::Engine => {
             let faults = [EngineFault::Slow(30), EngineFault::Hang, EngineFault::Away, EngineFault::Lost];
-            What::Engine { node, fault: chance.pick(&faults), for_ms }
+            What::Engine { node, fault: rng.pick(&faults), for_ms }
         }
         Kind::Da => {
             let faults = [DaFault::Away, DaFault::Slow(500), DaFault::FalseError, DaFault::Late(700)];
-            What::Da { fault: chance.pick(&faults), for_ms }
+            What::Da { fault: rng.pick(&faults), for_ms }
         }
-        Kind::Members => match chance.below(5) {
+        Kind::Members => match rng.below(5) {
             0 => What::Join,
             1 | 2 => What::Promote { node },
             3 => What::Demote { node },
@@ -397,9 +397,9 @@ fn deed(kind: Kind, chance: &mut Chance, shape: &Shape) -> What {
         Kind::Transfer => What::Transfer { to: node },
         Kind::HandOff => What::HandOff { to: node },
         Kind::Pause => What::Pause { for_ms },
-        Kind::Upgrade => What::Upgrade { node, down_ms: down(chance).min(4_000) },
+        Kind::Upgrade => What::Upgrade { node, down_ms: down(rng).min(4_000) },
         Kind::Stale => What::Stale,
-        Kind::Mistake => match chance.below(3) {
+        Kind::Mistake => match rng.below(3) {
             0 => What::Twin { node, for_ms },
             1 => What::Stray { for_ms },
             _ => What::WrongCluster { for_ms },

@@ -15,11 +15,11 @@ use baton_messages::types::Hash;
 use baton_storage::runtime::seed_chance;
 
 use super::clients::Clients;
-use super::deeds::{End, HandingOff};
-use super::draw::Chance;
-use super::full::Beside;
+use super::deeds::{Action, HandingOff};
+use super::draw::SeededRng;
+use super::full::FullFaults;
 use super::operator::Operator;
-use super::sinks::{Asked, Refusals};
+use super::invalid_requests::{PendingVerdicts, Refusals};
 use super::triggers::Triggers;
 use super::{Broken, Coverage, Deed, EventKind, History, Left, Outcome, Situation, What, forced, panics};
 use crate::app::ChainApp;
@@ -49,7 +49,7 @@ pub(super) fn run(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     let thread = std::thread::spawn(move || {
         inherit();
         seed_chance(Some(history.seed));
-        panics::listen();
+        panics::start_capture();
         // The receiver is gone if the run exceeded the time limit.
         let _ = sender.send(in_thread(&history, app, adjust));
     });
@@ -64,7 +64,7 @@ pub(super) fn run(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
 }
 
 fn in_thread(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
-    let mut drive = Drive::new(history, app, adjust);
+    let mut drive = Driver::new(history, app, adjust);
     let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drive.go(history)));
     let at = drive.cluster.elapsed();
     let broken = ended.err().map(|_| broken(at));
@@ -91,8 +91,8 @@ fn lost(text: String) -> Outcome {
 /// Describes the run's first panic. The message of a failed check begins with the ID of its promise.
 fn broken(at: Duration) -> Broken {
     let text = panics::first().unwrap_or_else(|| "a panic without words".to_owned());
-    let said = text.strip_prefix("assertion `left == right` failed: ").unwrap_or(&text);
-    let promise = match said.split_once(':') {
+    let message = text.strip_prefix("assertion `left == right` failed: ").unwrap_or(&text);
+    let promise = match message.split_once(':') {
         Some((promise, _)) if promise.len() <= 20 && !promise.contains('(') => promise.to_owned(),
         _ if text.starts_with("no progress") => "progress".to_owned(),
         _ if text.contains(ALARM) => "alarm".to_owned(),
@@ -107,41 +107,41 @@ pub(super) fn millis(time: Duration) -> u64 {
 }
 
 /// The state of a running history.
-pub(super) struct Drive {
+pub(super) struct Driver {
     pub(super) cluster: Cluster,
     pub(super) coverage: Coverage,
-    pub(super) chance: Chance,
+    pub(super) rng: SeededRng,
     pub(super) clients: Clients,
     pub(super) users: forced::Users,
     pub(super) operator: Operator,
     pub(super) triggers: Triggers,
     pub(super) usual: Weather,
     /// Scheduled actions, keyed by due time and insertion order.
-    pub(super) later: BTreeMap<(u64, u64), End>,
+    pub(super) scheduled: BTreeMap<(u64, u64), Action>,
     order: u64,
     /// Nodes that will lose power at an upcoming effect, with their surviving writes and their downtime in
     /// milliseconds.
-    pub(super) doomed: BTreeMap<usize, (Left, u64)>,
+    pub(super) pending_crashes: BTreeMap<usize, (Left, u64)>,
     pub(super) handing_off: Vec<HandingOff>,
-    pub(super) asked: Vec<Asked>,
+    pub(super) pending_verdicts: Vec<PendingVerdicts>,
     pub(super) refusals: Refusals,
     /// The active faults of the full node.
-    pub(super) beside: Beside,
+    pub(super) full_faults: FullFaults,
     /// The rate of the slowest clock.
     slowest: Rate,
     pub(super) voters: usize,
     /// The newest log entry version that each node supports from its next start. Empty unless the history
     /// mixes versions.
-    pub(super) knows: BTreeMap<usize, u8>,
+    pub(super) command_versions: BTreeMap<usize, u8>,
     /// Number of machines that have joined.
     pub(super) joined: usize,
 }
 
-impl Drive {
+impl Driver {
     fn new(history: &History, app: ChainApp, adjust: Adjust) -> Self {
         let shape = &history.shape;
         let usual = shape.weather.weather();
-        let knows: BTreeMap<usize, u8> = match shape.older.is_empty() {
+        let command_versions: BTreeMap<usize, u8> = match shape.older.is_empty() {
             true => BTreeMap::new(),
             false => (0..16).map(|index| (index, if shape.older.contains(&index) { 1 } else { 2 })).collect(),
         };
@@ -159,12 +159,12 @@ impl Drive {
             witness: shape.witness.then(|| shape.voters.saturating_sub(1)),
             observed: true,
             adjust: adjust.member.map(|adjust| Rc::new(adjust) as AdjustNode),
-            command_versions: knows.clone(),
+            command_versions: command_versions.clone(),
             rates_ppm: shape.rates_ppm.clone(),
             app,
             p2p: p2p.clone(),
             // In half of the histories, the full node can still reach members that a partition has isolated.
-            partitions_cut_peers: Chance::new(history.seed ^ 0x7061_7274_6564).percent(50),
+            partitions_cut_peers: SeededRng::new(history.seed ^ 0x7061_7274_6564).percent(50),
             snapshots_every: (shape.snapshots_every > 0).then_some(shape.snapshots_every),
             forced_epoch: (shape.forced_ms > 0).then_some(shape.limits.epoch),
             replay_window: usize::try_from(shape.limits.replay_window).unwrap_or(usize::MAX),
@@ -184,22 +184,22 @@ impl Drive {
         Self {
             cluster,
             coverage: Coverage::default(),
-            chance: Chance::new(history.seed ^ 0x6472_6976_6500),
+            rng: SeededRng::new(history.seed ^ 0x6472_6976_6500),
             clients: Clients::new(shape.clients, shape.client_ms),
             users: forced::Users::new(shape.forced_ms),
             operator: Operator::default(),
             triggers: Triggers::default(),
             usual,
-            later: BTreeMap::new(),
+            scheduled: BTreeMap::new(),
             order: 0,
-            doomed: BTreeMap::new(),
+            pending_crashes: BTreeMap::new(),
             handing_off: vec![],
-            asked: vec![],
+            pending_verdicts: vec![],
             refusals: Refusals::default(),
             slowest: Rate { ppm: shape.rates_ppm.iter().copied().min().unwrap_or_default().min(0) },
-            beside: Beside::new(history.seed, p2p),
+            full_faults: FullFaults::new(history.seed, p2p),
             voters: shape.voters,
-            knows,
+            command_versions,
             joined: 0,
         }
     }
@@ -221,10 +221,10 @@ impl Drive {
         self.coverage.reached(situation);
     }
 
-    pub(super) fn later(&mut self, in_ms: u64, end: End) {
+    pub(super) fn schedule(&mut self, in_ms: u64, action: Action) {
         let at_ms = self.now_ms().saturating_add(in_ms);
         self.order += 1;
-        self.later.insert((at_ms, self.order), end);
+        self.scheduled.insert((at_ms, self.order), action);
     }
 
     fn go(&mut self, history: &History) {
@@ -235,14 +235,14 @@ impl Drive {
             self.deed(&What::Join);
         }
         if let Some(full) = history.shape.full {
-            self.later(full.from_ms, End::FullStarts);
+            self.schedule(full.from_ms, Action::FullStarts);
         }
         let mut deeds = history.deeds.iter().peekable();
         while self.now_ms() < history.span_ms {
             self.turn(&mut deeds, history.span_ms);
         }
         self.note(None, EventKind::RestBegins);
-        self.rest(history);
+        self.recover(history);
         self.note(None, EventKind::RestEnds);
     }
 
@@ -254,40 +254,40 @@ impl Drive {
             self.deed(&deed.what);
         }
         let next = deeds.peek().map_or(u64::MAX, |deed| deed.at_ms);
-        self.chores();
-        let next = next.min(end_ms).min(self.next_chore());
+        self.run_background_work();
+        let next = next.min(end_ms).min(self.next_background_work());
         self.cluster.run_until(Duration::from_millis(next.max(now + 1)));
     }
 
     /// Returns the next time at which background work is due.
-    fn next_chore(&self) -> u64 {
-        let later = self.later.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
+    fn next_background_work(&self) -> u64 {
+        let later = self.scheduled.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
         let operator = if self.operator.is_busy() { self.operator.next_ms() } else { u64::MAX };
         later.min(operator).min(self.clients.next_ms()).min(self.users.next_ms())
     }
 
     /// Runs the due background work: crashes after power losses, triggers, scheduled actions, replies,
     /// clients and the operator.
-    pub(super) fn chores(&mut self) {
+    pub(super) fn run_background_work(&mut self) {
         for index in self.cluster.lost_power() {
-            if let Some((left, down_ms)) = self.doomed.remove(&index) {
+            if let Some((left, down_ms)) = self.pending_crashes.remove(&index) {
                 self.crash(index, left, down_ms, "power lost at an effect");
             }
         }
-        self.look_after_full();
+        self.crash_full_if_unpowered();
         self.fire_triggers();
         let now = self.now_ms();
-        while let Some(entry) = self.later.first_entry().filter(|entry| entry.key().0 <= now) {
-            let end = entry.remove();
-            self.end(end);
+        while let Some(entry) = self.scheduled.first_entry().filter(|entry| entry.key().0 <= now) {
+            let action = entry.remove();
+            self.run_action(action);
         }
         self.answers();
         self.refusals.check(&self.cluster);
-        let Self { cluster, clients, users, operator, chance, .. } = self;
+        let Self { cluster, clients, users, operator, rng, .. } = self;
         if users.step(now, cluster) {
             self.coverage.reached(Situation::ForcedAcrossFailover);
         }
-        clients.step(now, cluster, chance);
+        clients.step(now, cluster, rng);
         operator.step(now, cluster);
     }
 }

@@ -25,9 +25,9 @@ pub(super) struct Users {
     posted: Vec<Hash>,
     /// The leader's term and the DA height at the last post.
     last: (u64, DaHeight),
-    /// The forced transactions that were found in the blocks up to `looked`.
+    /// The forced transactions that were found in the blocks up to `scanned`.
     found: BTreeSet<Hash>,
-    looked: Height,
+    scanned: Height,
 }
 
 impl Users {
@@ -40,7 +40,7 @@ impl Users {
             posted: vec![],
             last: (0, DaHeight(0)),
             found: BTreeSet::new(),
-            looked: Height(0),
+            scanned: Height(0),
         }
     }
 
@@ -96,12 +96,12 @@ impl Users {
     pub(super) fn are_in(&mut self, reader: &Reader) -> bool {
         let order: BTreeMap<Hash, usize> =
             self.posted.iter().enumerate().map(|(index, hash)| (*hash, index)).collect();
-        while self.looked < reader.tip().height {
-            let Ok(Some(block)) = reader.block(self.looked.next()) else { break };
-            self.looked = self.looked.next();
+        while self.scanned < reader.tip().height {
+            let Ok(Some(block)) = reader.block(self.scanned.next()) else { break };
+            self.scanned = self.scanned.next();
             for hash in block.txs().iter().map(Tx::hash) {
                 let Some(index) = order.get(&hash) else { continue };
-                let at = self.looked;
+                let at = self.scanned;
                 assert!(self.found.insert(hash), "E7: {hash} was forced once and stands twice, also at {at}");
                 let next = self.found.len() - 1;
                 assert!(*index == next, "E7: forced transaction {index} stands at {at} instead of {next}");
@@ -122,7 +122,7 @@ pub(super) struct Rule {
     /// The DA height of each forced transaction.
     forced: BTreeMap<Hash, DaHeight>,
     /// The height of the first block that contains each transaction.
-    stands: BTreeMap<Hash, Height>,
+    first_heights: BTreeMap<Hash, Height>,
     /// The lowest DA height at which both the header and the data of each block are available.
     places: BTreeMap<Height, DaHeight>,
 }
@@ -130,20 +130,20 @@ pub(super) struct Rule {
 impl Rule {
     pub(super) fn of(reader: &Reader, ledger: &Ledger, da_start: DaHeight) -> Self {
         let forced = ledger.places_of(Namespace::of("forced")).into_iter();
-        let (mut stands, mut places) = (BTreeMap::new(), BTreeMap::new());
+        let (mut first_heights, mut places) = (BTreeMap::new(), BTreeMap::new());
         let (headers, data) = (ledger.header_places(), ledger.data_places());
         for height in (reader.initial_height().0..=reader.tip().height.0).map(Height) {
             // A snapshot covers this height, and the block has not been fetched yet.
             let Ok(Some(block)) = reader.block(height) else { continue };
             for hash in block.txs().iter().map(Tx::hash) {
-                stands.entry(hash).or_insert(height);
+                first_heights.entry(hash).or_insert(height);
             }
             let own = headers.get(&height).copied();
             let whole = if block.txs().is_empty() { own } else { own.max(data.get(&height).copied()) };
             places.extend(whole.map(|at| (height, at)));
         }
         let forced = forced.map(|(data, at)| (Tx(data).hash(), at)).collect();
-        Self { da_start, length: reader.genesis().da_epoch_forced_inclusion, forced, stands, places }
+        Self { da_start, length: reader.genesis().da_epoch_forced_inclusion, forced, first_heights, places }
     }
 
     fn epoch(&self, at: DaHeight) -> Epoch {
@@ -154,7 +154,7 @@ impl Rule {
     /// reached DA (at `da`) after the grace period.
     fn is_left_out(&self, tx: &Hash, height: Height, da: DaHeight) -> bool {
         let late = self.forced.get(tx).is_some_and(|at| da.0 > self.epoch(*at).end.0 + self.length);
-        late && self.stands.get(tx).is_none_or(|stands| *stands > height)
+        late && self.first_heights.get(tx).is_none_or(|first| *first > height)
     }
 
     /// Checks an omission that a full node has reported.
@@ -169,7 +169,7 @@ impl Rule {
             assert!(
                 named && self.is_left_out(tx, found.height, found.da_height),
                 "E7: a full node holds the proposer guilty of {tx}, which stands at {:?}: {found:?}",
-                self.stands.get(tx)
+                self.first_heights.get(tx)
             );
         }
         let at = self.places.get(&found.height);

@@ -31,9 +31,9 @@ impl Form {
         self.voters
     }
 
-    /// Returns whether the last voter is a witness. `by_chance` is the seed's own choice.
-    pub(super) const fn witness(self, by_chance: bool) -> bool {
-        self.witness || (by_chance && self.voters >= LEAST_WITH_WITNESS)
+    /// Returns whether the last voter is a witness. `drawn` is the seed's own choice.
+    pub(super) const fn witness(self, drawn: bool) -> bool {
+        self.witness || (drawn && self.voters >= LEAST_WITH_WITNESS)
     }
 }
 

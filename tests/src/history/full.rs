@@ -9,10 +9,10 @@ use baton_messages::p2p::PeerId;
 use baton_messages::types::{Height, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::deeds::{End, fail, keep};
-use super::drive::Drive;
+use super::deeds::{Action, fail, keep};
+use super::drive::Driver;
 use super::forced::Rule;
-use super::lies::{Lie, Told};
+use super::forgeries::{Lie, Forger};
 use super::{DiskFault, EventKind, Left, Situation};
 use crate::cluster::{FULL, FULL_NAME, Sources};
 use crate::node::START;
@@ -53,29 +53,29 @@ pub enum FullDeed {
 }
 
 /// Interval between two rounds of gossip from a hostile peer.
-const LIES_EVERY_MS: u64 = 150;
+const GOSSIP_INTERVAL_MS: u64 = 150;
 /// Time limit for the full node to catch up with the members and with DA.
-const LEVEL_MS: u64 = 30_000;
+const CATCH_UP_MS: u64 = 30_000;
 
 /// The state of the full node's active faults.
-pub(super) struct Beside {
-    pub(super) told: Told,
+pub(super) struct FullFaults {
+    pub(super) forger: Forger,
     net: Option<P2pNet>,
-    liars: usize,
+    hostile_peers: usize,
     /// The surviving writes and the downtime in milliseconds, if the node will lose power at an upcoming
     /// effect.
-    doomed: Option<(Left, u64)>,
+    pending_crash: Option<(Left, u64)>,
     /// Whether the node is cut off from its peers.
     away: bool,
 }
 
-impl Beside {
+impl FullFaults {
     pub(super) fn new(seed: u64, net: Option<P2pNet>) -> Self {
-        Self { told: Told::new(seed), net, liars: 0, doomed: None, away: false }
+        Self { forger: Forger::new(seed), net, hostile_peers: 0, pending_crash: None, away: false }
     }
 }
 
-impl Drive {
+impl Driver {
     /// Applies a deed to the full node. Returns `None` if the deed does not apply in the current state.
     pub(super) fn full_deed(&mut self, deed: &FullDeed) -> Option<()> {
         let full = self.cluster.full()?;
@@ -86,32 +86,32 @@ impl Drive {
             FullDeed::Crash { left, down_ms } => self.crash_full(*left, *down_ms, "crash"),
             FullDeed::CrashAt { after, left, down_ms } => {
                 full.power().cut_at("disk.", *after);
-                self.beside.doomed = Some((*left, *down_ms));
+                self.full_faults.pending_crash = Some((*left, *down_ms));
             }
             FullDeed::Cut { ways, for_ms } => {
                 self.cut_full(*ways, true);
-                self.later(*for_ms, End::FullJoins(*ways));
+                self.schedule(*for_ms, Action::FullJoins(*ways));
             }
             FullDeed::Freeze { for_ms } => {
                 self.cluster.freeze_full(true);
-                self.later(*for_ms, End::FullThaws);
+                self.schedule(*for_ms, Action::FullThaws);
             }
             FullDeed::Disk { fault, left, for_ms } => {
                 full.machine().disk.keep_at_reopen(keep(*left));
                 fail(&full.power(), *fault);
-                self.later(*for_ms, End::FullDisk);
+                self.schedule(*for_ms, Action::FullDisk);
             }
             FullDeed::Lie { lie, for_ms } => {
-                let net = self.beside.net.clone()?;
-                self.beside.liars += 1;
-                let (id, told, lie) = (format!("liar{}", self.beside.liars), self.beside.told.clone(), *lie);
-                net.script(&id, move |service, request| told.answer(lie, service, request));
+                let net = self.full_faults.net.clone()?;
+                self.full_faults.hostile_peers += 1;
+                let (id, forger, lie) = (format!("liar{}", self.full_faults.hostile_peers), self.full_faults.forger.clone(), *lie);
+                net.script(&id, move |service, request| forger.answer(lie, service, request));
                 let until_ms = self.now_ms() + for_ms;
-                self.later(0, End::Lie { id, lie, until_ms });
+                self.schedule(0, Action::Lie { id, lie, until_ms });
             }
             FullDeed::Scribble => {
                 self.learn();
-                let blobs = self.beside.told.scribbled();
+                let blobs = self.full_faults.forger.forged_blobs();
                 self.cluster.ledger().append(blobs);
             }
         }
@@ -122,20 +122,20 @@ impl Drive {
     fn learn(&self) {
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
         let signer = self.cluster.machine(leader).signer();
-        self.beside.told.learn(&self.cluster.reader(leader), &signer);
+        self.full_faults.forger.learn(&self.cluster.reader(leader), &signer);
     }
 
     /// Sends a hostile peer's next round of gossip, or disconnects the peer once `until_ms` is reached.
-    pub(super) fn lie_on(&mut self, id: String, lie: Lie, until_ms: u64) {
-        let Some(net) = self.beside.net.clone() else { return };
+    pub(super) fn send_forgeries(&mut self, id: String, lie: Lie, until_ms: u64) {
+        let Some(net) = self.full_faults.net.clone() else { return };
         if self.now_ms() >= until_ms {
             return net.leave(&id);
         }
         self.learn();
-        let gossip = self.beside.told.gossip(lie);
+        let gossip = self.full_faults.forger.gossip(lie);
         if let Some(full) = self.cluster.full().filter(|full| full.node().is_some()) {
             let banned = net.bans().contains(&(PeerId::from(FULL_NAME), PeerId::from(id.as_str())));
-            if !banned && !self.beside.away && !net.are_connected(&id, FULL_NAME) {
+            if !banned && !self.full_faults.away && !net.are_connected(&id, FULL_NAME) {
                 net.connect(&id, FULL_NAME);
             }
             let from = id.clone();
@@ -145,13 +145,13 @@ impl Drive {
                 }
             });
         }
-        self.later(LIES_EVERY_MS, End::Lie { id, lie, until_ms });
+        self.schedule(GOSSIP_INTERVAL_MS, Action::Lie { id, lie, until_ms });
     }
 
     pub(super) fn cut_full(&mut self, ways: Sources, cut: bool) {
         self.cluster.cut_full(ways, cut);
         if ways.peers {
-            self.beside.away = cut;
+            self.full_faults.away = cut;
         }
     }
 
@@ -159,23 +159,23 @@ impl Drive {
         if self.cluster.full().is_none_or(|full| !full.is_up()) {
             return;
         }
-        self.beside.doomed = None;
+        self.full_faults.pending_crash = None;
         self.cluster.crash_full(keep(left));
         self.note(Some(FULL), EventKind::Ended { reason: reason.to_owned() });
-        self.later(down_ms, End::FullStarts);
+        self.schedule(down_ms, Action::FullStarts);
     }
 
     /// Ends the full node's disk fault.
-    pub(super) fn full_disk_is_well(&mut self) {
+    pub(super) fn heal_full_disk(&mut self) {
         if let Some(full) = self.cluster.full() {
             full.power().heal();
         }
     }
 
     /// Crashes the full node if a scheduled power loss has occurred.
-    pub(super) fn look_after_full(&mut self) {
+    pub(super) fn crash_full_if_unpowered(&mut self) {
         let off = self.cluster.full().is_some_and(|full| full.is_up() && full.power().is_off());
-        if off && let Some((left, down_ms)) = self.beside.doomed {
+        if off && let Some((left, down_ms)) = self.full_faults.pending_crash {
             self.crash_full(left, down_ms, "power lost at an effect");
         }
     }
@@ -184,20 +184,20 @@ impl Drive {
     pub(super) fn full_faults_end(&mut self) {
         let Some(full) = self.cluster.full() else { return };
         full.power().disarm();
-        self.look_after_full();
-        self.beside.doomed = None;
+        self.crash_full_if_unpowered();
+        self.full_faults.pending_crash = None;
         self.cluster.freeze_full(false);
-        self.full_disk_is_well();
+        self.heal_full_disk();
         self.cut_full(Sources { peers: true, da: true }, false);
         self.cluster.start_full();
     }
 
     /// Waits until the full node has caught up to `goal` (L1).
-    pub(super) fn full_is_level(&mut self, goal: Height) {
+    pub(super) fn wait_for_full_node(&mut self, goal: Height) {
         if self.cluster.full().is_none() {
             return;
         }
-        self.wait("L1: the full node does not have everything", LEVEL_MS, |drive| {
+        self.wait("L1: the full node does not have everything", CATCH_UP_MS, |drive| {
             drive.cluster.full_is_level(drive.past(goal))
         });
     }
@@ -229,7 +229,7 @@ impl Drive {
     /// Even an honest cluster can violate ev-node's rule. After an outage longer than the grace period, the
     /// leader posts older blocks that lack the transactions forced in the meantime. See
     /// `docs/adr/0018-forced-inclusion-after-an-outage.md`.
-    fn full_judged_rightly(&mut self) {
+    fn check_full_forced_inclusion(&mut self) {
         let Some(full) = self.cluster.full().filter(|full| full.judges_forced()) else { return };
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
         let (reader, da_start) = (self.cluster.reader(leader), full.machine().genesis.da_start_height);
@@ -244,29 +244,29 @@ impl Drive {
 
     /// Checks that the full node catches up with its sources (L1), and that its state root matches the next
     /// header (P5).
-    pub(super) fn full_comes_to_rest(&mut self) {
+    pub(super) fn check_full_recovers(&mut self) {
         let Some(full) = self.cluster.full() else { return };
         let goal = match full.sources().peers {
             true => self.cluster.reached_heights().1,
             false => self.cluster.ledger().tip(),
         };
-        self.full_is_level(goal);
+        self.wait_for_full_node(goal);
         if full.is_light() {
             return;
         }
-        self.full_judged_rightly();
+        self.check_full_forced_inclusion();
         let found = Rc::new(RefCell::new(None));
         let slot = found.clone();
         full.send(move |node| async move {
-            let asked = node.wired.engine.position.send(GetPosition).timeout(Duration::from_secs(5)).await;
-            *slot.borrow_mut() = Some(asked);
+            let reply = node.wired.engine.position.send(GetPosition).timeout(Duration::from_secs(5)).await;
+            *slot.borrow_mut() = Some(reply);
         });
-        self.wait("L1: the full node's engine does not answer", LEVEL_MS, |_| found.borrow().is_some());
+        self.wait("L1: the full node's engine does not answer", CATCH_UP_MS, |_| found.borrow().is_some());
         let position = match found.borrow_mut().take() {
             Some(Ok(Ok(position))) => position,
             other => panic!("L1: the full node's engine says {other:?}"),
         };
-        self.wait("L1: no block after the full node's", LEVEL_MS, |drive| {
+        self.wait("L1: no block after the full node's", CATCH_UP_MS, |drive| {
             drive.cluster.reached_heights().0 > position.height
         });
         let above = self.cluster.up().find_map(|index| {

@@ -8,8 +8,8 @@ use baton_actors::signer::slot::Slots;
 use baton_messages::cluster::{ChangeError, ChangeMembers, MemberChange};
 use baton_messages::types::LogIndex;
 
-use super::draw::Chance;
-use super::drive::Drive;
+use super::draw::SeededRng;
+use super::drive::Driver;
 use super::{History, Left};
 use crate::cluster::name;
 
@@ -22,11 +22,11 @@ const BAD_GUARD_MS: u64 = 2_000;
 /// Time limit for a reply to a membership change, and for new blocks.
 const REPLY_MS: u64 = 12_000;
 
-impl Drive {
+impl Driver {
     /// Runs the trial that this seed has drawn, if any.
     pub(super) fn mistake_trial(&mut self, history: &History) {
         let Some(leader) = self.cluster.leader() else { return };
-        match Chance::new(history.seed ^ 0x6d69_7374_616b_6573).below(100) / PERCENT {
+        match SeededRng::new(history.seed ^ 0x6d69_7374_616b_6573).below(100) / PERCENT {
             0 => self.unsafe_membership_changes(leader),
             1 => self.missing_guard(leader),
             2 => self.old_guard(leader),

@@ -14,13 +14,13 @@ use baton_storage::memory::Keep;
 use crate::cluster::{Cluster, name};
 
 /// Interval between the operator's checks.
-const EVERY_MS: u64 = 100;
+const CHECK_INTERVAL_MS: u64 = 100;
 
 /// A membership change that awaits its reply.
 struct Changing {
     at: usize,
     /// The node's number of starts at the time of the request. A restart loses the request.
-    lives: u64,
+    starts: u64,
     answered: Rc<RefCell<Option<()>>>,
 }
 
@@ -28,7 +28,7 @@ struct Changing {
 #[derive(Default)]
 pub(super) struct Operator {
     /// Reinstalled machines that are not yet voters again.
-    anew: BTreeSet<usize>,
+    reinstalled: BTreeSet<usize>,
     /// Machines that were removed from the cluster, and are never restarted.
     pub(super) retired: BTreeSet<usize>,
     changing: Option<Changing>,
@@ -38,7 +38,7 @@ pub(super) struct Operator {
 impl Operator {
     /// Returns whether any work is pending.
     pub(super) fn is_busy(&self) -> bool {
-        !self.anew.is_empty() || self.changing.is_some()
+        !self.reinstalled.is_empty() || self.changing.is_some()
     }
 
     /// Returns the time of the next check.
@@ -47,11 +47,11 @@ impl Operator {
     }
 
     /// Wipes the disk of a stopped node, and schedules the node's promotion to voter.
-    pub(super) fn set_up_anew(&mut self, index: usize, cluster: &mut Cluster) {
+    pub(super) fn wipe_and_readmit(&mut self, index: usize, cluster: &mut Cluster) {
         cluster.write_off(index);
         cluster.expect_damage(index, false);
         cluster.wipe(index);
-        self.anew.insert(index);
+        self.reinstalled.insert(index);
     }
 
     /// Requests a membership change from the node `at`, without waiting. Does nothing while another change is
@@ -60,22 +60,22 @@ impl Operator {
         if self.changing.is_some() {
             return;
         }
-        let lives = cluster.host(at).lives();
+        let starts = cluster.host(at).starts();
         let answered = cluster.begin(at, move |node| async move {
             let message = ChangeMembers { change, version: None, force };
             // The next check retries a refused change if it is still needed.
             let _ = node.ports().cluster.change.send(message).timeout(Duration::from_secs(10)).await;
         });
-        self.changing = Some(Changing { at, lives, answered });
+        self.changing = Some(Changing { at, starts, answered });
     }
 
     pub(super) fn step(&mut self, now_ms: u64, cluster: &mut Cluster) {
         if now_ms < self.next_ms {
             return;
         }
-        self.next_ms = now_ms + EVERY_MS;
-        if let Some(Changing { at, lives, answered }) = &self.changing {
-            let remembers = cluster.is_up(*at) && cluster.host(*at).lives() == *lives;
+        self.next_ms = now_ms + CHECK_INTERVAL_MS;
+        if let Some(Changing { at, starts, answered }) = &self.changing {
+            let remembers = cluster.is_up(*at) && cluster.host(*at).starts() == *starts;
             if answered.borrow().is_none() && remembers {
                 return;
             }
@@ -83,14 +83,14 @@ impl Operator {
         }
         let (Some(leader), Some(membership)) = (cluster.leader(), cluster.membership()) else { return };
         let voters: BTreeSet<_> = membership.membership().voter_ids().collect();
-        for index in self.anew.clone() {
+        for index in self.reinstalled.clone() {
             let id = cluster.id_of(index);
             let old = membership.nodes().find(|(other, member)| **other != id && member.name == name(index));
             if old.is_some() {
                 return self.change(leader, MemberChange::Remove(name(index)), true, cluster);
             }
             if voters.contains(&id) {
-                self.anew.remove(&index);
+                self.reinstalled.remove(&index);
             } else if membership.nodes().any(|(other, _)| *other == id) {
                 return self.change(leader, MemberChange::Promote(vec![name(index)]), true, cluster);
             }
@@ -104,7 +104,7 @@ impl Operator {
         for index in 0..cluster.len() {
             let id = cluster.id_of(index);
             let is_member = membership.nodes().any(|(other, _)| *other == id);
-            if is_member || self.anew.contains(&index) || !cluster.was_member(index) {
+            if is_member || self.reinstalled.contains(&index) || !cluster.was_member(index) {
                 continue;
             }
             if cluster.is_up(index) {

@@ -11,14 +11,14 @@ thread_local! {
 }
 
 /// Records which node is being polled, so that a panic message can name the node.
-pub(crate) fn turn_of(node: Option<usize>) {
+pub(crate) fn set_current_node(node: Option<usize>) {
     NODE.set(node);
 }
 
 static HOOK: Once = Once::new();
 
 /// Starts capturing the first panic of this thread, and stops printing its panics.
-pub(super) fn listen() {
+pub(super) fn start_capture() {
     HOOK.call_once(|| {
         let before = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
@@ -44,7 +44,7 @@ pub(super) fn listen() {
     NODE.set(None);
 }
 
-/// Returns the message of the first panic since `listen` was called.
+/// Returns the message of the first panic since `start_capture` was called.
 pub(super) fn first() -> Option<String> {
     FIRST.with_borrow(|first| first.clone().flatten())
 }

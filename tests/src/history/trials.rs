@@ -7,9 +7,9 @@ use std::time::Duration;
 use baton_messages::cluster::MemberChange;
 use baton_messages::sequencer::SubmitError;
 
-use super::draw::Chance;
-use super::drive::Drive;
-use super::rest::LEVEL_MS;
+use super::draw::SeededRng;
+use super::drive::Driver;
+use super::recovery::CATCH_UP_MS;
 use super::{DiskFault, History, Situation};
 use crate::app::Sender;
 use crate::cluster::name;
@@ -30,15 +30,15 @@ const GUARD_MS: u64 = 5_000;
 /// Time limit for the reply to a member's removal.
 const REMOVED_MS: u64 = 12_000;
 /// Time within which a member learns of its removal: the maximum election timeout and a few heartbeats.
-const TOLD_MS: u64 = 1_000;
+const REMOVAL_NOTICED_MS: u64 = 1_000;
 /// Percentage of histories with each kind of second trial.
-const SECOND_OFTEN: u64 = 8;
+const SECOND_TRIAL_PERCENT: u64 = 8;
 /// Number of blocks that must be produced during a fault.
 const BLOCKS: u64 = 3;
 /// Maximum number of attempts to transfer leadership. A block in flight can make an attempt fail.
 const ATTEMPTS: usize = 30;
 
-impl Drive {
+impl Driver {
     /// Runs the trial that the seed selects. Seeds that are multiples of four have the hand-off check
     /// instead.
     pub(super) fn trial(&mut self, history: &History) {
@@ -47,12 +47,12 @@ impl Drive {
             1 => {
                 self.cluster.hang_disk(leader);
                 self.blocks("L3: no block while the leader's disk hangs", DISK_MS);
-                self.disk_is_well(leader, DiskFault::Hang);
+                self.heal_disk(leader, DiskFault::Hang);
             }
             2 => {
                 self.cluster.script(leader).hang();
                 self.blocks("L3: no block while the leader's engine hangs", ENGINE_MS);
-                self.engine_is_well(leader);
+                self.heal_engine(leader);
             }
             3 => self.flap(leader),
             _ => {}
@@ -62,12 +62,12 @@ impl Drive {
     /// Runs a second trial in some histories. A separate generator selects the trial.
     pub(super) fn second_trial(&mut self, history: &History) {
         let Some(leader) = self.cluster.leader().filter(|_| self.voters_up().len() >= 3) else { return };
-        let drawn = Chance::new(history.seed ^ 0x7365_636f_6e64).below(100);
-        if drawn < SECOND_OFTEN {
+        let drawn = SeededRng::new(history.seed ^ 0x7365_636f_6e64).below(100);
+        if drawn < SECOND_TRIAL_PERCENT {
             self.loses_da(leader);
-        } else if drawn < 2 * SECOND_OFTEN {
+        } else if drawn < 2 * SECOND_TRIAL_PERCENT {
             self.removed_runs_on(leader);
-        } else if drawn < 3 * SECOND_OFTEN {
+        } else if drawn < 3 * SECOND_TRIAL_PERCENT {
             self.loses_guard(leader);
         }
     }
@@ -75,7 +75,7 @@ impl Drive {
     /// Checks that another member takes over if the leader cannot write its guard (L3). The guard may be on a
     /// separate disk, so it can fail while the store works.
     fn loses_guard(&mut self, leader: usize) {
-        if self.heir(leader).is_none() {
+        if self.successor(leader).is_none() {
             return;
         }
         let guard = self.cluster.machine(leader).guard;
@@ -90,7 +90,7 @@ impl Drive {
 
     /// Checks that blocks still reach DA if only the leader loses its connection to DA (L3, ADR 19).
     fn loses_da(&mut self, leader: usize) {
-        if self.heir(leader).is_none() {
+        if self.successor(leader).is_none() {
             return;
         }
         self.cluster.cut_da(leader, true);
@@ -106,7 +106,7 @@ impl Drive {
     /// Checks that a removed member that keeps running refuses transactions, because no leader would ever
     /// receive them (P3).
     fn removed_runs_on(&mut self, leader: usize) {
-        let Some(out) = self.heir(leader) else { return };
+        let Some(out) = self.successor(leader) else { return };
         let id = self.cluster.id_of(out);
         self.operator.change(leader, MemberChange::Remove(name(out)), true, &mut self.cluster);
         self.wait("L1: a removal is not answered", REMOVED_MS, |drive| !drive.operator.is_busy());
@@ -119,17 +119,17 @@ impl Drive {
         let oracle = self.cluster.machine(out).oracle;
         // The removal was forced, so the member's accepted transactions may be lost.
         oracle.lost(out);
-        self.pass(self.slowed(TOLD_MS));
+        self.pass(self.slowed(REMOVAL_NOTICED_MS));
         let tx = self.cluster.machine(out).app.tx(Sender::Refused, 0, "removed=1".to_owned());
         let answer = self.cluster.post(out, tx);
-        self.wait("P3: a removed member does not answer", TOLD_MS * 3, |_| answer.borrow().is_some());
+        self.wait("P3: a removed member does not answer", REMOVAL_NOTICED_MS * 3, |_| answer.borrow().is_some());
         let answer = answer.borrow_mut().take();
         assert!(
             matches!(answer, Some(Ok(Err(SubmitError::NotReady(_))))),
             "P3: n{out} was removed, nobody will take what it accepts, and it says {answer:?}"
         );
         self.reached(Situation::RemovedRefused);
-        self.wait("L1: nobody leads without it", LEVEL_MS, |drive| {
+        self.wait("L1: nobody leads without it", CATCH_UP_MS, |drive| {
             let Self { operator, cluster, .. } = drive;
             operator.retire(cluster);
             operator.retired.contains(&out)
@@ -137,15 +137,15 @@ impl Drive {
     }
 
     /// Returns another running voter that is not a witness.
-    fn heir(&self, leader: usize) -> Option<usize> {
-        let heir = |index: &usize| *index != leader && !self.cluster.host(*index).is_witness();
-        self.voters_up().into_iter().find(heir)
+    fn successor(&self, leader: usize) -> Option<usize> {
+        let successor = |index: &usize| *index != leader && !self.cluster.host(*index).is_witness();
+        self.voters_up().into_iter().find(successor)
     }
 
     /// Returns whether a node is eligible or is a witness. A witness passes because it can never become
     /// eligible.
-    pub(super) fn can_lead(&self, index: usize) -> bool {
-        self.cluster.host(index).is_witness() || self.cluster.is_fit(index)
+    pub(super) fn is_eligible_or_witness(&self, index: usize) -> bool {
+        self.cluster.host(index).is_witness() || self.cluster.is_eligible(index)
     }
 
     pub(super) fn voters_up(&self) -> Vec<usize> {
@@ -163,13 +163,13 @@ impl Drive {
     /// Moves leadership away and back, while the leader's supervisor is notified only of the final state.
     /// Production must then resume (E14).
     fn flap(&mut self, leader: usize) {
-        let Some(other) = self.heir(leader) else { return };
-        self.cluster.late_hints(leader, true);
+        let Some(other) = self.successor(leader) else { return };
+        self.cluster.hold_leadership_events(leader, true);
         if self.moved(leader, other) {
             self.blocks("L3: no block by the one in between", FLAP_MS);
             self.moved(other, leader);
         }
-        self.cluster.late_hints(leader, false);
+        self.cluster.hold_leadership_events(leader, false);
         self.blocks("L3: no block after leadership was lost and regained unseen", FLAP_MS);
     }
 

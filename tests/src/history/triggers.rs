@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::deeds::End;
-use super::drive::Drive;
+use super::deeds::Action;
+use super::drive::Driver;
 use super::{DiskFault, EngineFault, EventKind, Left, What, Who};
 
 /// A kind of event on a member that can trigger a fault.
@@ -86,7 +86,7 @@ pub(super) struct Triggers {
     events_seen: usize,
 }
 
-impl Drive {
+impl Driver {
     /// Schedules the faults whose triggers have occurred since the last call.
     pub(super) fn fire_triggers(&mut self) {
         let Triggers { armed, events_seen } = &mut self.triggers;
@@ -103,7 +103,7 @@ impl Drive {
             }
         }
         for (Armed { after_ms, strike, for_ms, .. }, node) in fired {
-            self.later(after_ms, End::Deed(strike.deed(Who::Node(node), for_ms)));
+            self.schedule(after_ms, Action::Deed(strike.deed(Who::Node(node), for_ms)));
         }
     }
 }

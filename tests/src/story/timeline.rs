@@ -18,7 +18,7 @@ const SPAN_PART: f64 = 0.8;
 /// Approximate width of a letter.
 const LETTER: f64 = 6.2;
 /// Maximum number of rows for deeds. Further deeds overlap.
-const MOST_ROWS: usize = 16;
+const MAX_ROWS: usize = 16;
 
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,11 +165,11 @@ impl<'a> Picture<'a> {
             let to = to.max(from + 8.0 + LETTER * deed_name(&deed.what).len() as f64);
             let row = match free.iter().position(|end| *end <= from) {
                 Some(row) => row,
-                None if free.len() < MOST_ROWS => {
+                None if free.len() < MAX_ROWS => {
                     free.push(0.0);
                     free.len() - 1
                 }
-                None => index % MOST_ROWS,
+                None => index % MAX_ROWS,
             };
             free[row] = to + 4.0;
             rows.push((index, row));

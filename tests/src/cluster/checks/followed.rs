@@ -9,22 +9,22 @@ use std::rc::Rc;
 use baton_actors::syncer::follow::{Refused, Source};
 use baton_messages::types::{Hash, Height};
 
-use super::notes::Notes;
+use super::notes::Recorder;
 use crate::cluster::ALARM;
 use crate::cluster::full::{FULL, Full};
 use crate::cluster::host::Host;
 use crate::history::{EventKind, Situation};
 
 /// Minimum lag at startup, in blocks, for which a catch-up is recorded as a situation.
-const BEHIND: u64 = 10;
+const MIN_CATCH_UP_BLOCKS: u64 = 10;
 /// Time within which a block of the full node must be observed as committed on a member. The delay is needed
 /// because a member can lose power while gossiping a block, before the checks have seen its commit.
-const KNOWN_MS: u64 = 5_000;
+const COMMIT_OBSERVED_MS: u64 = 5_000;
 
 /// The state of the full node at its last check.
 #[derive(Debug, Default)]
-pub(super) struct Followed {
-    lives: u64,
+pub(super) struct FullNodeChecks {
+    starts: u64,
     tip: Height,
     included: Height,
     executed: u64,
@@ -41,13 +41,13 @@ pub(super) struct Followed {
     /// the metric is ignored until it changes.
     stale: Option<u64>,
     /// The progress of the catch-up, if the node started behind the cluster.
-    behind: Option<Behind>,
+    behind: Option<CatchUp>,
     invalid: u64,
     banned: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Behind {
+struct CatchUp {
     from_da: u64,
     from_peers: u64,
     crashed: bool,
@@ -59,25 +59,25 @@ pub(super) struct Chain<'a> {
     pub(super) hosts: &'a [Rc<Host>],
 }
 
-impl Followed {
+impl FullNodeChecks {
     /// Checks the full node.
     ///
     /// # Panics
     ///
     /// Panics if a promise is broken.
-    pub(super) fn step(&mut self, full: &Full, chain: &Chain<'_>, notes: &mut Notes) {
+    pub(super) fn step(&mut self, full: &Full, chain: &Chain<'_>, notes: &mut Recorder) {
         let Some(node) = full.node() else { return };
         let reader = node.reader();
         let tip = reader.tip().height;
         let generation = full.machine().disk.generation();
-        if self.lives != full.lives() {
-            self.begins(full, chain, generation);
-            notes.note(Some(FULL), || EventKind::Started { boot: full.lives() });
+        if self.starts != full.starts() {
+            self.reset(full, chain, generation);
+            notes.note(Some(FULL), || EventKind::Started { boot: full.starts() });
         } else if self.generation != generation {
             // A store that is reopened after a failure may have lost unsynced blocks.
             let (before, floor, invalid, banned) = (self.tip, self.floor, self.invalid, self.banned);
             assert!(tip >= floor, "P4: the full node had {floor} when its store was opened, and has {tip}");
-            self.begins(full, chain, generation);
+            self.reset(full, chain, generation);
             (self.invalid, self.banned) = (invalid, banned);
             if tip < before {
                 notes.reached(Situation::FullReopened);
@@ -116,18 +116,18 @@ impl Followed {
     }
 
     /// Resets the tracked state after a restart or a reopened store.
-    fn begins(&mut self, full: &Full, chain: &Chain<'_>, generation: u64) {
+    fn reset(&mut self, full: &Full, chain: &Chain<'_>, generation: u64) {
         let Some(node) = full.node() else { return };
-        let lives = full.lives();
+        let starts = full.starts();
         let tip = node.tip().height;
-        let crashed = self.lives > 0;
+        let crashed = self.starts > 0;
         let lost = crashed && tip < self.tip;
         let ahead = chain.committed.last_key_value().map_or(0, |(height, _)| height.0);
-        let behind = Behind { from_da: 0, from_peers: 0, crashed: self.lost || lost };
+        let behind = CatchUp { from_da: 0, from_peers: 0, crashed: self.lost || lost };
         *self = Self {
-            lives,
+            starts,
             lost: self.lost || lost,
-            behind: (ahead >= tip.0 + BEHIND).then_some(behind),
+            behind: (ahead >= tip.0 + MIN_CATCH_UP_BLOCKS).then_some(behind),
             generation,
             // Blocks may have arrived since the store was opened, and those are not durable yet.
             floor: full.machine().disk.durable_tip(),
@@ -148,7 +148,7 @@ impl Followed {
             let Ok(Some(header)) = reader.header(*height) else { continue };
             let Some(committed) = chain.committed.get(height) else {
                 assert!(
-                    now_ms - since < KNOWN_MS,
+                    now_ms - since < COMMIT_OBSERVED_MS,
                     "P1: the full node has {} at height {height}, where nothing is committed",
                     header.hash()
                 );
@@ -197,16 +197,16 @@ impl Followed {
         }
     }
 
-    fn situations(&mut self, full: &Full, chain: &Chain<'_>, notes: &mut Notes) {
+    fn situations(&mut self, full: &Full, chain: &Chain<'_>, notes: &mut Recorder) {
         let Some(node) = full.node() else { return };
         let ahead = chain.committed.last_key_value().map_or(0, |(height, _)| height.0);
         if let Some(behind) = &mut self.behind {
             let blocks = &node.metrics.follow.blocks;
             let of = |source| blocks.get(&Source { source }).map_or(0, |count| count.get());
             (behind.from_da, behind.from_peers) = (of("da"), of("p2p"));
-            let level =
+            let is_caught_up =
                 self.tip.0 + 2 >= ahead || (!full.sources().peers && self.tip == full.machine().ledger.tip());
-            if level && self.tip > Height(0) {
+            if is_caught_up && self.tip > Height(0) {
                 let (most, crashed) = (behind.from_da > behind.from_peers, behind.crashed);
                 self.behind = None;
                 notes.reached(match (full.is_light(), most) {
@@ -242,7 +242,7 @@ impl Followed {
 
     /// Checks the full node's disk at the end of a run (P1, P7). The disk must hold the committed chain
     /// without gaps, and the data of every final block must be on DA.
-    pub(super) fn rest(&self, full: &Full, committed: &BTreeMap<Height, Hash>) {
+    pub(super) fn check_disk(&self, full: &Full, committed: &BTreeMap<Height, Hash>) {
         let open: Vec<_> = self.open.keys().collect();
         assert!(open.is_empty(), "P1: the full node has {open:?}, of which nobody knows");
         let machine = full.machine();

@@ -30,61 +30,61 @@ pub(super) struct Logs {
 
 /// The state of one member's log at its last check.
 #[derive(Debug, Default)]
-pub(super) struct SeenLog {
+pub(super) struct LogState {
     /// The term of each entry, by index.
     terms: BTreeMap<u64, u64>,
     applied: u64,
     /// The disk's write count at the last check.
     writes: Option<u64>,
-    went_back: bool,
+    may_go_back: bool,
 }
 
-impl SeenLog {
+impl LogState {
     /// Resets the state after a restart, in which unsynced entries may have been lost.
     pub(super) fn restarted(&mut self) {
-        self.went_back = true;
+        self.may_go_back = true;
         self.writes = None;
         self.terms.clear();
     }
 }
 
 impl Logs {
-    pub(super) fn step(&mut self, host: &Host, hosts: &[Rc<Host>], seen: &mut SeenLog) {
+    pub(super) fn step(&mut self, host: &Host, hosts: &[Rc<Host>], tracked: &mut LogState) {
         let Some(node) = host.node() else { return };
         let writes = host.with_machine(|machine| machine.disk.writes());
-        if seen.writes == Some(writes) {
+        if tracked.writes == Some(writes) {
             return;
         }
-        seen.writes = Some(writes);
+        tracked.writes = Some(writes);
         let reader = node.reader();
         if let Some((_, last)) = reader.last_log() {
-            self.matching(host, last.0, seen);
+            self.matching(host, last.0, tracked);
         }
         if let Some((applied, term)) = reader.applied() {
             let entry = host.with_machine(|machine| machine.disk.entry(applied.0, false));
             if entry.is_some_and(|entry| entry.0 == term.0) {
-                self.applied(host, hosts, applied.0, seen);
+                self.applied(host, hosts, applied.0, tracked);
             } else {
                 // The member has installed a snapshot. Any remaining log entries do not belong to the applied
                 // state.
-                seen.applied = applied.0;
+                tracked.applied = applied.0;
             }
         }
     }
 
     /// Checks log matching: entries with the same index and term are equal, and so are all earlier entries.
-    fn matching(&mut self, host: &Host, last: u64, seen: &mut SeenLog) {
-        seen.terms.split_off(&(last + 1));
+    fn matching(&mut self, host: &Host, last: u64, tracked: &mut LogState) {
+        tracked.terms.split_off(&(last + 1));
         let entry = |index| host.with_machine(|machine| machine.disk.entry(index, false));
         let mut index = last;
         // Skip entries that exist only in memory so far.
         let mut found = entry(index);
-        while found.is_none() && index > 0 && !seen.terms.contains_key(&index) && last - index < 64 {
+        while found.is_none() && index > 0 && !tracked.terms.contains_key(&index) && last - index < 64 {
             index -= 1;
             found = entry(index);
         }
         while let Some((term, record)) = found {
-            if seen.terms.insert(index, term) == Some(term) {
+            if tracked.terms.insert(index, term) == Some(term) {
                 return;
             }
             let before = index.checked_sub(1).and_then(entry);
@@ -106,14 +106,14 @@ impl Logs {
 
     /// Checks that a committed entry never changes, and that a quorum has durably stored it. A member's
     /// applied index may decrease only after a restart.
-    fn applied(&mut self, host: &Host, hosts: &[Rc<Host>], applied: u64, seen: &mut SeenLog) {
+    fn applied(&mut self, host: &Host, hosts: &[Rc<Host>], applied: u64, tracked: &mut LogState) {
         let Some(node) = host.node() else { return };
-        if applied < seen.applied {
-            assert!(seen.went_back, "n{} applied {} and now {applied}", host.index(), seen.applied);
-            seen.applied = applied;
+        if applied < tracked.applied {
+            assert!(tracked.may_go_back, "n{} applied {} and now {applied}", host.index(), tracked.applied);
+            tracked.applied = applied;
         }
-        seen.went_back = false;
-        for index in seen.applied + 1..=applied {
+        tracked.may_go_back = false;
+        for index in tracked.applied + 1..=applied {
             let Some(entry) = host.with_machine(|machine| machine.disk.entry(index, false)) else { continue };
             match self.decided.get(&index) {
                 Some(before) => {
@@ -130,7 +130,7 @@ impl Logs {
                 }
             }
         }
-        seen.applied = applied;
+        tracked.applied = applied;
     }
 
     fn durable(&mut self, host: &Host, hosts: &[Rc<Host>], index: u64, entry: &Entry) {
@@ -153,13 +153,13 @@ impl Logs {
         // I12: a joint membership needs quorums of both the old and the new voters. The new voters suffice
         // once the final membership is in a log, which can happen before this member applies it.
         let since = membership.log_id().map_or(0, |log| log.index);
-        let lives: Vec<(u64, bool)> = hosts.iter().map(|host| (host.lives(), host.is_up())).collect();
+        let starts: Vec<(u64, bool)> = hosts.iter().map(|host| (host.starts(), host.is_up())).collect();
         if since == index {
-            self.changing = Some((index, lives.clone()));
+            self.changing = Some((index, starts.clone()));
         }
         // If a host has stopped or restarted since then, it may have lost a final membership that was only in
         // memory.
-        let is_known = self.changing.as_ref() == Some(&(since, lives));
+        let is_known = self.changing.as_ref() == Some(&(since, starts));
         let may_be_over = index > since && (!is_known || Self::is_change_over(hosts, since));
         let enough = held.iter().all(decided) || (held.last().is_some_and(decided) && may_be_over);
         assert!(

@@ -4,7 +4,7 @@ use crate::history::{Coverage, Event, EventKind, Situation};
 
 /// A recorder of events and situations. It records nothing until `begin` is called.
 #[derive(Debug, Default)]
-pub(crate) struct Notes {
+pub(crate) struct Recorder {
     on: bool,
     /// The timestamp for new events, in virtual milliseconds.
     pub(crate) now_ms: u64,
@@ -12,7 +12,7 @@ pub(crate) struct Notes {
     coverage: Coverage,
 }
 
-impl Notes {
+impl Recorder {
     pub(crate) fn begin(&mut self) {
         self.on = true;
     }

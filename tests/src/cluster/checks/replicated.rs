@@ -22,7 +22,7 @@ pub(super) struct States {
 
 /// The state of one member at its last check.
 #[derive(Debug, Default)]
-pub(super) struct SeenState {
+pub(super) struct MemberState {
     applied: Option<(LogIndex, Term)>,
     snapshot: Option<Bytes>,
 }
@@ -30,13 +30,13 @@ pub(super) struct SeenState {
 impl States {
     /// Compares a member's state with the expected state, if the member has applied entries since the last
     /// check.
-    pub(super) fn step(&mut self, host: &Host, seen: &mut SeenState) {
+    pub(super) fn step(&mut self, host: &Host, tracked: &mut MemberState) {
         let Some(node) = host.node() else { return };
         let applied = node.reader().applied();
-        if applied == seen.applied {
+        if applied == tracked.applied {
             return;
         }
-        seen.applied = applied;
+        tracked.applied = applied;
         let Some((index, _)) = applied else { return };
         let (own, state) = (host.index(), node.reader().replicated());
         match self.after.get(&index) {
@@ -50,16 +50,16 @@ impl States {
             }
             None => drop(self.after.insert(index, (own, state))),
         }
-        self.snapshot(host, seen);
+        self.snapshot(host, tracked);
     }
 
-    fn snapshot(&mut self, host: &Host, seen: &mut SeenState) {
+    fn snapshot(&mut self, host: &Host, tracked: &mut MemberState) {
         let stored = host.with_machine(|machine| machine.disk.snapshot());
-        if stored == seen.snapshot {
+        if stored == tracked.snapshot {
             return;
         }
         let head = stored.as_ref().and_then(|bytes| Head::decode(bytes).ok());
-        seen.snapshot = stored;
+        tracked.snapshot = stored;
         let Some(head) = head else { return };
         let Some(covered) = head.log_id().map(|last| last.index) else { return };
         let own = host.index();

@@ -135,7 +135,7 @@ impl Restarted<'_> {
         self.require(before == after, "P4", || format!("signs alone above {after:?}, not {before:?}"));
     }
 
-    /// Checks that each block above `from` is the committed block, or lies in a known gap. Returns the height
+    /// Checks that each block above `from` is the committed block, or is in a known gap. Returns the height
     /// up to which the disk has every block.
     fn check_blocks(&self, from: Height, committed: &BTreeMap<Height, Hash>) -> Height {
         let reader = self.store.reader();

@@ -2,7 +2,7 @@
 //!
 //! Each feature appears in a fraction of the histories, independently of the other features.
 
-use super::{CALM_MS, Chance, SPAN_MS, a_while, left};
+use super::{CALM_MS, SeededRng, SPAN_MS, a_while, left};
 use crate::history::{Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
 
 /// Seeds that get none of these features. `tests/seeds.txt` and the table of planted bugs list these seeds,
@@ -31,7 +31,7 @@ const FEATURES: [(u64, fn(&mut Draw<'_>)); 9] = [
 ];
 
 struct Draw<'a> {
-    chance: Chance,
+    rng: SeededRng,
     shape: &'a mut Shape,
     deeds: Vec<Deed>,
 }
@@ -39,7 +39,7 @@ struct Draw<'a> {
 impl Draw<'_> {
     /// Returns a time that leaves `needed_ms` before the faults end.
     fn time(&mut self, needed_ms: u64) -> u64 {
-        self.chance.between(CALM_MS, SPAN_MS - needed_ms)
+        self.rng.between(CALM_MS, SPAN_MS - needed_ms)
     }
 
     fn add(&mut self, at_ms: u64, what: What) {
@@ -47,26 +47,26 @@ impl Draw<'_> {
     }
 
     fn member(&mut self) -> Who {
-        super::who(&mut self.chance, self.shape)
+        super::who(&mut self.rng, self.shape)
     }
 
     /// Arms a random fault for the next occurrence of `trigger`.
     fn arm(&mut self, at_ms: u64, trigger: Trigger) {
-        let chance = &mut self.chance;
-        let strike = match chance.below(10) {
-            0..=3 => Strike::Crash(left(chance)),
+        let rng = &mut self.rng;
+        let strike = match rng.below(10) {
+            0..=3 => Strike::Crash(left(rng)),
             4 | 5 => Strike::Isolate,
             6 => Strike::Freeze,
-            7 => Strike::Disk(chance.pick(&[
+            7 => Strike::Disk(rng.pick(&[
                 DiskFault::Sync,
                 DiskFault::Write,
                 DiskFault::Hang,
                 DiskFault::Slow(80),
             ])),
-            8 => Strike::Engine(chance.pick(&[EngineFault::Away, EngineFault::Lost, EngineFault::Slow(300)])),
+            8 => Strike::Engine(rng.pick(&[EngineFault::Away, EngineFault::Lost, EngineFault::Slow(300)])),
             _ => Strike::Guard,
         };
-        let (after_ms, for_ms) = (chance.pick(&[0, 0, 0, 1, 3, 10, 50]), chance.spread(10, 1_500));
+        let (after_ms, for_ms) = (rng.pick(&[0, 0, 0, 1, 3, 10, 50]), rng.log_uniform(10, 1_500));
         self.add(at_ms, What::On { trigger, after_ms, strike, for_ms });
     }
 }
@@ -79,9 +79,9 @@ pub(super) fn deeds(seed: u64, shape: &mut Shape) -> Vec<Deed> {
     let mut deeds = vec![];
     for (number, (percent, feature)) in (0u64..).zip(FEATURES) {
         // Each feature has its own generator, so that a new one does not change the others.
-        let mut chance = Chance::new(seed ^ 0x7374_7265_7373 ^ (number << 56));
-        if chance.percent(percent) {
-            let mut draw = Draw { chance, shape: &mut *shape, deeds: vec![] };
+        let mut rng = SeededRng::new(seed ^ 0x7374_7265_7373 ^ (number << 56));
+        if rng.percent(percent) {
+            let mut draw = Draw { rng, shape: &mut *shape, deeds: vec![] };
             feature(&mut draw);
             deeds.append(&mut draw.deeds);
         }
@@ -94,15 +94,15 @@ fn triggered_faults(draw: &mut Draw<'_>) {
     use Trigger::{
         Elected, GrantEnded, Granted, Signed, SnapshotInstalled, Started, StoreFailed, StoreReopened, Voted,
     };
-    for _ in 0..draw.chance.between(2, 5) {
-        let (at_ms, node, for_ms) = (draw.time(2_000), draw.member(), draw.chance.spread(100, 1_500));
-        let (first, triggers): (What, &[Trigger]) = match draw.chance.below(4) {
+    for _ in 0..draw.rng.between(2, 5) {
+        let (at_ms, node, for_ms) = (draw.time(2_000), draw.member(), draw.rng.log_uniform(100, 1_500));
+        let (first, triggers): (What, &[Trigger]) = match draw.rng.below(4) {
             0 => {
-                let what = What::Crash { node: Who::Leader, left: left(&mut draw.chance), down_ms: for_ms };
+                let what = What::Crash { node: Who::Leader, left: left(&mut draw.rng), down_ms: for_ms };
                 (what, &[Started, Voted, Elected, Granted, Signed])
             }
             1 => {
-                let fault = draw.chance.pick(&[DiskFault::Sync, DiskFault::Write, DiskFault::Written]);
+                let fault = draw.rng.pick(&[DiskFault::Sync, DiskFault::Write, DiskFault::Written]);
                 (What::Disk { node, fault, for_ms: for_ms / 4 }, &[StoreFailed, StoreReopened, StoreReopened])
             }
             2 => (What::HandOff { to: Who::Follower(0) }, &[GrantEnded, Voted, Elected, Granted]),
@@ -112,8 +112,8 @@ fn triggered_faults(draw: &mut Draw<'_>) {
             ),
         };
         draw.add(at_ms, first);
-        for _ in 0..draw.chance.between(1, 2) {
-            let trigger = draw.chance.pick(triggers);
+        for _ in 0..draw.rng.between(1, 2) {
+            let trigger = draw.rng.pick(triggers);
             draw.arm(at_ms, trigger);
         }
     }
@@ -121,14 +121,14 @@ fn triggered_faults(draw: &mut Draw<'_>) {
 
 /// Draws late replies to the executor. Some arrive after its timeout of two seconds.
 fn late_replies(draw: &mut Draw<'_>) {
-    for _ in 0..draw.chance.between(1, 4) {
+    for _ in 0..draw.rng.between(1, 4) {
         let (at_ms, port) =
-            (draw.time(1_000), draw.chance.pick(&[Port::Propose, Port::Record, Port::Sign, Port::Sign]));
+            (draw.time(1_000), draw.rng.pick(&[Port::Propose, Port::Record, Port::Sign, Port::Sign]));
         let (by_ms, for_ms) =
-            (draw.chance.pick(&[30, 150, 450, 900, 2_100, 2_100]), draw.chance.spread(100, 1_500));
+            (draw.rng.pick(&[30, 150, 450, 900, 2_100, 2_100]), draw.rng.log_uniform(100, 1_500));
         draw.add(at_ms, What::Delay { node: Who::Leader, port, by_ms, for_ms });
-        if draw.chance.percent(50) {
-            let later_ms = draw.chance.below(by_ms + 100);
+        if draw.rng.percent(50) {
+            let later_ms = draw.rng.below(by_ms + 100);
             draw.arm(at_ms + later_ms, Trigger::Signed);
         }
     }
@@ -136,19 +136,19 @@ fn late_replies(draw: &mut Draw<'_>) {
 
 /// Draws bursts with more transactions than a block, an append request or the engine can take.
 fn bursts(draw: &mut Draw<'_>) {
-    if draw.chance.percent(60) {
+    if draw.rng.percent(60) {
         draw.shape.tuning.append_bytes = Some(SMALL_APPEND_BYTES);
     }
-    for _ in 0..draw.chance.between(1, 3) {
+    for _ in 0..draw.rng.between(1, 3) {
         let (at_ms, node) = (draw.time(2_000), draw.member());
-        let (txs, bytes) = (draw.chance.spread(4, 24), draw.chance.pick(&[20, 900, 2_500]));
+        let (txs, bytes) = (draw.rng.log_uniform(4, 24), draw.rng.pick(&[20, 900, 2_500]));
         draw.add(at_ms, What::Burst { node, txs, bytes });
         draw.add(at_ms, What::Rejected { node });
         if draw.shape.forced_ms > 0 {
             draw.add(at_ms, What::ForcedBurst { txs: txs.min(12), bytes: bytes.min(900) });
         }
-        let for_ms = draw.chance.spread(200, 2_000);
-        match draw.chance.below(3) {
+        let for_ms = draw.rng.log_uniform(200, 2_000);
+        match draw.rng.below(3) {
             0 => draw.add(at_ms, What::Engine { node: Who::Leader, fault: EngineFault::Picky, for_ms }),
             1 => draw.add(at_ms, What::Partition { away: vec![Who::Follower(0)], for_ms }),
             _ => {}
@@ -158,12 +158,12 @@ fn bursts(draw: &mut Draw<'_>) {
 
 /// Draws transactions that clients send to every member, while one member's disk is slow.
 fn broadcasts(draw: &mut Draw<'_>) {
-    for _ in 0..draw.chance.between(1, 3) {
+    for _ in 0..draw.rng.between(1, 3) {
         let (at_ms, node) = (draw.time(2_000), draw.member());
-        let fault = DiskFault::Slow(draw.chance.pick(&[5, 30, 80]));
+        let fault = DiskFault::Slow(draw.rng.pick(&[5, 30, 80]));
         draw.add(at_ms, What::Disk { node, fault, for_ms: 1_500 });
         for _ in 0..12 {
-            let (later_ms, apart_ms) = (draw.chance.below(1_200), draw.chance.spread(1, 120));
+            let (later_ms, apart_ms) = (draw.rng.below(1_200), draw.rng.log_uniform(1, 120));
             draw.add(at_ms + later_ms, What::Broadcast { apart_ms });
         }
     }
@@ -173,18 +173,18 @@ fn broadcasts(draw: &mut Draw<'_>) {
 /// window.
 fn outlived_window(draw: &mut Draw<'_>) {
     draw.shape.limits.replay_window = 20;
-    if draw.chance.percent(60) {
+    if draw.rng.percent(60) {
         (draw.shape.snapshot_after, draw.shape.keep_entries) = (20, 5);
     }
-    let (at_ms, for_ms) = (draw.time(6_000), draw.chance.between(2_300, 4_500));
-    let follower = Who::Follower(draw.chance.index(2));
+    let (at_ms, for_ms) = (draw.time(6_000), draw.rng.between(2_300, 4_500));
+    let follower = Who::Follower(draw.rng.index(2));
     draw.add(at_ms, What::Burst { node: follower, txs: 3, bytes: 20 });
-    let cut = match draw.chance.below(3) {
+    let cut = match draw.rng.below(3) {
         0 => What::CutOneWay { from: Who::Leader, to: follower, for_ms },
         1 => What::Hold { from: Who::Leader, to: follower, for_ms },
         _ => What::Partition { away: vec![follower], for_ms },
     };
-    let later_ms = draw.chance.pick(&[0, 10, 20]);
+    let later_ms = draw.rng.pick(&[0, 10, 20]);
     draw.add(at_ms + later_ms, cut);
     draw.arm(at_ms, Trigger::SnapshotInstalled);
 }
@@ -193,8 +193,8 @@ fn outlived_window(draw: &mut Draw<'_>) {
 fn interrupted_membership_changes(draw: &mut Draw<'_>) {
     let node = Who::Node(draw.shape.voters + draw.shape.learners);
     draw.add(CALM_MS, What::Join);
-    for round in 0..draw.chance.between(2, 6) {
-        let at_ms = 2_000 + 3_000 * round + draw.chance.below(500);
+    for round in 0..draw.rng.between(2, 6) {
+        let at_ms = 2_000 + 3_000 * round + draw.rng.below(500);
         draw.add(at_ms, if round % 2 == 0 { What::Promote { node } } else { What::Demote { node } });
         draw.arm(at_ms, Trigger::MembershipApplied);
     }
@@ -203,7 +203,7 @@ fn interrupted_membership_changes(draw: &mut Draw<'_>) {
 /// Draws a member's downtime during which a new node joins, becomes a voter and takes over leadership.
 fn cluster_changes_while_away(draw: &mut Draw<'_>) {
     let (at_ms, newcomer) = (SPAN_MS - 5_000, Who::Node(draw.shape.voters + draw.shape.learners));
-    let away = What::Crash { node: Who::Follower(0), left: left(&mut draw.chance), down_ms: 4_500 };
+    let away = What::Crash { node: Who::Follower(0), left: left(&mut draw.rng), down_ms: 4_500 };
     draw.add(at_ms, away);
     draw.add(at_ms + 100, What::Join);
     for attempt in 1..=3 {
@@ -214,10 +214,10 @@ fn cluster_changes_while_away(draw: &mut Draw<'_>) {
 
 /// Draws a leadership transfer whose request is lost, while the leader has unsynced entries.
 fn failed_hand_off(draw: &mut Draw<'_>) {
-    let (at_ms, for_ms) = (draw.time(3_000), 600 + a_while(&mut draw.chance) / 2);
-    let fault = draw.chance.pick(&[DiskFault::Hang, DiskFault::Slow(500)]);
+    let (at_ms, for_ms) = (draw.time(3_000), 600 + a_while(&mut draw.rng) / 2);
+    let fault = draw.rng.pick(&[DiskFault::Hang, DiskFault::Slow(500)]);
     draw.add(at_ms, What::Disk { node: Who::Leader, fault, for_ms });
-    let at_ms = at_ms + draw.chance.between(110, 190);
+    let at_ms = at_ms + draw.rng.between(110, 190);
     draw.add(at_ms, What::Transfer { to: Who::Follower(0) });
     draw.add(at_ms, What::Partition { away: vec![Who::Leader], for_ms: 400 });
 }

@@ -57,28 +57,28 @@ impl Lie {
 /// Number of blocks by which `Lie::Ahead` overstates the chain.
 const AHEAD: u64 = 1_000;
 /// Reply delay of a hostile peer, which is faster than an honest peer.
-const ANSWERS_IN: Duration = Duration::from_millis(1);
+const REPLY_DELAY: Duration = Duration::from_millis(1);
 
 /// Builds forgeries from a copy of the real chain. Clones share that copy.
 #[derive(Clone)]
-pub(super) struct Told {
-    known: Arc<Mutex<Known>>,
+pub(super) struct Forger {
+    known: Arc<Mutex<ChainCopy>>,
     /// An unrelated machine, whose key signs the forgeries.
     stranger: Machine,
 }
 
-struct Known {
+struct ChainCopy {
     headers: BTreeMap<u64, SignedHeader>,
     data: BTreeMap<u64, P2pData>,
 }
 
-impl Told {
+impl Forger {
     pub(super) fn new(seed: u64) -> Self {
-        let known = Known { headers: BTreeMap::new(), data: BTreeMap::new() };
+        let known = ChainCopy { headers: BTreeMap::new(), data: BTreeMap::new() };
         Self { known: Arc::new(Mutex::new(known)), stranger: Machine::new(!seed) }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, ChainCopy> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -149,10 +149,10 @@ impl Told {
             HeaderRequest::Head if lie == Lie::Forged => return answer_true(&known, service, newest),
             HeaderRequest::Head => (newest, 1),
             HeaderRequest::Range { .. } if matches!(lie, Lie::Withheld | Lie::Ahead) => {
-                return Some((ANSWERS_IN, Ok(vec![HeaderResponse::not_found()])));
+                return Some((REPLY_DELAY, Ok(vec![HeaderResponse::not_found()])));
             }
             HeaderRequest::Range { from, amount } => (from.0, *amount),
-            HeaderRequest::ByHash(_) => return Some((ANSWERS_IN, Ok(vec![HeaderResponse::not_found()]))),
+            HeaderRequest::ByHash(_) => return Some((REPLY_DELAY, Ok(vec![HeaderResponse::not_found()]))),
         };
         let amount = if lie == Lie::TooMuch { amount.saturating_mul(3).saturating_add(3) } else { amount };
         let heights = from..from.saturating_add(amount.min(2_000));
@@ -173,7 +173,7 @@ impl Told {
             })
             .collect();
         let items = if items.is_empty() { vec![HeaderResponse::not_found()] } else { items };
-        Some((ANSWERS_IN, Ok(items)))
+        Some((REPLY_DELAY, Ok(items)))
     }
 
     /// Returns the messages that a hostile peer gossips.
@@ -208,7 +208,7 @@ impl Told {
     }
 
     /// Returns forged and invalid blobs for the chain's DA namespaces.
-    pub(super) fn scribbled(&self) -> Vec<Blob> {
+    pub(super) fn forged_blobs(&self) -> Vec<Blob> {
         let blob = |namespace, data: Vec<u8>| Blob { namespace: Namespace::of(namespace), data: data.into() };
         let mut blobs = vec![blob("headers", vec![0xff; 60]), blob("data", vec![0xff; 60])];
         let next = [Lie::Forged, Lie::OtherKey].map(|lie| self.next(lie));
@@ -225,7 +225,7 @@ impl Told {
 
 /// Returns an honest reply with the newest header or data.
 fn answer_true(
-    known: &Known,
+    known: &ChainCopy,
     service: Service,
     newest: u64,
 ) -> Option<(Duration, Result<Vec<HeaderResponse>, AskFailure>)> {
@@ -237,7 +237,7 @@ fn answer_true(
         Service::Data => known.data.get(&newest).map(P2pData::encode),
     };
     let answer = item.map_or_else(HeaderResponse::not_found, |item| HeaderResponse::item(item.into()));
-    Some((ANSWERS_IN, Ok(vec![answer])))
+    Some((REPLY_DELAY, Ok(vec![answer])))
 }
 
 /// Returns the data that a hostile peer sends in place of `data`.

@@ -23,17 +23,17 @@ use baton_messages::types::{DaHeight, Grant, Hash, Height, Term, Timestamp};
 use bytes::Bytes;
 
 use super::Situation;
-use super::drive::Drive;
+use super::drive::Driver;
 use crate::cluster::Cluster;
 use crate::node::Node;
 
 /// The verdict on one reply: the situation that the reply demonstrates (if any), or a description of the
 /// violation.
-type Answer = Result<Option<Situation>, String>;
+type Verdict = Result<Option<Situation>, String>;
 /// A cell that receives the verdicts on one round of invalid requests.
-pub(super) type Asked = Rc<RefCell<Option<Vec<Answer>>>>;
+pub(super) type PendingVerdicts = Rc<RefCell<Option<Vec<Verdict>>>>;
 
-const WITHIN: Duration = Duration::from_secs(5);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns an uncommitted block of the same height as `block`, with a slightly later timestamp.
 fn sibling(block: &Block) -> Arc<Block> {
@@ -55,7 +55,7 @@ fn at(time: Timestamp, mut header: Header, mut data: Data) -> Arc<Block> {
 async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
     let reader = node.reader();
     let tip = reader.block(reader.tip().height).ok()??;
-    let position = node.ports().engine.position.send(GetPosition).timeout(WITHIN).await.ok()?.ok()?;
+    let position = node.ports().engine.position.send(GetPosition).timeout(REPLY_TIMEOUT).await.ok()?.ok()?;
     let (proposer, time) = (&tip.header().proposer_address, tip.header().time);
     let next = build::next_block(reader.genesis(), Some(&tip), &position.root, proposer, time, vec![]);
     let (header, data) = (next.header().clone(), next.data().clone());
@@ -67,13 +67,13 @@ async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
 const FAR: u64 = 1_000;
 
 /// Returns an error if a request that must be refused succeeded.
-fn refused<T, E, M>(reply: &Result<Result<T, E>, M>, violation: &str) -> Answer {
+fn refused<T, E, M>(reply: &Result<Result<T, E>, M>, violation: &str) -> Verdict {
     if matches!(reply, Ok(Ok(_))) { Err(violation.to_owned()) } else { Ok(None) }
 }
 
 /// Checks that the signer refuses every request that its guard does not justify (P2). `block` is the last
 /// block that the signer signed.
-async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signer) -> Vec<Answer> {
+async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signer) -> Vec<Verdict> {
     let changed = |change: &dyn Fn(&mut Header)| {
         let (mut header, mut data) = (block.header().clone(), block.data().clone());
         change(&mut header);
@@ -95,29 +95,29 @@ async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signe
         (below.clone(), "I1: another header below the guard was signed"),
         (child_of(height + 1, Hash::of(b"nowhere")), "P2: a header of another parent was signed"),
     ] {
-        answers.push(refused(&ports.sign.send(SignHeader { grant, block }).timeout(WITHIN).await, what));
+        answers.push(refused(&ports.sign.send(SignHeader { grant, block }).timeout(REPLY_TIMEOUT).await, what));
     }
     let mut children = vec![forged(&child_of(height, below.hash()))];
     children.extend(node.reader().signed_header(block.height(), signer).ok().flatten().map(Arc::new));
     for child in children {
         let again = SignAgain { header: Arc::new(below.header().clone()), child };
-        let reply = ports.sign_again.send(again).timeout(WITHIN).await;
+        let reply = ports.sign_again.send(again).timeout(REPLY_TIMEOUT).await;
         answers.push(refused(&reply, "I1: a header was signed again without proof from its child"));
     }
-    let reply = ports.sign_envelope.send(SignEnvelope { signed: forged(&below) }).timeout(WITHIN).await;
+    let reply = ports.sign_envelope.send(SignEnvelope { signed: forged(&below) }).timeout(REPLY_TIMEOUT).await;
     answers.push(refused(&reply, "P2: an envelope around a forged signature was signed"));
-    let reply = ports.sign_data.send(SignData { block: far.clone() }).timeout(WITHIN).await;
+    let reply = ports.sign_data.send(SignData { block: far.clone() }).timeout(REPLY_TIMEOUT).await;
     answers.push(refused(&reply, "P2: data above the guard were signed"));
     let note = NoteSigned { signed: forged(&far), last_block: far.height() };
     answers.push(refused(
-        &ports.note_signed.send(note).timeout(WITHIN).await,
+        &ports.note_signed.send(note).timeout(REPLY_TIMEOUT).await,
         "P2: a forged signature moved the guard",
     ));
     answers
 }
 
 /// Checks that the log refuses the signature of an unknown header, and DA progress beyond the tip (P7).
-async fn mislead_log(node: &Node, grant: Grant) -> Vec<Answer> {
+async fn mislead_log(node: &Node, grant: Grant) -> Vec<Verdict> {
     let (tip, da) = (node.tip().height, node.reader().da_progress());
     let far = Height(tip.0 + FAR);
     let signature =
@@ -126,7 +126,7 @@ async fn mislead_log(node: &Node, grant: Grant) -> Vec<Answer> {
     let mut answers = vec![];
     for command in [Command::Signature(signature), Command::Submitted(range), Command::Included(far)] {
         let violation = format!("P7: the log accepted {command}");
-        let reply = node.ports().raft.record.send(Record { grant, command }).timeout(WITHIN).await;
+        let reply = node.ports().raft.record.send(Record { grant, command }).timeout(REPLY_TIMEOUT).await;
         answers.push(refused(&reply, &violation));
     }
     answers
@@ -138,7 +138,7 @@ async fn mislead_log(node: &Node, grant: Grant) -> Vec<Answer> {
 #[derive(Default)]
 pub(super) struct Refusals {
     /// The number of refusals that are allowed, by node.
-    asked: BTreeMap<usize, u64>,
+    allowed: BTreeMap<usize, u64>,
     /// The number of refusals in the current boot and in total, by node.
     refused: BTreeMap<usize, (u64, u64)>,
 }
@@ -151,9 +151,9 @@ impl Refusals {
             let (before, all) = self.refused.entry(index).or_default();
             *all += now.checked_sub(*before).unwrap_or(now);
             *before = now;
-            let asked = self.asked.get(&index).copied().unwrap_or_default();
+            let allowed = self.allowed.get(&index).copied().unwrap_or_default();
             assert!(
-                *all <= asked,
+                *all <= allowed,
                 "E2: n{index} proposed a block that apply refused: it did not know the tip"
             );
         }
@@ -161,12 +161,12 @@ impl Refusals {
 }
 
 /// Maximum number of log entries that the state machine may refuse per round of invalid requests.
-const REFUSED: u64 = 3;
+const REFUSALS_PER_ROUND: u64 = 3;
 
-impl Drive {
+impl Driver {
     /// Sends a round of invalid requests to the leader. Returns `None` if the leader has not yet signed in
     /// its term, or if that is the first term.
-    pub(super) fn ask_sinks(&mut self, leader: usize) -> Option<()> {
+    pub(super) fn send_invalid_requests(&mut self, leader: usize) -> Option<()> {
         let host = self.cluster.host(leader);
         let term = host.vote().map(|vote| vote.leader_id.term)?;
         let da = host.node().filter(|_| !host.is_witness())?.ports().da.clone();
@@ -182,31 +182,31 @@ impl Drive {
         let block = self.cluster.reader(leader).block(height).ok().flatten()?;
         let (old, now) = (Grant { term: Term(term - 1) }, Grant { term: Term(term) });
         let (other, identity) = (sibling(&block), host.machine().signer());
-        let asked = self.cluster.begin(leader, move |node| async move {
-            let mut answers: Vec<Answer> = vec![];
+        let verdicts = self.cluster.begin(leader, move |node| async move {
+            let mut answers: Vec<Verdict> = vec![];
             let signer = &node.ports().signer.sign;
-            let late = signer.send(SignHeader { grant: old, block: block.clone() }).timeout(WITHIN).await;
+            let late = signer.send(SignHeader { grant: old, block: block.clone() }).timeout(REPLY_TIMEOUT).await;
             answers.push(match late {
                 Ok(Ok(_)) => Err(format!("I5: the guard signed under term {} after {term}", term - 1)),
                 Ok(Err(SignError::StaleGrant { .. })) => Ok(Some(Situation::GuardFenced)),
                 _ => Ok(None),
             });
-            let twice = signer.send(SignHeader { grant: now, block: other.clone() }).timeout(WITHIN).await;
+            let twice = signer.send(SignHeader { grant: now, block: other.clone() }).timeout(REPLY_TIMEOUT).await;
             answers.push(match twice {
                 Ok(Ok(_)) => Err(format!("I1: a second header of {height} was signed")),
                 Ok(Err(SignError::DoubleSign { .. })) => Ok(Some(Situation::GuardRefused)),
                 _ => Ok(None),
             });
-            let seen = da.submit.send(SubmitBlobs { grant: now, blobs: vec![] }).timeout(WITHIN).await;
-            let late = da.submit.send(SubmitBlobs { grant: old, blobs: vec![] }).timeout(WITHIN).await;
+            let seen = da.submit.send(SubmitBlobs { grant: now, blobs: vec![] }).timeout(REPLY_TIMEOUT).await;
+            let late = da.submit.send(SubmitBlobs { grant: old, blobs: vec![] }).timeout(REPLY_TIMEOUT).await;
             answers.push(match (seen, late) {
                 (Ok(_), Ok(Ok(_))) => Err(format!("I5: DA took blobs of term {} after {term}", term - 1)),
                 (_, Ok(Err(DaError::StaleGrant(_)))) => Ok(Some(Situation::DaFenced)),
                 _ => Ok(None),
             });
             if let Some(p2p) = &node.ports().p2p {
-                let tell = |grant| p2p.publish_tail.send(PublishTail { grant }).timeout(WITHIN);
-                let (seen, late) = (tell(now).await, tell(old).await);
+                let publish = |grant| p2p.publish_tail.send(PublishTail { grant }).timeout(REPLY_TIMEOUT);
+                let (seen, late) = (publish(now).await, publish(old).await);
                 answers.push(match (seen, late) {
                     (Ok(Ok(())), Ok(Ok(()))) => {
                         Err(format!("I5: peers were told of blocks under term {} after {term}", term - 1))
@@ -218,7 +218,7 @@ impl Drive {
             let propose = &node.ports().raft.propose;
             let forced = node.reader().forced();
             let proposal = |grant, block| ProposeBlock { grant, block, tail: None, forced };
-            let late = propose.send(proposal(old, block.clone())).timeout(WITHIN).await;
+            let late = propose.send(proposal(old, block.clone())).timeout(REPLY_TIMEOUT).await;
             answers.push(match late {
                 Ok(Ok(_) | Err(ProposeError::Refused { .. })) => {
                     Err(format!("I5: Raft appended a proposal of term {} in {term}", term - 1))
@@ -226,7 +226,7 @@ impl Drive {
                 Ok(Err(ProposeError::NotLeader { .. })) => Ok(Some(Situation::RaftFenced)),
                 _ => Ok(None),
             });
-            let other = propose.send(proposal(now, other)).timeout(WITHIN).await;
+            let other = propose.send(proposal(now, other)).timeout(REPLY_TIMEOUT).await;
             answers.push(match other {
                 Ok(Ok(committed)) => {
                     Err(format!("I2: a sibling of {height} is said to be {}", committed.tip))
@@ -235,20 +235,20 @@ impl Drive {
             });
             // If the state machine accepts one of these blocks, the regular block checks catch it.
             for almost in almost_next(&node).await.into_iter().flatten() {
-                let _ = propose.send(proposal(now, almost)).timeout(WITHIN).await;
+                let _ = propose.send(proposal(now, almost)).timeout(REPLY_TIMEOUT).await;
             }
             answers.extend(mislead_signer(&node, now, &block, &identity).await);
             answers.extend(mislead_log(&node, now).await);
             answers
         });
-        *self.refusals.asked.entry(leader).or_default() += REFUSED;
-        self.asked.push(asked);
+        *self.refusals.allowed.entry(leader).or_default() += REFUSALS_PER_ROUND;
+        self.pending_verdicts.push(verdicts);
         Some(())
     }
 
-    pub(super) fn sink_answers(&mut self) {
+    pub(super) fn check_invalid_request_replies(&mut self) {
         let mut answered = vec![];
-        self.asked.retain(|asked| match asked.borrow_mut().take() {
+        self.pending_verdicts.retain(|verdicts| match verdicts.borrow_mut().take() {
             Some(answers) => {
                 answered.extend(answers);
                 false

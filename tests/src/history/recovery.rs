@@ -6,8 +6,8 @@ use baton::cluster::hello::Cause;
 use baton_messages::cluster::HandOff;
 use baton_messages::types::Height;
 
-use super::deeds::{End, RESUME_AGAIN_MS};
-use super::drive::Drive;
+use super::deeds::{Action, RESUME_AGAIN_MS};
+use super::drive::Driver;
 use super::{DiskFault, EventKind, History, Left, Limits, Port, Situation};
 use crate::app::Sender;
 use crate::cluster::name;
@@ -17,15 +17,15 @@ use crate::net::Weather;
 /// reopening a store.
 const FIRST_BLOCK_MS: u64 = 3_000 + 2_000;
 /// Time limit for all nodes to catch up, including reinstalled nodes.
-pub(super) const LEVEL_MS: u64 = 30_000;
+pub(super) const CATCH_UP_MS: u64 = 30_000;
 /// Grace period for elections that the faults caused: two maximum election timeouts. A member that missed
 /// heartbeats during the faults may still start an election in this time.
-const STOOD_MS: u64 = 300;
+const ELECTION_GRACE_MS: u64 = 300;
 /// Time limit for a pause to end. The operator repeats the resume request while the pause lasts.
 const RESUMED_MS: u64 = 2_000;
 /// Time limit for all voters to become eligible again. This is the longest time for which a health check
 /// keeps reporting a past fault.
-const FIT_MS: u64 = 3_000;
+const ELIGIBLE_MS: u64 = 3_000;
 /// Time limit for every member to accept a client's transaction and report it as executed.
 const SERVED_MS: u64 = 2_000;
 /// Time limit for the outcomes of all accepted transactions, once the clients have stopped.
@@ -41,8 +41,8 @@ const BROKEN_MS: u64 = 50;
 /// Seeds that are multiples of this number end with a hand-off.
 const HAND_OFF_EVERY: u64 = 4;
 
-impl Drive {
-    pub(super) fn rest(&mut self, history: &History) {
+impl Driver {
+    pub(super) fn recover(&mut self, history: &History) {
         self.faults_end();
         let block_time = history.shape.block_time_ms;
         let before = self.cluster.reached_heights().0;
@@ -50,34 +50,34 @@ impl Drive {
         // producing.
         let second = before.next().next();
         self.wait("L1: no new block", FIRST_BLOCK_MS, |drive| drive.cluster.reached_heights().0 >= second);
-        self.wait("L1: not everybody has everything", LEVEL_MS, |drive| {
+        self.wait("L1: not everybody has everything", CATCH_UP_MS, |drive| {
             let Self { operator, cluster, .. } = drive;
             operator.retire(cluster);
-            !operator.is_busy() && drive.is_level()
+            !operator.is_busy() && drive.is_caught_up()
         });
         // A pause is not a fault, but it would fail the next checks. Its log entry may have been in flight
         // during the first resume request.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
-        self.pass(self.slowed(STOOD_MS));
+        self.pass(self.slowed(ELECTION_GRACE_MS));
         self.full_rate(block_time);
-        self.broken_line();
+        self.broken_connection();
         let drained = self.cluster.reached_heights().0;
         self.wait("L1: DA does not get everything", DRAINED_MS, |drive| {
             let leader = drive.cluster.leader().filter(|leader| drive.cluster.is_up(*leader));
             leader.is_some_and(|leader| drive.cluster.reader(leader).da_progress().included >= drained)
         });
-        self.full_is_level(drained);
-        self.wait("L1: somebody is not fit to lead again", FIT_MS, |drive| {
+        self.wait_for_full_node(drained);
+        self.wait("L1: somebody is not fit to lead again", ELIGIBLE_MS, |drive| {
             // A node with a reopened store reports itself as eligible until it learns that it is behind.
-            drive.is_level() && drive.voters_up().into_iter().all(|index| drive.can_lead(index))
+            drive.is_caught_up() && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
         });
-        self.wait("P7: included blocks do not become final on every member", FIT_MS, |drive| {
+        self.wait("P7: included blocks do not become final on every member", ELIGIBLE_MS, |drive| {
             drive
                 .serving_members()
                 .into_iter()
                 .all(|index| drive.cluster.host(index).executions().finalized() >= drained)
         });
-        self.wait("I12: a membership change stays half done", FIT_MS, |drive| {
+        self.wait("I12: a membership change stays half done", ELIGIBLE_MS, |drive| {
             drive
                 .cluster
                 .membership()
@@ -86,14 +86,14 @@ impl Drive {
         // Clients can keep a small queue full, and the node then correctly refuses new transactions. Drain
         // the queues first.
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
-        self.clients.silence(is_small);
+        self.clients.set_paused(is_small);
         if is_small {
-            self.wait("L1: queues do not become empty", LEVEL_MS, |drive| {
+            self.wait("L1: queues do not become empty", CATCH_UP_MS, |drive| {
                 drive.cluster.queued() == Some(0) && drive.all_outcomes_known()
             });
         }
-        self.everybody_serves();
-        self.clients.silence(false);
+        self.check_all_members_serve();
+        self.clients.set_paused(false);
         self.users.end();
         self.wait("E7: not everything that was forced comes in", FORCED_MS, |drive| {
             let leader = drive.cluster.leader().filter(|leader| drive.cluster.is_up(*leader));
@@ -106,10 +106,10 @@ impl Drive {
         self.trial(history);
         self.second_trial(history);
         self.mistake_trial(history);
-        self.wait("L1: not everybody has everything in the end", LEVEL_MS, |drive| drive.is_level());
-        self.full_comes_to_rest();
+        self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
+        self.check_full_recovers();
         self.note_refusals();
-        self.clients.silence(true);
+        self.clients.set_paused(true);
         self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| {
             drive.all_outcomes_known()
         });
@@ -120,7 +120,7 @@ impl Drive {
 
     /// Cancels all scheduled faults, and ends all active faults.
     fn faults_end(&mut self) {
-        self.doomed.clear();
+        self.pending_crashes.clear();
         self.triggers.armed.clear();
         for index in 0..self.cluster.len() {
             self.cluster.freeze(index, false);
@@ -130,13 +130,13 @@ impl Drive {
         for index in self.cluster.lost_power() {
             self.crash(index, Left::All, 0, "power lost at an effect");
         }
-        for (_, end) in std::mem::take(&mut self.later) {
-            match end {
-                End::Anew(index) => self.end(End::Anew(index)),
-                End::Lie { id, lie, .. } => self.lie_on(id, lie, 0),
-                End::Guest(guest) | End::WrongCluster(guest) => self.cluster.end_guest(guest),
+        for (_, action) in std::mem::take(&mut self.scheduled) {
+            match action {
+                Action::Reinstall(index) => self.run_action(Action::Reinstall(index)),
+                Action::Lie { id, lie, .. } => self.send_forgeries(id, lie, 0),
+                Action::Guest(guest) | Action::WrongCluster(guest) => self.cluster.end_guest(guest),
                 // The node may be in the middle of its shutdown.
-                End::Stopped(index, ..) => self.crash(index, Left::All, 0, "told to stop"),
+                Action::Stopped(index, ..) => self.crash(index, Left::All, 0, "told to stop"),
                 _ => {}
             }
         }
@@ -146,8 +146,8 @@ impl Drive {
         self.cluster.ledger().heal();
         self.cluster.set_clocks();
         for index in 0..self.cluster.len() {
-            self.disk_is_well(index, DiskFault::Hang);
-            self.engine_is_well(index);
+            self.heal_disk(index, DiskFault::Hang);
+            self.heal_engine(index);
             self.cluster.cut_da(index, false);
             for port in Port::ALL {
                 self.cluster.host(index).delay(port, Duration::ZERO);
@@ -156,7 +156,7 @@ impl Drive {
                 self.start(index);
             }
         }
-        self.later.clear();
+        self.scheduled.clear();
         self.resume();
     }
 
@@ -181,7 +181,7 @@ impl Drive {
 
     /// Returns whether every running node is at most one block behind the tip, and has no missing block
     /// bodies.
-    fn is_level(&self) -> bool {
+    fn is_caught_up(&self) -> bool {
         let tip = self.cluster.reached_heights().0;
         self.cluster.up().all(|index| {
             let reader = self.cluster.host(index).node().map(|node| node.reader().clone());
@@ -209,15 +209,15 @@ impl Drive {
     }
 
     /// Checks that every member with an engine serves a client's transaction (L1).
-    fn everybody_serves(&mut self) {
+    fn check_all_members_serve(&mut self) {
         let members = self.serving_members();
         let ask = |index: usize| {
             let app = self.cluster.machine(index).app;
             self.cluster.serve(index, app.tx(Sender::Asking(index), 0, format!("served{index}=1")))
         };
-        let asked: Vec<_> = members.into_iter().map(ask).collect();
+        let replies: Vec<_> = members.into_iter().map(ask).collect();
         self.wait("L1: a member does not serve its clients", SERVED_MS, |_| {
-            asked.iter().all(|answer| answer.borrow().is_some())
+            replies.iter().all(|answer| answer.borrow().is_some())
         });
     }
 
@@ -231,7 +231,7 @@ impl Drive {
     }
 
     /// Checks that a broken connection between the leader and one voter causes no election (L5).
-    fn broken_line(&mut self) {
+    fn broken_connection(&mut self) {
         let term = |drive: &Self| {
             drive
                 .cluster
@@ -262,9 +262,9 @@ impl Drive {
             *index != leader && self.cluster.is_up(*index) && !self.cluster.host(*index).is_witness()
         };
         let Some(to) = voters.into_iter().find(able) else { return };
-        let asked = HandOff { to: Some(name(to)), reason: "the end of a history".to_owned() };
+        let request = HandOff { to: Some(name(to)), reason: "the end of a history".to_owned() };
         let answer = self.cluster.begin(leader, move |node| async move {
-            node.ports().hand_off.send(asked).timeout(Duration::from_secs(10)).await
+            node.ports().hand_off.send(request).timeout(Duration::from_secs(10)).await
         });
         let (from, mut tip) = (self.now_ms(), self.cluster.reached_heights().0);
         let mut last = from;

@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::history::panics::turn_of;
+use crate::history::panics::set_current_node;
 use crate::power::Touched;
 
 struct Host {
@@ -22,14 +22,14 @@ struct Host {
     asleep: bool,
 }
 
-pub(super) struct Together {
+pub(super) struct SharedRuntime {
     runtime: Option<Runtime>,
     started: Instant,
     hosts: BTreeMap<usize, Host>,
     touched: Touched,
 }
 
-impl Together {
+impl SharedRuntime {
     pub(super) fn new(seed: u64) -> Self {
         let runtime = Builder::new_current_thread()
             .enable_time()
@@ -62,10 +62,10 @@ impl Together {
     }
 
     /// Starts a new boot of a host, and drops any tasks of the previous boot.
-    pub(super) fn start(&mut self, index: usize, life: impl Future<Output = ()> + 'static) {
+    pub(super) fn start(&mut self, index: usize, node_task: impl Future<Output = ()> + 'static) {
         let mut tasks = LocalSet::new();
         tasks.unhandled_panic(UnhandledPanic::ShutdownRuntime);
-        tasks.spawn_local(life);
+        tasks.spawn_local(node_task);
         self.end(index);
         self.hosts.insert(index, Host { tasks, asleep: false });
     }
@@ -97,11 +97,11 @@ impl Together {
             let mut time = pin!(sleep_until(deadline));
             let came = poll_fn(|cx| {
                 for (index, host) in hosts.iter_mut().filter(|(_, host)| !host.asleep) {
-                    turn_of(Some(*index));
+                    set_current_node(Some(*index));
                     // The result is ignored, because a host stays registered after its tasks have finished.
                     let _ = Pin::new(&mut host.tasks).poll(cx);
                 }
-                turn_of(None);
+                set_current_node(None);
                 if touched.take() {
                     return Poll::Ready(false);
                 }
@@ -116,7 +116,7 @@ impl Together {
     }
 }
 
-impl Drop for Together {
+impl Drop for SharedRuntime {
     fn drop(&mut self) {
         let hosts = std::mem::take(&mut self.hosts);
         if let Some(runtime) = self.runtime.take() {
