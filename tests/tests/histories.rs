@@ -1,4 +1,4 @@
-//! Hostile histories of a cluster, many of them, each from its seed.
+//! Runs many histories (random fault schedules) against a cluster, and checks that no promise is broken.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,19 +10,20 @@ use sim::history::{
 };
 use sim::{listed, story};
 
-/// Histories that run when nobody says how many; `make nightly` runs a thousand.
+/// Default number of histories. `make nightly` runs a thousand.
 const USUAL: u64 = 150;
-/// So many must come to every situation.
+/// Minimum batch size at which the histories must reach every situation.
 const COVERED: u64 = 1_000;
 
-/// Histories of clusters of other forms beside so many usual ones. `make sim SHAPE=5 SEEDS=1000` runs a thousand.
+/// Other cluster sizes, each with its number of histories per `USUAL` default histories.
+/// `make sim SHAPE=5 SEEDS=1000` runs a thousand.
 const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7", 3)];
 
-/// So many events before a broken promise are printed.
+/// Number of events that are printed before a broken promise.
 const LAST: usize = 80;
 
-/// How many histories of the usual cluster are asked for.
-fn asked() -> u64 {
+/// Returns the requested number of histories with the default cluster size.
+fn requested_count() -> u64 {
     number("BATON_SEEDS").unwrap_or(USUAL)
 }
 
@@ -38,10 +39,10 @@ struct Batch {
     broken: Vec<(Form, u64, String)>,
 }
 
-/// Runs histories on two threads; `after` looks at each.
+/// Runs histories on two threads, and collects their results.
 fn batch(seeds: &[(Form, u64)]) -> Batch {
     let (next, all) = (AtomicUsize::new(0), Mutex::new(Batch::default()));
-    #[allow(clippy::disallowed_methods)] // Each history has a thread of its own; these wait for them.
+    #[allow(clippy::disallowed_methods)] // Each history runs in its own thread. These threads only wait.
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
@@ -66,8 +67,8 @@ fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
             "seed {seed} of clusters of {form} at {} ms: {}: {}",
             broken.at_ms, broken.promise, broken.text
         );
-        // What came before says most; blocks say little.
-        let told = outcome.events.iter().filter(|event| {
+        // Print the last events before the failure, without the routine events of each block.
+        let notable = outcome.events.iter().filter(|event| {
             !matches!(
                 event.what,
                 EventKind::Applied { .. }
@@ -77,8 +78,8 @@ fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
                     | EventKind::Posted { .. }
             )
         });
-        let told: Vec<_> = told.collect();
-        for event in &told[told.len().saturating_sub(LAST)..] {
+        let notable: Vec<_> = notable.collect();
+        for event in &notable[notable.len().saturating_sub(LAST)..] {
             eprintln!("  {:>8} {:?} {:?}", event.at_ms, event.node, event.what);
         }
         batch.broken.push((form, seed, broken.promise.clone()));
@@ -128,7 +129,8 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
     assert!(outcome.coverage.count(Situation::FullFromDa) >= 2, "{:?}", outcome.coverage);
 }
 
-/// Each failed append is on the disk. The member applies no block, which would make it reload its queue.
+/// Each append reports an error but reaches the disk. The member is cut off, because applying a block would
+/// make it reload its queue.
 #[test]
 fn failed_appends_count_towards_the_queue_limit() {
     let (calm, node) = (History::calm(1), Who::Follower(0));
@@ -147,7 +149,7 @@ fn failed_appends_count_towards_the_queue_limit() {
 fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
     let mut signed_again = 0;
     for (form, count) in [("1", 8), ("3", 24)] {
-        for seed in 0..count * asked() / USUAL {
+        for seed in 0..count * requested_count() / USUAL {
             let history = History::with(form.parse().expect("a form"), seed);
             let outcome = history.run_with(|_, wiring| sim::sign_ahead(wiring));
             assert_eq!(outcome.broken, None, "{form} voters, seed {seed}");
@@ -164,7 +166,7 @@ fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
     let mut seeds = vec![];
     for (form, count) in OTHERS {
         let form: Form = form.parse().expect("a form");
-        let count = count * asked() / USUAL;
+        let count = count * requested_count() / USUAL;
         seeds.extend(listed(&story::listed_as(form)).into_iter().chain(0..count).map(|seed| (form, seed)));
     }
     let batch = unbroken(&seeds);
@@ -177,7 +179,7 @@ fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
 #[test]
 fn no_history_breaks_a_promise_and_all_situations_are_covered() {
     if std::env::var_os("RUST_LOG").is_some() {
-        // Of one seed, for who looks for the reason.
+        // Print the nodes' logs, for debugging a single seed.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         tracing_subscriber::fmt().with_env_filter(filter).without_time().with_ansi(false).init();
     }
@@ -186,7 +188,7 @@ fn no_history_breaks_a_promise_and_all_situations_are_covered() {
         None => {
             let first = number("BATON_FIRST_SEED").unwrap_or_default();
             let mut seen = BTreeSet::new();
-            let all = listed(story::HISTORIES).into_iter().chain(first..first + asked());
+            let all = listed(story::HISTORIES).into_iter().chain(first..first + requested_count());
             all.filter(|seed| seen.insert(*seed)).collect()
         }
     };

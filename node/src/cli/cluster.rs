@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::show;
 use crate::admin::status::differences;
-use crate::cli::running::{Running, ask, reply, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, ask, reply, unexpected_reply};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
@@ -21,9 +21,9 @@ pub struct HandOffArgs {
     #[arg(long, value_name = "NODE")]
     pub to: Option<String>,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Arguments of `pause`.
@@ -33,9 +33,9 @@ pub struct PauseArgs {
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Arguments of `stop`.
@@ -45,20 +45,20 @@ pub struct StopArgs {
     #[arg(long)]
     pub force: bool,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Arguments of `cluster`.
 #[derive(Clone, Debug, Args)]
 pub struct ClusterArgs {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: ClusterCommand,
 }
 
-/// What to do with the cluster.
+/// Subcommands of `cluster`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Show all members as this node sees them, and settings that differ between them.
@@ -66,9 +66,9 @@ pub enum ClusterCommand {
         /// Print JSON.
         #[arg(long)]
         json: bool,
-        /// Where.
+        /// The running node.
         #[command(flatten)]
-        node: Running,
+        node: RunningNodeArgs,
     },
     /// For rolling restarts: wait until this node has caught up, or can be stopped.
     Wait(WaitArgs),
@@ -77,36 +77,36 @@ pub enum ClusterCommand {
         /// Its name and cluster address.
         #[arg(value_name = "NODE@HOST:PORT")]
         member: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Promote learners to voters, all in one step.
     Promote {
         /// The learners.
         #[arg(required = true, value_name = "NODE", num_args = 1..=6)]
         names: Vec<String>,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Demote a voter to a learner.
     Demote {
         /// The voter.
         #[arg(value_name = "NODE")]
         name: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
-    /// Remove a member for good.
+    /// Remove a member permanently.
     Remove {
         /// The member.
         #[arg(value_name = "NODE")]
         name: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
     /// Replace a voter by a learner, and remove the voter, in one step.
     Replace {
@@ -116,15 +116,15 @@ pub enum ClusterCommand {
         /// The learner that takes its place.
         #[arg(value_name = "NEW")]
         new: String,
-        /// How.
+        /// Options for the membership change.
         #[command(flatten)]
-        how: How,
+        how: ChangeOptions,
     },
 }
 
-/// How the membership is changed, and where.
+/// Options common to all membership changes.
 #[derive(Clone, Debug, Default, Args)]
-pub struct How {
+pub struct ChangeOptions {
     /// Change nothing unless this is the current config version (see `cluster status`).
     #[arg(long, value_name = "N")]
     pub version: Option<u64>,
@@ -137,10 +137,13 @@ pub struct How {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
+
+#[doc(hidden)]
+pub use self::ChangeOptions as How;
 
 impl ClusterCommand {
     /// Uses the `--home` given before the subcommand, unless the subcommand has its own.
@@ -200,7 +203,7 @@ pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the node is unreachable or cannot confirm that the command was committed.
-pub async fn resume(node: Running) -> Result<(), ExitError> {
+pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
     match ask(&node, Command::Resume).await? {
         Answer::Resumed => print("resumed\n"),
         other => Err(unexpected_reply(&other)),
@@ -215,9 +218,9 @@ pub struct LogLevelArgs {
     #[arg(value_name = "LEVEL")]
     pub to: Option<String>,
 
-    /// Where.
+    /// The running node.
     #[command(flatten)]
-    pub node: Running,
+    pub node: RunningNodeArgs,
 }
 
 /// Runs `baton log-level`.
@@ -248,7 +251,7 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::Remove { name, how } => (Change::Remove { name }, how),
         ClusterCommand::Replace { old, new, how } => (Change::Replace { old, new }, how),
     };
-    let How { version, force, dry_run, node } = how;
+    let ChangeOptions { version, force, dry_run, node } = how;
     let notice = match &change {
         Change::Remove { name } => not_a_member_message(&node, name).await,
         _ => None,
@@ -299,14 +302,14 @@ fn planned_page(planned: &PlannedChange) -> String {
 
 /// Returns the message to print if the node to remove is not a member. It was either removed earlier or its
 /// name is misspelt.
-async fn not_a_member_message(node: &Running, name: &str) -> Option<String> {
+async fn not_a_member_message(node: &RunningNodeArgs, name: &str) -> Option<String> {
     let Ok(Answer::Status(status)) = ask(node, Command::Status).await else { return None };
     let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
     let is_unknown = !members.is_empty() && !members.contains(&name);
     is_unknown.then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
 }
 
-async fn status(node: &Running, json: bool) -> Result<(), ExitError> {
+async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };

@@ -7,12 +7,12 @@ use futures::executor::block_on;
 use crate::admin::protocol::{Answer, Command};
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
-use crate::cli::running::{Running, ask, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::namespaces::configured;
 
-/// What to do about the place of a chain on DA.
+/// Subcommands of `da`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DaCommand {
     /// Post blocks again that DA no longer holds. Run it on the leader.
@@ -20,16 +20,16 @@ pub enum DaCommand {
         /// The first and the last height.
         #[arg(value_name = "FROM..TO", value_parser = heights)]
         blocks: (u64, u64),
-        /// Where.
+        /// The running node.
         #[command(flatten)]
-        node: Running,
+        node: RunningNodeArgs,
     },
     /// Continue a stopped node's chain in the namespaces of its settings.
     Move {
-        /// Confirm.
+        /// Confirm the operation.
         #[arg(long)]
         yes: bool,
-        /// Where.
+        /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
     },
@@ -49,7 +49,7 @@ fn heights(text: &str) -> Result<(u64, u64), String> {
 /// # Errors
 ///
 /// Returns an error if the node is not the leader, or if the blocks have not been included on DA yet.
-pub async fn repost((from, to): (u64, u64), node: Running) -> Result<(), ExitError> {
+pub async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(), ExitError> {
     match ask(&node, Command::Repost { from, to }).await? {
         Answer::Reposting { from, to } => {
             print(&format!("posting blocks {from} to {to} to DA again, before later ones\n"))

@@ -1,13 +1,14 @@
-//! Between Raft and a supervisor: what it hears of leadership may be late, and of several changes
-//! only the last one arrives.
+//! A relay that can hold back Raft's leadership notifications to the supervisor.
+//!
+//! When the hold ends, only the last notification is delivered.
 
 use actix::{Actor, Context, Handler, Message, Recipient};
 use baton_messages::raft::LeadershipChanged;
 
-/// From now on hints are late, or arrive at once.
+/// Starts (`true`) or stops (`false`) holding back notifications.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct Late(pub(super) bool);
+pub(super) struct HoldBack(pub(super) bool);
 
 pub(super) struct Relay {
     to: Recipient<LeadershipChanged>,
@@ -36,10 +37,10 @@ impl Handler<LeadershipChanged> for Relay {
     }
 }
 
-impl Handler<Late> for Relay {
+impl Handler<HoldBack> for Relay {
     type Result = ();
 
-    fn handle(&mut self, message: Late, _: &mut Context<Self>) {
+    fn handle(&mut self, message: HoldBack, _: &mut Context<Self>) {
         self.late = message.0;
         if let (false, Some(last)) = (self.late, self.last.take()) {
             self.to.do_send(last);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use baton::cluster::net::Listen;
-use baton::cluster::{Cluster, Config, Identity, Limits, MemoryLives, Metrics, Net, Parts, Security};
+use baton::cluster::{Cluster, Config, Identity, Limits, MemoryBootStore, Metrics, Net, Parts, Security};
 use baton_actors::raft::transport::Transport;
 use baton_actors::world::World;
 use baton_messages::types::Member;
@@ -33,7 +33,7 @@ impl Net for SimTcp {
         TcpListener::bind(address).await.map(Listener)
     }
 
-    /// Nobody but the simulation is on this network.
+    /// Treats every address as private, because only simulated hosts are on this network.
     fn is_private(&self, _: SocketAddr) -> bool {
         true
     }
@@ -51,7 +51,7 @@ impl Listen for Listener {
     }
 }
 
-/// The transport of a node's life, on its host.
+/// Starts the transport for one boot of a node. Must be called on the node's host.
 pub(super) async fn transport(store: &Store, member: &Member, world: World) -> Arc<dyn Transport> {
     let identity = store.identity();
     let config = Config {
@@ -67,7 +67,7 @@ pub(super) async fn transport(store: &Store, member: &Member, world: World) -> A
         security: Security::InsecureLoopback,
         limits: Limits::default(),
     };
-    let lives = Arc::new(MemoryLives::default());
+    let lives = Arc::new(MemoryBootStore::default());
     let parts = Parts { world, lives, names: None, audit: None, metrics: Metrics::default() };
     Cluster::listen(config, SimTcp, parts).await.expect("a fresh host has its port")
 }

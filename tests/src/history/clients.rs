@@ -1,17 +1,21 @@
-//! Clients: each sends one transaction after another, and stays with a node while it answers.
+//! Simulated clients. Each client sends one transaction at a time, and stays with a node while that node
+//! accepts them.
+//!
+//! A client's session with one node is called a *sitting*.
 
 use std::time::Duration;
 
 use baton_messages::types::{Height, Tx};
 
-use super::draw::Chance;
+use super::draw::SeededRng;
 use crate::app::Sender;
 use crate::cluster::{Accepting, Cluster};
 
-/// How long a client waits before it goes to another node.
-const PATIENCE_MS: u64 = 1_000;
+/// How long a client waits for a reply before it switches to another node.
+const REPLY_TIMEOUT_MS: u64 = 1_000;
 
-/// Appends `bytes` dots to a transaction's text. Large transactions share one key, so that the state stays small.
+/// Appends `bytes` dots to a transaction's text. Callers use one key for all large transactions, so that the
+/// state stays small.
 pub(super) fn padded(text: String, bytes: u64) -> String {
     text + &".".repeat(usize::try_from(bytes).unwrap_or_default())
 }
@@ -24,7 +28,7 @@ struct Client {
     sent_there: u64,
     waits: Option<(u64, Accepting)>,
     next_ms: u64,
-    /// What it sent last, and how high the chain was at least by then.
+    /// The last transaction sent, and a lower bound on the chain height at that time.
     before: Option<(Tx, Height)>,
 }
 
@@ -33,8 +37,8 @@ pub(super) struct Clients {
     clients: Vec<Client>,
     every_ms: u64,
     sittings: u64,
-    /// They post nothing for now.
-    silent: bool,
+    /// Whether the clients are paused.
+    is_paused: bool,
 }
 
 impl Clients {
@@ -53,24 +57,24 @@ impl Clients {
             clients: (0..count).map(client).collect(),
             every_ms: every_ms.max(1),
             sittings: 0,
-            silent: false,
+            is_paused: false,
         }
     }
 
-    /// They post nothing until this is taken back.
-    pub(super) const fn silence(&mut self, silent: bool) {
-        self.silent = silent;
+    /// Pauses or resumes all clients.
+    pub(super) const fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
-    /// When somebody has something to do next.
+    /// Returns the next time at which a client acts.
     pub(super) fn next_ms(&self) -> u64 {
-        if self.silent {
+        if self.is_paused {
             return u64::MAX;
         }
         self.clients.iter().map(|client| client.next_ms).min().unwrap_or(u64::MAX)
     }
 
-    /// A node went down: who sat there goes elsewhere.
+    /// Disconnects the clients of a stopped node, so that they choose another node.
     pub(super) fn gone(&mut self, node: usize) {
         for client in self.clients.iter_mut().filter(|client| client.node == Some(node)) {
             client.node = None;
@@ -78,24 +82,24 @@ impl Clients {
         }
     }
 
-    /// A new client posts `count` transactions in one request. Each is padded by `bytes`.
+    /// Posts `count` transactions in one request from a new client. Each is padded with `bytes` bytes.
     pub(super) fn burst(&mut self, cluster: &mut Cluster, node: usize, count: u64, bytes: u64) {
         self.sittings += 1;
         let (app, sitting) = (cluster.machine(node).app, self.sittings);
         let tx = |number| {
             app.tx(Sender::Sitting(sitting), number, padded(format!("burst={sitting}.{number}"), bytes))
         };
-        drop(cluster.hand_in_all(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
+        drop(cluster.post_all_tracked(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
     }
 
-    /// A new client posts one transaction to every running member, in turn.
-    pub(super) fn broadcast(&mut self, cluster: &mut Cluster, apart_ms: u64, chance: &mut Chance) {
+    /// Posts the same transaction from a new client to every running member, at intervals of `apart_ms`.
+    pub(super) fn broadcast(&mut self, cluster: &mut Cluster, apart_ms: u64, rng: &mut SeededRng) {
         let mut members: Vec<usize> =
             cluster.up().filter(|index| !cluster.host(*index).is_witness()).collect();
         if members.is_empty() {
             return;
         }
-        let first = chance.index(members.len());
+        let first = rng.index(members.len());
         members.rotate_left(first);
         self.sittings += 1;
         let machine = cluster.machine(members[0]);
@@ -103,12 +107,12 @@ impl Clients {
         let since = Some(cluster.reached_heights().0);
         for (turn, member) in (0..).zip(members) {
             let delay = Duration::from_millis(turn * apart_ms);
-            drop(cluster.hand_in_all(member, vec![tx.clone()], None, since, delay));
+            drop(cluster.post_all_tracked(member, vec![tx.clone()], None, since, delay));
         }
     }
 
-    pub(super) fn step(&mut self, now_ms: u64, cluster: &mut Cluster, chance: &mut Chance) {
-        if self.silent {
+    pub(super) fn step(&mut self, now_ms: u64, cluster: &mut Cluster, rng: &mut SeededRng) {
+        if self.is_paused {
             return;
         }
         let Self { clients, every_ms, sittings, .. } = self;
@@ -119,7 +123,7 @@ impl Clients {
                 match accepted {
                     Some(true) => {}
                     Some(false) => client.node = None,
-                    None if now_ms - since < PATIENCE_MS => continue,
+                    None if now_ms - since < REPLY_TIMEOUT_MS => continue,
                     None => client.node = None,
                 }
                 client.waits = None;
@@ -130,16 +134,16 @@ impl Clients {
                 if open.is_empty() {
                     continue;
                 }
-                client.node = Some(open[chance.index(open.len())]);
+                client.node = Some(open[rng.index(open.len())]);
                 *sittings += 1;
                 client.sitting = *sittings;
                 client.sent_there = 0;
             }
             let Some(node) = client.node else { continue };
-            if let Some((tx, since)) = client.before.clone().filter(|_| chance.percent(5)) {
-                // The same once more, wherever: it must not run twice (B5).
+            if let Some((tx, since)) = client.before.clone().filter(|_| rng.percent(5)) {
+                // Repeat the last transaction, possibly on another node. It must not be executed twice (B5).
                 cluster.machine(node).oracle.repeats(&tx);
-                drop(cluster.hand_in(node, tx, None, Some(since)));
+                drop(cluster.post_tracked(node, tx, None, Some(since)));
                 continue;
             }
             client.sent += 1;
@@ -147,7 +151,7 @@ impl Clients {
             let tx = cluster.machine(node).app.tx(Sender::Sitting(client.sitting), client.sent_there, text);
             client.sent_there += 1;
             client.before = Some((tx.clone(), cluster.host(node).tip().height));
-            let answer = cluster.hand_in(node, tx, Some(client.sitting), None);
+            let answer = cluster.post_tracked(node, tx, Some(client.sitting), None);
             client.waits = Some((now_ms, answer));
         }
     }

@@ -1,4 +1,4 @@
-//! What is done to the full node beside a cluster, and what must come of it.
+//! Applies faults to a history's full node, and checks that the node recovers.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,72 +9,74 @@ use baton_messages::p2p::PeerId;
 use baton_messages::types::{Height, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::deeds::{End, fail, keep};
-use super::drive::Drive;
+use super::deeds::{Action, fail, keep};
+use super::drive::Driver;
 use super::forced::Rule;
-use super::lies::{Lie, Told};
+use super::forgeries::{Lie, Forger};
 use super::{DiskFault, EventKind, Left, Situation};
 use crate::cluster::{FULL, FULL_NAME, Sources};
 use crate::node::START;
 use crate::p2p_net::P2pNet;
 
-/// A full node beside the cluster.
+/// The configuration of a full node that follows the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FullNode {
-    /// Where it finds blocks.
+    /// The sources from which the node gets blocks.
     pub sources: Sources,
-    /// When it is started first, virtual milliseconds.
+    /// The time of the first start, in virtual milliseconds.
     pub from_ms: u64,
-    /// A light node in its place: it follows headers only.
+    /// Whether the node is a light node, which follows only headers.
     #[serde(default)]
     pub light: bool,
 }
 
-/// What can be done to the full node.
+/// A fault that affects the full node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FullDeed {
-    /// It ends and starts again after a while.
+    /// The node crashes, and restarts later.
     Crash { left: Left, down_ms: u64 },
-    /// It ends instead of an effect to come (the so-and-so-many-th of its disk), and starts again.
+    /// The node crashes just before an upcoming disk operation, and restarts later. `after` counts these
+    /// operations from one.
     CrashAt { after: u64, left: Left, down_ms: u64 },
-    /// Its ways are cut.
+    /// The node's connections to these sources are cut.
     Cut { ways: Sources, for_ms: u64 },
-    /// It does not run for a while (SIGSTOP).
+    /// The node is suspended, as by SIGSTOP.
     Freeze { for_ms: u64 },
-    /// Its disk, which is also that of its engine, misbehaves for a while; its store is opened again with
-    /// so much of what was not synced.
+    /// The disk that the node shares with its engine has a temporary fault. `left` selects the unsynced
+    /// writes that survive when the store is reopened.
     Disk { fault: DiskFault, left: Left, for_ms: u64 },
-    /// A peer comes to it that lies.
+    /// A hostile peer connects to the node.
     Lie { lie: Lie, for_ms: u64 },
-    /// Somebody writes into the chain's namespaces on DA.
+    /// A third party posts forged and invalid blobs to the chain's DA namespaces.
     Scribble,
 }
 
-/// Between two lies of a peer.
-const LIES_EVERY_MS: u64 = 150;
-/// The full node must have everything so soon after everybody else has, and after DA does.
-const LEVEL_MS: u64 = 30_000;
+/// Interval between two rounds of gossip from a hostile peer.
+const GOSSIP_INTERVAL_MS: u64 = 150;
+/// Time limit for the full node to catch up with the members and with DA.
+const CATCH_UP_MS: u64 = 30_000;
 
-/// What is done to the full node, as far as it goes on.
-pub(super) struct Beside {
-    pub(super) told: Told,
+/// The state of the full node's active faults.
+pub(super) struct FullFaults {
+    pub(super) forger: Forger,
     net: Option<P2pNet>,
-    liars: usize,
-    /// Its power goes off at an effect, and this follows.
-    doomed: Option<(Left, u64)>,
-    /// It is cut off from peers.
+    hostile_peers: usize,
+    /// The surviving writes and the downtime in milliseconds, if the node will lose power at an upcoming
+    /// effect.
+    pending_crash: Option<(Left, u64)>,
+    /// Whether the node is cut off from its peers.
     away: bool,
 }
 
-impl Beside {
+impl FullFaults {
     pub(super) fn new(seed: u64, net: Option<P2pNet>) -> Self {
-        Self { told: Told::new(seed), net, liars: 0, doomed: None, away: false }
+        Self { forger: Forger::new(seed), net, hostile_peers: 0, pending_crash: None, away: false }
     }
 }
 
-impl Drive {
-    /// `None`: it does not apply.
+impl Driver {
+    /// Applies a deed to the full node. Returns `None` if the deed does not apply in the current state.
     pub(super) fn full_deed(&mut self, deed: &FullDeed) -> Option<()> {
         let full = self.cluster.full()?;
         if !full.is_up() && !matches!(deed, FullDeed::Lie { .. } | FullDeed::Scribble) {
@@ -84,56 +86,56 @@ impl Drive {
             FullDeed::Crash { left, down_ms } => self.crash_full(*left, *down_ms, "crash"),
             FullDeed::CrashAt { after, left, down_ms } => {
                 full.power().cut_at("disk.", *after);
-                self.beside.doomed = Some((*left, *down_ms));
+                self.full_faults.pending_crash = Some((*left, *down_ms));
             }
             FullDeed::Cut { ways, for_ms } => {
                 self.cut_full(*ways, true);
-                self.later(*for_ms, End::FullJoins(*ways));
+                self.schedule(*for_ms, Action::FullJoins(*ways));
             }
             FullDeed::Freeze { for_ms } => {
                 self.cluster.freeze_full(true);
-                self.later(*for_ms, End::FullThaws);
+                self.schedule(*for_ms, Action::FullThaws);
             }
             FullDeed::Disk { fault, left, for_ms } => {
                 full.machine().disk.keep_at_reopen(keep(*left));
                 fail(&full.power(), *fault);
-                self.later(*for_ms, End::FullDisk);
+                self.schedule(*for_ms, Action::FullDisk);
             }
             FullDeed::Lie { lie, for_ms } => {
-                let net = self.beside.net.clone()?;
-                self.beside.liars += 1;
-                let (id, told, lie) = (format!("liar{}", self.beside.liars), self.beside.told.clone(), *lie);
-                net.script(&id, move |service, request| told.answer(lie, service, request));
+                let net = self.full_faults.net.clone()?;
+                self.full_faults.hostile_peers += 1;
+                let (id, forger, lie) = (format!("liar{}", self.full_faults.hostile_peers), self.full_faults.forger.clone(), *lie);
+                net.script(&id, move |service, request| forger.answer(lie, service, request));
                 let until_ms = self.now_ms() + for_ms;
-                self.later(0, End::Lie { id, lie, until_ms });
+                self.schedule(0, Action::Lie { id, lie, until_ms });
             }
             FullDeed::Scribble => {
                 self.learn();
-                let blobs = self.beside.told.scribbled();
+                let blobs = self.full_faults.forger.forged_blobs();
                 self.cluster.ledger().append(blobs);
             }
         }
         Some(())
     }
 
-    /// Liars hear what the chain is.
+    /// Updates the hostile peers' copy of the chain from the leader.
     fn learn(&self) {
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
         let signer = self.cluster.machine(leader).signer();
-        self.beside.told.learn(&self.cluster.reader(leader), &signer);
+        self.full_faults.forger.learn(&self.cluster.reader(leader), &signer);
     }
 
-    /// A lying peer goes on, or goes.
-    pub(super) fn lie_on(&mut self, id: String, lie: Lie, until_ms: u64) {
-        let Some(net) = self.beside.net.clone() else { return };
+    /// Sends a hostile peer's next round of gossip, or disconnects the peer once `until_ms` is reached.
+    pub(super) fn send_forgeries(&mut self, id: String, lie: Lie, until_ms: u64) {
+        let Some(net) = self.full_faults.net.clone() else { return };
         if self.now_ms() >= until_ms {
             return net.leave(&id);
         }
         self.learn();
-        let gossip = self.beside.told.gossip(lie);
+        let gossip = self.full_faults.forger.gossip(lie);
         if let Some(full) = self.cluster.full().filter(|full| full.node().is_some()) {
             let banned = net.bans().contains(&(PeerId::from(FULL_NAME), PeerId::from(id.as_str())));
-            if !banned && !self.beside.away && !net.are_connected(&id, FULL_NAME) {
+            if !banned && !self.full_faults.away && !net.are_connected(&id, FULL_NAME) {
                 net.connect(&id, FULL_NAME);
             }
             let from = id.clone();
@@ -143,13 +145,13 @@ impl Drive {
                 }
             });
         }
-        self.later(LIES_EVERY_MS, End::Lie { id, lie, until_ms });
+        self.schedule(GOSSIP_INTERVAL_MS, Action::Lie { id, lie, until_ms });
     }
 
     pub(super) fn cut_full(&mut self, ways: Sources, cut: bool) {
         self.cluster.cut_full(ways, cut);
         if ways.peers {
-            self.beside.away = cut;
+            self.full_faults.away = cut;
         }
     }
 
@@ -157,51 +159,53 @@ impl Drive {
         if self.cluster.full().is_none_or(|full| !full.is_up()) {
             return;
         }
-        self.beside.doomed = None;
+        self.full_faults.pending_crash = None;
         self.cluster.crash_full(keep(left));
         self.note(Some(FULL), EventKind::Ended { reason: reason.to_owned() });
-        self.later(down_ms, End::FullStarts);
+        self.schedule(down_ms, Action::FullStarts);
     }
 
-    /// Its disk works again.
-    pub(super) fn full_disk_is_well(&mut self) {
+    /// Ends the full node's disk fault.
+    pub(super) fn heal_full_disk(&mut self) {
         if let Some(full) = self.cluster.full() {
             full.power().heal();
         }
     }
 
-    /// Whether its power has gone off at an effect.
-    pub(super) fn look_after_full(&mut self) {
+    /// Crashes the full node if a scheduled power loss has occurred.
+    pub(super) fn crash_full_if_unpowered(&mut self) {
         let off = self.cluster.full().is_some_and(|full| full.is_up() && full.power().is_off());
-        if off && let Some((left, down_ms)) = self.beside.doomed {
+        if off && let Some((left, down_ms)) = self.full_faults.pending_crash {
             self.crash_full(left, down_ms, "power lost at an effect");
         }
     }
 
-    /// Nothing is done to it any more, and what was done is over.
+    /// Ends all faults of the full node, and starts the node if it is down.
     pub(super) fn full_faults_end(&mut self) {
         let Some(full) = self.cluster.full() else { return };
         full.power().disarm();
-        self.look_after_full();
-        self.beside.doomed = None;
+        self.crash_full_if_unpowered();
+        self.full_faults.pending_crash = None;
         self.cluster.freeze_full(false);
-        self.full_disk_is_well();
+        self.heal_full_disk();
         self.cut_full(Sources { peers: true, da: true }, false);
         self.cluster.start_full();
     }
 
-    /// L1: the full node has what its sources have.
-    pub(super) fn full_is_level(&mut self, goal: Height) {
+    /// Waits until the full node has caught up to `goal` (L1).
+    pub(super) fn wait_for_full_node(&mut self, goal: Height) {
         if self.cluster.full().is_none() {
             return;
         }
-        self.wait("L1: the full node does not have everything", LEVEL_MS, |drive| {
+        self.wait("L1: the full node does not have everything", CATCH_UP_MS, |drive| {
             drive.cluster.full_is_level(drive.past(goal))
         });
     }
 
-    /// The highest height up to this one whose time has come. A leader whose clock was ahead has made
-    /// blocks of the future, which no node that follows takes before.
+    /// Returns the highest height up to `goal` whose block time is not in the future.
+    ///
+    /// A leader with a fast clock produces blocks with future timestamps, and a full node does not accept
+    /// those blocks yet.
     fn past(&self, goal: Height) -> Height {
         let now = START.plus(self.cluster.elapsed());
         let readers: Vec<_> = self.cluster.up().map(|index| self.cluster.reader(index)).collect();
@@ -220,10 +224,12 @@ impl Drive {
         Height(past)
     }
 
-    /// E7: it has stopped where something forced was left out, and nowhere else. A proposer that was away
-    /// for longer than the grace of an epoch leaves out what was forced meanwhile, by ev-node's rule, when it
-    /// posts what it had made before (docs/adr/0018-forced-inclusion-after-an-outage.md).
-    fn full_judged_rightly(&mut self) {
+    /// Checks that the full node has stopped at an omitted forced transaction, and nowhere else (E7).
+    ///
+    /// Even an honest cluster can violate ev-node's rule. After an outage longer than the grace period, the
+    /// leader posts older blocks that lack the transactions forced in the meantime. See
+    /// `docs/adr/0018-forced-inclusion-after-an-outage.md`.
+    fn check_full_forced_inclusion(&mut self) {
         let Some(full) = self.cluster.full().filter(|full| full.judges_forced()) else { return };
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
         let (reader, da_start) = (self.cluster.reader(leader), full.machine().genesis.da_start_height);
@@ -236,31 +242,31 @@ impl Drive {
         rule.check_final(full.included());
     }
 
-    /// L1, P5: in the end it has everything that its sources have, and the state that the next header
-    /// says.
-    pub(super) fn full_comes_to_rest(&mut self) {
+    /// Checks that the full node catches up with its sources (L1), and that its state root matches the next
+    /// header (P5).
+    pub(super) fn check_full_recovers(&mut self) {
         let Some(full) = self.cluster.full() else { return };
         let goal = match full.sources().peers {
             true => self.cluster.reached_heights().1,
             false => self.cluster.ledger().tip(),
         };
-        self.full_is_level(goal);
+        self.wait_for_full_node(goal);
         if full.is_light() {
             return;
         }
-        self.full_judged_rightly();
+        self.check_full_forced_inclusion();
         let found = Rc::new(RefCell::new(None));
         let slot = found.clone();
         full.send(move |node| async move {
-            let asked = node.wired.engine.position.send(GetPosition).timeout(Duration::from_secs(5)).await;
-            *slot.borrow_mut() = Some(asked);
+            let reply = node.wired.engine.position.send(GetPosition).timeout(Duration::from_secs(5)).await;
+            *slot.borrow_mut() = Some(reply);
         });
-        self.wait("L1: the full node's engine does not answer", LEVEL_MS, |_| found.borrow().is_some());
+        self.wait("L1: the full node's engine does not answer", CATCH_UP_MS, |_| found.borrow().is_some());
         let position = match found.borrow_mut().take() {
             Some(Ok(Ok(position))) => position,
             other => panic!("L1: the full node's engine says {other:?}"),
         };
-        self.wait("L1: no block after the full node's", LEVEL_MS, |drive| {
+        self.wait("L1: no block after the full node's", CATCH_UP_MS, |drive| {
             drive.cluster.reached_heights().0 > position.height
         });
         let above = self.cluster.up().find_map(|index| {

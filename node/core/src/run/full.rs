@@ -18,10 +18,10 @@ use baton_storage::{FollowError, Store};
 use tokio::sync::Notify;
 use tracing::info;
 
-use super::ending::{Alarm, Signals, close, stop};
-use super::outside::{Resources, Running};
 use super::ports::Servers;
+use super::resources::{Resources, Running};
 use super::settings::largest_forced;
+use super::shutdown::{Alarm, Signals, close, stop};
 use super::{catch_up, seed};
 use crate::app::Intake;
 use crate::clock::SystemClock;

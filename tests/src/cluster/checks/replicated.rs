@@ -1,5 +1,7 @@
-//! What follows from the log alone is the same on every member (P5): after each entry, whether a member applied the
-//! entries before it or continued from a snapshot, and in every snapshot.
+//! Checks that all members derive the same state from the log (P5).
+//!
+//! States are compared after each log entry and in each snapshot. It must not matter whether a member applied
+//! the earlier entries or installed a snapshot.
 
 use std::collections::BTreeMap;
 
@@ -9,31 +11,32 @@ use bytes::Bytes;
 
 use crate::cluster::host::Host;
 
-/// The state of the cluster, as the first member that was seen with it had it.
+/// The expected states, each with the index of the first member on which it was observed.
 #[derive(Debug, Default)]
 pub(super) struct States {
-    /// After each entry.
+    /// The state after each log entry.
     after: BTreeMap<LogIndex, (usize, Replicated)>,
-    /// In the snapshot up to each entry.
+    /// The head of each snapshot, by the last log index that the snapshot covers.
     heads: BTreeMap<u64, (usize, Head)>,
 }
 
-/// What a member had when it was looked at last.
+/// The state of one member at its last check.
 #[derive(Debug, Default)]
-pub(super) struct SeenState {
+pub(super) struct MemberState {
     applied: Option<(LogIndex, Term)>,
     snapshot: Option<Bytes>,
 }
 
 impl States {
-    /// Compares a member that has applied something since with the others.
-    pub(super) fn step(&mut self, host: &Host, seen: &mut SeenState) {
+    /// Compares a member's state with the expected state, if the member has applied entries since the last
+    /// check.
+    pub(super) fn step(&mut self, host: &Host, tracked: &mut MemberState) {
         let Some(node) = host.node() else { return };
         let applied = node.reader().applied();
-        if applied == seen.applied {
+        if applied == tracked.applied {
             return;
         }
-        seen.applied = applied;
+        tracked.applied = applied;
         let Some((index, _)) = applied else { return };
         let (own, state) = (host.index(), node.reader().replicated());
         match self.after.get(&index) {
@@ -47,16 +50,16 @@ impl States {
             }
             None => drop(self.after.insert(index, (own, state))),
         }
-        self.snapshot(host, seen);
+        self.snapshot(host, tracked);
     }
 
-    fn snapshot(&mut self, host: &Host, seen: &mut SeenState) {
+    fn snapshot(&mut self, host: &Host, tracked: &mut MemberState) {
         let stored = host.with_machine(|machine| machine.disk.snapshot());
-        if stored == seen.snapshot {
+        if stored == tracked.snapshot {
             return;
         }
         let head = stored.as_ref().and_then(|bytes| Head::decode(bytes).ok());
-        seen.snapshot = stored;
+        tracked.snapshot = stored;
         let Some(head) = head else { return };
         let Some(covered) = head.log_id().map(|last| last.index) else { return };
         let own = host.index();

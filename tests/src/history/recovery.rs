@@ -1,4 +1,4 @@
-//! Faults are over: what must come then (L1 to L5).
+//! The recovery phase of a history: ends all faults, and checks the liveness promises (L1 to L5).
 
 use std::time::Duration;
 
@@ -6,91 +6,94 @@ use baton::cluster::hello::Cause;
 use baton_messages::cluster::HandOff;
 use baton_messages::types::Height;
 
-use super::deeds::{End, RESUME_AGAIN_MS};
-use super::drive::Drive;
+use super::deeds::{Action, RESUME_AGAIN_MS};
+use super::drive::Driver;
 use super::{DiskFault, EventKind, History, Left, Limits, Port, Situation};
 use crate::app::Sender;
 use crate::cluster::name;
 use crate::net::Weather;
 
-/// Two blocks must come so soon after the last fault: twenty election time-outs, and the longest
-/// pause between two attempts to open a store again.
+/// Time limit for two new blocks after the faults end: twenty election timeouts, plus the maximum backoff for
+/// reopening a store.
 const FIRST_BLOCK_MS: u64 = 3_000 + 2_000;
-/// Everybody must have everything so soon afterwards, also who was set up anew.
-pub(super) const LEVEL_MS: u64 = 30_000;
-/// Whoever heard no leader before the faults ended may still stand: for two of the longest election
-/// time-outs. What comes of that is the faults'.
-const STOOD_MS: u64 = 300;
-/// A pause must be over so soon: the operator says so again whenever it is in force.
+/// Time limit for all nodes to catch up, including reinstalled nodes.
+pub(super) const CATCH_UP_MS: u64 = 30_000;
+/// Grace period for elections that the faults caused: two maximum election timeouts. A member that missed
+/// heartbeats during the faults may still start an election in this time.
+const ELECTION_GRACE_MS: u64 = 300;
+/// Time limit for a pause to end. The operator repeats the resume request while the pause lasts.
 const RESUMED_MS: u64 = 2_000;
-/// Everybody must be fit to lead again so soon afterwards: the longest that a watch holds on.
-const FIT_MS: u64 = 3_000;
-/// Every member takes a client's transaction, and says that it is executed, so soon.
+/// Time limit for all voters to become eligible again. This is the longest time for which a health check
+/// keeps reporting a past fault.
+const ELIGIBLE_MS: u64 = 3_000;
+/// Time limit for every member to accept a client's transaction and report it as executed.
 const SERVED_MS: u64 = 2_000;
 /// Time limit for the outcomes of all accepted transactions, once the clients have stopped.
 const OUTCOMES_MS: u64 = 10_000;
-/// DA must have everything so soon afterwards.
+/// Time limit for DA to include all blocks.
 const DRAINED_MS: u64 = 15_000;
-/// Everything forced must be in the chain so soon afterwards: an epoch, and what spills over.
+/// Time limit for all forced transactions to be committed: one epoch, plus time for the backlog.
 const FORCED_MS: u64 = 30_000;
-/// New blocks that must come at full rate.
+/// Number of blocks that must be produced at the full rate.
 const BLOCKS: u64 = 10;
-/// After so long a broken line would have changed the leader.
+/// Time within which a broken connection would have caused an election.
 const BROKEN_MS: u64 = 50;
-/// Every so-many-th history hands leadership over at the end.
+/// Seeds that are multiples of this number end with a hand-off.
 const HAND_OFF_EVERY: u64 = 4;
 
-impl Drive {
-    pub(super) fn rest(&mut self, history: &History) {
+impl Driver {
+    pub(super) fn recover(&mut self, history: &History) {
         self.faults_end();
         let block_time = history.shape.block_time_ms;
         let before = self.cluster.reached_heights().0;
-        // The first may have been on its way before; the second shows that somebody is fit to lead.
+        // The first block may have been in flight already. Only the second block proves that a leader is
+        // producing.
         let second = before.next().next();
         self.wait("L1: no new block", FIRST_BLOCK_MS, |drive| drive.cluster.reached_heights().0 >= second);
-        self.wait("L1: not everybody has everything", LEVEL_MS, |drive| {
+        self.wait("L1: not everybody has everything", CATCH_UP_MS, |drive| {
             let Self { operator, cluster, .. } = drive;
             operator.retire(cluster);
-            !operator.is_busy() && drive.is_level()
+            !operator.is_busy() && drive.is_caught_up()
         });
-        // What an operator wants is no fault: a pause whose entry was on its way when everybody was told
-        // to go on is lifted first.
+        // A pause is not a fault, but it would fail the next checks. Its log entry may have been in flight
+        // during the first resume request.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
-        self.pass(self.slowed(STOOD_MS));
+        self.pass(self.slowed(ELECTION_GRACE_MS));
         self.full_rate(block_time);
-        self.broken_line();
+        self.broken_connection();
         let drained = self.cluster.reached_heights().0;
         self.wait("L1: DA does not get everything", DRAINED_MS, |drive| {
             let leader = drive.cluster.leader().filter(|leader| drive.cluster.is_up(*leader));
             leader.is_some_and(|leader| drive.cluster.reader(leader).da_progress().included >= drained)
         });
-        self.full_is_level(drained);
-        self.wait("L1: somebody is not fit to lead again", FIT_MS, |drive| {
-            // Whose store is open again is fit until it has heard what it lacks.
-            drive.is_level() && drive.voters_up().into_iter().all(|index| drive.can_lead(index))
+        self.wait_for_full_node(drained);
+        self.wait("L1: somebody is not fit to lead again", ELIGIBLE_MS, |drive| {
+            // A node with a reopened store reports itself as eligible until it learns that it is behind.
+            drive.is_caught_up() && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
         });
-        self.wait("P7: included blocks do not become final on every member", FIT_MS, |drive| {
+        self.wait("P7: included blocks do not become final on every member", ELIGIBLE_MS, |drive| {
             drive
                 .serving_members()
                 .into_iter()
                 .all(|index| drive.cluster.host(index).executions().finalized() >= drained)
         });
-        self.wait("I12: a membership change stays half done", FIT_MS, |drive| {
+        self.wait("I12: a membership change stays half done", ELIGIBLE_MS, |drive| {
             drive
                 .cluster
                 .membership()
                 .is_some_and(|members| members.membership().get_joint_config().len() == 1)
         });
-        // A queue that clients keep full refuses others, and nothing is wrong with that.
+        // Clients can keep a small queue full, and the node then correctly refuses new transactions. Drain
+        // the queues first.
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
-        self.clients.silence(is_small);
+        self.clients.set_paused(is_small);
         if is_small {
-            self.wait("L1: queues do not become empty", LEVEL_MS, |drive| {
+            self.wait("L1: queues do not become empty", CATCH_UP_MS, |drive| {
                 drive.cluster.queued() == Some(0) && drive.all_outcomes_known()
             });
         }
-        self.everybody_serves();
-        self.clients.silence(false);
+        self.check_all_members_serve();
+        self.clients.set_paused(false);
         self.users.end();
         self.wait("E7: not everything that was forced comes in", FORCED_MS, |drive| {
             let leader = drive.cluster.leader().filter(|leader| drive.cluster.is_up(*leader));
@@ -103,10 +106,10 @@ impl Drive {
         self.trial(history);
         self.second_trial(history);
         self.mistake_trial(history);
-        self.wait("L1: not everybody has everything in the end", LEVEL_MS, |drive| drive.is_level());
-        self.full_comes_to_rest();
+        self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
+        self.check_full_recovers();
         self.note_refusals();
-        self.clients.silence(true);
+        self.clients.set_paused(true);
         self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| {
             drive.all_outcomes_known()
         });
@@ -115,9 +118,9 @@ impl Drive {
         self.cluster.settle();
     }
 
-    /// Nothing is done any more, and what was done is over.
+    /// Cancels all scheduled faults, and ends all active faults.
     fn faults_end(&mut self) {
-        self.doomed.clear();
+        self.pending_crashes.clear();
         self.triggers.armed.clear();
         for index in 0..self.cluster.len() {
             self.cluster.freeze(index, false);
@@ -127,13 +130,13 @@ impl Drive {
         for index in self.cluster.lost_power() {
             self.crash(index, Left::All, 0, "power lost at an effect");
         }
-        for (_, end) in std::mem::take(&mut self.later) {
-            match end {
-                End::Anew(index) => self.end(End::Anew(index)),
-                End::Lie { id, lie, .. } => self.lie_on(id, lie, 0),
-                End::Guest(guest) | End::WrongCluster(guest) => self.cluster.end_guest(guest),
-                // It has got its signal, and may be in the middle of it.
-                End::Stopped(index, ..) => self.crash(index, Left::All, 0, "told to stop"),
+        for (_, action) in std::mem::take(&mut self.scheduled) {
+            match action {
+                Action::Reinstall(index) => self.run_action(Action::Reinstall(index)),
+                Action::Lie { id, lie, .. } => self.send_forgeries(id, lie, 0),
+                Action::Guest(guest) | Action::WrongCluster(guest) => self.cluster.end_guest(guest),
+                // The node may be in the middle of its shutdown.
+                Action::Stopped(index, ..) => self.crash(index, Left::All, 0, "told to stop"),
                 _ => {}
             }
         }
@@ -143,8 +146,8 @@ impl Drive {
         self.cluster.ledger().heal();
         self.cluster.set_clocks();
         for index in 0..self.cluster.len() {
-            self.disk_is_well(index, DiskFault::Hang);
-            self.engine_is_well(index);
+            self.heal_disk(index, DiskFault::Hang);
+            self.heal_engine(index);
             self.cluster.cut_da(index, false);
             for port in Port::ALL {
                 self.cluster.host(index).delay(port, Duration::ZERO);
@@ -153,19 +156,20 @@ impl Drive {
                 self.start(index);
             }
         }
-        self.later.clear();
+        self.scheduled.clear();
         self.resume();
     }
 
-    /// Lets time pass, without deeds, until something holds.
+    /// Advances time without deeds until `holds` returns true. Panics with `what` if that takes longer than
+    /// `within_ms`.
     pub(super) fn wait(&mut self, what: &str, within_ms: u64, mut holds: impl FnMut(&mut Self) -> bool) {
-        // What is promised is promised by the clock of who does it.
+        // A node meets its time limits by its own clock, which may be slow.
         let within_ms = self.slowed(within_ms);
         let since = self.now_ms();
         let mut resumed = since;
         while !holds(self) {
             let waited = self.now_ms() - since;
-            // The entry of a pause may have been on its way when everybody was told to go on.
+            // The log entry of a pause may have been in flight during the last resume request.
             if self.now_ms() >= resumed + RESUME_AGAIN_MS && self.is_paused() {
                 resumed = self.now_ms();
                 self.resume();
@@ -175,8 +179,9 @@ impl Drive {
         }
     }
 
-    /// Whether everybody that runs has what anybody has, and nobody lacks a body.
-    fn is_level(&self) -> bool {
+    /// Returns whether every running node is at most one block behind the tip, and has no missing block
+    /// bodies.
+    fn is_caught_up(&self) -> bool {
         let tip = self.cluster.reached_heights().0;
         self.cluster.up().all(|index| {
             let reader = self.cluster.host(index).node().map(|node| node.reader().clone());
@@ -184,7 +189,7 @@ impl Drive {
         })
     }
 
-    /// Lets time pass without deeds.
+    /// Advances time without deeds.
     pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now_ms() + ms;
         self.wait("L1: time does not pass", ms + 1_000, |drive| drive.now_ms() >= until);
@@ -203,30 +208,30 @@ impl Drive {
         members.filter(serves).collect()
     }
 
-    /// L1: whichever member a client asks, it is served.
-    fn everybody_serves(&mut self) {
+    /// Checks that every member with an engine serves a client's transaction (L1).
+    fn check_all_members_serve(&mut self) {
         let members = self.serving_members();
         let ask = |index: usize| {
             let app = self.cluster.machine(index).app;
             self.cluster.serve(index, app.tx(Sender::Asking(index), 0, format!("served{index}=1")))
         };
-        let asked: Vec<_> = members.into_iter().map(ask).collect();
+        let replies: Vec<_> = members.into_iter().map(ask).collect();
         self.wait("L1: a member does not serve its clients", SERVED_MS, |_| {
-            asked.iter().all(|answer| answer.borrow().is_some())
+            replies.iter().all(|answer| answer.borrow().is_some())
         });
     }
 
-    /// L1: the chain goes on at full rate.
+    /// Checks that blocks are produced at the full rate (L1).
     fn full_rate(&mut self, block_time: u64) {
         let height = self.cluster.reached_heights().0;
         let wanted = Height(height.0 + BLOCKS);
-        // One more than the blocks, for the one that is on its way, and half of one for luck.
+        // Allow one more block time for the block in flight, and half a block time as a margin.
         let within = block_time * (BLOCKS + 1) + block_time / 2;
         self.wait("L1: no blocks at full rate", within, |drive| drive.cluster.reached_heights().0 >= wanted);
     }
 
-    /// L5: connections between the leader and one member break, and nothing changes.
-    fn broken_line(&mut self) {
+    /// Checks that a broken connection between the leader and one voter causes no election (L5).
+    fn broken_connection(&mut self) {
         let term = |drive: &Self| {
             drive
                 .cluster
@@ -243,10 +248,10 @@ impl Drive {
         assert_eq!(before, term(self), "L5: a broken line to n{other} ended the term of n{leader}");
     }
 
-    /// L4: a hand-off misses no slot.
+    /// Checks that a hand-off does not delay block production (L4).
     fn hand_off(&mut self, block_time: u64) {
         let block_time = self.slowed(block_time);
-        // The time that counts begins with a block.
+        // Start the measurement right after a block.
         let before = self.cluster.reached_heights().0;
         self.wait("L1: no new block", FIRST_BLOCK_MS, |drive| drive.cluster.reached_heights().0 > before);
         let Some(leader) = self.cluster.leader() else { return };
@@ -257,9 +262,9 @@ impl Drive {
             *index != leader && self.cluster.is_up(*index) && !self.cluster.host(*index).is_witness()
         };
         let Some(to) = voters.into_iter().find(able) else { return };
-        let asked = HandOff { to: Some(name(to)), reason: "the end of a history".to_owned() };
+        let request = HandOff { to: Some(name(to)), reason: "the end of a history".to_owned() };
         let answer = self.cluster.begin(leader, move |node| async move {
-            node.ports().hand_off.send(asked).timeout(Duration::from_secs(10)).await
+            node.ports().hand_off.send(request).timeout(Duration::from_secs(10)).await
         });
         let (from, mut tip) = (self.now_ms(), self.cluster.reached_heights().0);
         let mut last = from;
