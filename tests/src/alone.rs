@@ -31,6 +31,10 @@ pub(crate) fn run_again(command: &mut Command, test: &str) {
     let stdout_text = String::from_utf8_lossy(&output.stdout);
     print!("{stdout_text}");
     let stderr_text = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "in a process of its own, signal {:?}: {stderr_text}", output.status.signal());
+    assert!(
+        output.status.success(),
+        "in a process of its own, signal {:?}: {stderr_text}",
+        output.status.signal()
+    );
     assert!(stdout_text.contains("1 passed"), "no test has this name: {test}\n{stdout_text}");
 }

@@ -56,7 +56,8 @@ struct Inner {
 impl Inner {
     /// Creates a DA block for each pending submission that is due.
     fn include_due(&mut self, now: Instant) {
-        let (due, pending) = std::mem::take(&mut self.pending).into_iter().partition(|pending| pending.at <= now);
+        let (due, pending) =
+            std::mem::take(&mut self.pending).into_iter().partition(|pending| pending.at <= now);
         self.pending = pending;
         let due: Vec<PendingSubmission> = due;
         for PendingSubmission { number, poster, blobs, .. } in due {

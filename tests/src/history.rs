@@ -50,9 +50,9 @@ use drive::Adjust;
 pub use crate::cluster::Sources;
 pub use coverage::{Coverage, Situation};
 pub use event::{Event, EventKind};
+pub use forgeries::Lie;
 pub use form::{Form, NoForm};
 pub use full::{FullDeed, FullNode};
-pub use forgeries::Lie;
 pub use triggers::{Strike, Trigger};
 
 /// A cluster configuration and a schedule of deeds (faults and operator actions).

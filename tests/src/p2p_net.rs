@@ -255,8 +255,12 @@ impl P2pNet {
             let between = |requester: &PeerId, responder: &PeerId| {
                 (requester == one && responder == other) || (requester == other && responder == one)
             };
-            let open = state.header_requests.iter().filter(|(_, (requester, _, responder))| between(requester, responder));
-            let open: Vec<_> = open.map(|(token, (requester, id, _))| (*token, requester.clone(), *id)).collect();
+            let open = state
+                .header_requests
+                .iter()
+                .filter(|(_, (requester, _, responder))| between(requester, responder));
+            let open: Vec<_> =
+                open.map(|(token, (requester, id, _))| (*token, requester.clone(), *id)).collect();
             for (token, ..) in &open {
                 state.header_requests.remove(token);
             }
@@ -270,8 +274,12 @@ impl P2pNet {
             let between = |requester: &PeerId, responder: &PeerId| {
                 (requester == one && responder == other) || (requester == other && responder == one)
             };
-            let open = state.snapshot_requests.iter().filter(|(_, (requester, _, responder, _))| between(requester, responder));
-            let open: Vec<_> = open.map(|(token, (requester, id, ..))| (*token, requester.clone(), *id)).collect();
+            let open = state
+                .snapshot_requests
+                .iter()
+                .filter(|(_, (requester, _, responder, _))| between(requester, responder));
+            let open: Vec<_> =
+                open.map(|(token, (requester, id, ..))| (*token, requester.clone(), *id)).collect();
             for (token, ..) in &open {
                 state.snapshot_requests.remove(token);
             }
@@ -359,8 +367,9 @@ impl P2pNet {
 
     fn send_gossip(&self, publisher: &PeerId, from: &PeerId, to: &PeerId, service: Service, data: Bytes) {
         let lost = self.with(|state| state.loss > 0.0 && state.rng.random_bool(state.loss));
-        let is_reachable =
-            self.with(|state| state.links.contains(&(from.clone(), to.clone())) && !state.unsubscribed.contains(to));
+        let is_reachable = self.with(|state| {
+            state.links.contains(&(from.clone(), to.clone())) && !state.unsubscribed.contains(to)
+        });
         if lost || !is_reachable {
             return;
         }
@@ -413,9 +422,13 @@ impl P2pNet {
                     }
                 }
             }
-            Command::Ask { id, peer, service, request } => self.send_request(node, id, &peer, service, &request),
+            Command::Ask { id, peer, service, request } => {
+                self.send_request(node, id, &peer, service, &request)
+            }
             Command::Answer { token, answer } => {
-                let Some((to, id, _)) = self.with(|state| state.header_requests.remove(&token)) else { return };
+                let Some((to, id, _)) = self.with(|state| state.header_requests.remove(&token)) else {
+                    return;
+                };
                 let outcome = answer.ok_or(AskFailure::Closed);
                 let delay = self.delay();
                 self.after(delay, move |net| net.notify(&to, Event::Answered { id, outcome, took: delay }));
@@ -457,7 +470,9 @@ impl P2pNet {
             (true, true) => AskFailure::Unsupported,
             (true, false) => {
                 let (token, delay) = (self.token(), self.delay());
-                self.with(|state| state.snapshot_requests.insert(token, (from.clone(), id, to.clone(), request)));
+                self.with(|state| {
+                    state.snapshot_requests.insert(token, (from.clone(), id, to.clone(), request))
+                });
                 let (from, to) = (from.clone(), to.clone());
                 return self.after(delay, move |net| {
                     net.notify(&to, Event::SnapshotAsked { token, peer: from, request });
@@ -468,7 +483,9 @@ impl P2pNet {
     }
 
     fn answer_snapshot(&self, node: &PeerId, token: Token, answer: SnapshotAnswer) {
-        let Some((to, id, _, request)) = self.with(|state| state.snapshot_requests.remove(&token)) else { return };
+        let Some((to, id, _, request)) = self.with(|state| state.snapshot_requests.remove(&token)) else {
+            return;
+        };
         // Run the filter without the lock, because it may access the network.
         let meddle = self.with(|state| state.meddles.remove(node));
         let answer = match meddle {

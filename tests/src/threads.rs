@@ -123,8 +123,10 @@ async fn append(log: &mut LogStore, entries: Vec<Entry>) -> io::Result<()> {
 /// Builds the snapshot of a new leader whose log starts with `common` and then diverges, up to index
 /// `covered`.
 fn new_leader_snapshot(builder: &ChainBuilder, common: &[Entry], covered: u64) -> Result<Head, StoreError> {
-    let mut other =
-        ChainBuilder { machine: builder.machine.clone(), blocks: builder.blocks[..common.len() - 1].to_vec() };
+    let mut other = ChainBuilder {
+        machine: builder.machine.clone(),
+        blocks: builder.blocks[..common.len() - 1].to_vec(),
+    };
     let store =
         Store::create_in_memory(&Disk::new(), other.options(Completion::Inline), uuid::Uuid::from_u128(2));
     let writer = store.expect("an empty disk").writer(Box::new(|_| {}));
@@ -167,7 +169,8 @@ async fn crash(seed: u64) -> Result<(), String> {
 
     let mut entries = vec![blank(TERMS.0, 0)];
     entries.extend((1..common).map(|index| builder.next(index, TERMS.0)));
-    let head = new_leader_snapshot(&builder, &entries, common + own - 1).map_err(|error| error.to_string())?;
+    let head =
+        new_leader_snapshot(&builder, &entries, common + own - 1).map_err(|error| error.to_string())?;
     let tail: Vec<Entry> = (common..common + own).map(|index| builder.next(index, TERMS.0)).collect();
     let began = async {
         append(&mut store.log(), entries.clone()).await?;
@@ -212,12 +215,18 @@ async fn install(
     let meta = head.meta().map_err(io::Error::other)?;
     let (mut machine, covered) = (store.state_machine(Box::new(|_| {})), meta.last_log_id);
     let is_written = || store.reader().applied().map(|(index, _)| index.0) == covered.map(|last| last.index);
-    drive_to_crash_point(machine.install_snapshot(&meta, Box::new(head)), is_written, &gate, crash_point).await?;
+    drive_to_crash_point(machine.install_snapshot(&meta, Box::new(head)), is_written, &gate, crash_point)
+        .await?;
     Ok(gate)
 }
 
 /// Applies a leader's own entries before they are durable locally.
-async fn apply_own(store: &Store, disk: &Disk, tail: Vec<Entry>, crash_point: CrashPoint) -> io::Result<SyncGate> {
+async fn apply_own(
+    store: &Store,
+    disk: &Disk,
+    tail: Vec<Entry>,
+    crash_point: CrashPoint,
+) -> io::Result<SyncGate> {
     store.sync().await.map_err(io::Error::other)?;
     let (gate, last) = (SyncGate::on(disk), tail[tail.len() - 1].log_id.index);
     append(&mut store.log(), vec![tail[0].clone()]).await?;

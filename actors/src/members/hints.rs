@@ -51,7 +51,7 @@ impl Handler<ShareHint> for Raft {
     type Result = ();
 
     fn handle(&mut self, ShareHint(hint): ShareHint, ctx: &mut Context<Self>) {
-        if self.told.as_ref().is_none_or(|told| told.role != Role::Leader) {
+        if self.notified_leadership.as_ref().is_none_or(|notified| notified.role != Role::Leader) {
             return;
         }
         let (Some(view), own) = (self.shared.view(), self.shared.id()) else { return };

@@ -226,7 +226,7 @@ impl Raft {
 
     /// Sends this node's status report to every other member, with at most one report in flight per member.
     pub(crate) fn broadcast_status(&mut self, condition: Condition, ctx: &mut Context<Self>) {
-        self.shared.told(condition.clone());
+        self.shared.record_status(condition.clone());
         let Some(view) = self.shared.view() else { return };
         let own = self.shared.id();
         let membership = view.membership_config.membership();

@@ -31,7 +31,7 @@ use crate::da::Posted;
 use crate::history::{EventKind, Situation};
 
 use followed::{Chain, FullNodeChecks};
-use log::{Logs, LogState};
+use log::{LogState, Logs};
 pub(super) use notes::Recorder;
 use replicated::{MemberState, States};
 
@@ -431,7 +431,10 @@ impl Checks {
                         Some(&hash),
                         "P2: n{index} signed {hash} of height {height}, which is not what is committed"
                     );
-                    assert!(term >= tracked.signed_under, "I5: n{index} signed under {term} after a newer term");
+                    assert!(
+                        term >= tracked.signed_under,
+                        "I5: n{index} signed under {term} after a newer term"
+                    );
                     tracked.signed_under = term;
                     let guarded = guarded();
                     assert!(

@@ -15,7 +15,7 @@ use baton_storage::memory::Disk;
 use baton_storage::raft_types::StoredMembership;
 
 use super::checks::Elected;
-use super::{Cluster, HostRuntime, Host, Recorder, Rc, RefCell, address, name};
+use super::{Cluster, Host, HostRuntime, Rc, Recorder, RefCell, address, name};
 use crate::da::Ledger;
 use crate::engine::Script;
 use crate::node::Machine;

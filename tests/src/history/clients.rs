@@ -89,7 +89,13 @@ impl Clients {
         let tx = |number| {
             app.tx(Sender::Sitting(sitting), number, padded(format!("burst={sitting}.{number}"), bytes))
         };
-        drop(cluster.post_all_tracked(node, (0..count).map(tx).collect(), Some(sitting), None, Duration::ZERO));
+        drop(cluster.post_all_tracked(
+            node,
+            (0..count).map(tx).collect(),
+            Some(sitting),
+            None,
+            Duration::ZERO,
+        ));
     }
 
     /// Posts the same transaction from a new client to every running member, at intervals of `apart_ms`.

@@ -337,7 +337,12 @@ impl Driver {
                     node.ports().hand_off.send(request).timeout(Duration::from_secs(10)).await
                 });
                 let term = Term(self.cluster.host(leader).vote().map_or(0, |vote| vote.leader_id.term));
-                self.handing_off.push(HandingOff { to, term, starts: self.cluster.host(to).starts(), answer });
+                self.handing_off.push(HandingOff {
+                    to,
+                    term,
+                    starts: self.cluster.host(to).starts(),
+                    answer,
+                });
             }
             What::Pause { for_ms } => {
                 let leader = self.cluster.leader()?;

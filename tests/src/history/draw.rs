@@ -173,8 +173,7 @@ fn rare_deeds(seed: u64) -> Vec<Deed> {
     let mut rng = SeededRng::new(seed ^ 0x6576_6572_7977_6865);
     let mut deeds = vec![];
     if rng.percent(8) {
-        let (left, down_ms, apart_ms) =
-            (left(&mut rng), down(&mut rng).min(4_000), rng.log_uniform(1, 500));
+        let (left, down_ms, apart_ms) = (left(&mut rng), down(&mut rng).min(4_000), rng.log_uniform(1, 500));
         let what = What::Blackout { left, down_ms, apart_ms };
         deeds.push(Deed { at_ms: rng.between(CALM_MS, SPAN_MS), what });
     }
@@ -240,8 +239,7 @@ fn da_of_one(seed: u64) -> Vec<Deed> {
 
 fn shape(rng: &mut SeededRng, form: Form) -> Shape {
     let voters = form.voters();
-    let older =
-        if rng.percent(15) { (0..voters).filter(|_| rng.percent(50)).collect() } else { vec![] };
+    let older = if rng.percent(15) { (0..voters).filter(|_| rng.percent(50)).collect() } else { vec![] };
     let max_ms = rng.pick(&[0, 1, 2, 2, 4, 8]);
     let weather = Storm {
         min_ms: 0,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::deeds::{Action, fail, keep};
 use super::drive::Driver;
 use super::forced::Rule;
-use super::forgeries::{Lie, Forger};
+use super::forgeries::{Forger, Lie};
 use super::{DiskFault, EventKind, Left, Situation};
 use crate::cluster::{FULL, FULL_NAME, Sources};
 use crate::node::START;
@@ -104,7 +104,11 @@ impl Driver {
             FullDeed::Lie { lie, for_ms } => {
                 let net = self.full_faults.net.clone()?;
                 self.full_faults.hostile_peers += 1;
-                let (id, forger, lie) = (format!("liar{}", self.full_faults.hostile_peers), self.full_faults.forger.clone(), *lie);
+                let (id, forger, lie) = (
+                    format!("liar{}", self.full_faults.hostile_peers),
+                    self.full_faults.forger.clone(),
+                    *lie,
+                );
                 net.script(&id, move |service, request| forger.answer(lie, service, request));
                 let until_ms = self.now_ms() + for_ms;
                 self.schedule(0, Action::Lie { id, lie, until_ms });

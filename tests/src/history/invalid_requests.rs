@@ -95,7 +95,8 @@ async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signe
         (below.clone(), "I1: another header below the guard was signed"),
         (child_of(height + 1, Hash::of(b"nowhere")), "P2: a header of another parent was signed"),
     ] {
-        answers.push(refused(&ports.sign.send(SignHeader { grant, block }).timeout(REPLY_TIMEOUT).await, what));
+        answers
+            .push(refused(&ports.sign.send(SignHeader { grant, block }).timeout(REPLY_TIMEOUT).await, what));
     }
     let mut children = vec![forged(&child_of(height, below.hash()))];
     children.extend(node.reader().signed_header(block.height(), signer).ok().flatten().map(Arc::new));
@@ -104,7 +105,8 @@ async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signe
         let reply = ports.sign_again.send(again).timeout(REPLY_TIMEOUT).await;
         answers.push(refused(&reply, "I1: a header was signed again without proof from its child"));
     }
-    let reply = ports.sign_envelope.send(SignEnvelope { signed: forged(&below) }).timeout(REPLY_TIMEOUT).await;
+    let reply =
+        ports.sign_envelope.send(SignEnvelope { signed: forged(&below) }).timeout(REPLY_TIMEOUT).await;
     answers.push(refused(&reply, "P2: an envelope around a forged signature was signed"));
     let reply = ports.sign_data.send(SignData { block: far.clone() }).timeout(REPLY_TIMEOUT).await;
     answers.push(refused(&reply, "P2: data above the guard were signed"));
@@ -185,13 +187,15 @@ impl Driver {
         let verdicts = self.cluster.begin(leader, move |node| async move {
             let mut answers: Vec<Verdict> = vec![];
             let signer = &node.ports().signer.sign;
-            let late = signer.send(SignHeader { grant: old, block: block.clone() }).timeout(REPLY_TIMEOUT).await;
+            let late =
+                signer.send(SignHeader { grant: old, block: block.clone() }).timeout(REPLY_TIMEOUT).await;
             answers.push(match late {
                 Ok(Ok(_)) => Err(format!("I5: the guard signed under term {} after {term}", term - 1)),
                 Ok(Err(SignError::StaleGrant { .. })) => Ok(Some(Situation::GuardFenced)),
                 _ => Ok(None),
             });
-            let twice = signer.send(SignHeader { grant: now, block: other.clone() }).timeout(REPLY_TIMEOUT).await;
+            let twice =
+                signer.send(SignHeader { grant: now, block: other.clone() }).timeout(REPLY_TIMEOUT).await;
             answers.push(match twice {
                 Ok(Ok(_)) => Err(format!("I1: a second header of {height} was signed")),
                 Ok(Err(SignError::DoubleSign { .. })) => Ok(Some(Situation::GuardRefused)),

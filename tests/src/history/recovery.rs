@@ -69,7 +69,8 @@ impl Driver {
         self.wait_for_full_node(drained);
         self.wait("L1: somebody is not fit to lead again", ELIGIBLE_MS, |drive| {
             // A node with a reopened store reports itself as eligible until it learns that it is behind.
-            drive.is_caught_up() && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
+            drive.is_caught_up()
+                && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
         });
         self.wait("P7: included blocks do not become final on every member", ELIGIBLE_MS, |drive| {
             drive

@@ -122,7 +122,9 @@ impl Driver {
         self.pass(self.slowed(REMOVAL_NOTICED_MS));
         let tx = self.cluster.machine(out).app.tx(Sender::Refused, 0, "removed=1".to_owned());
         let answer = self.cluster.post(out, tx);
-        self.wait("P3: a removed member does not answer", REMOVAL_NOTICED_MS * 3, |_| answer.borrow().is_some());
+        self.wait("P3: a removed member does not answer", REMOVAL_NOTICED_MS * 3, |_| {
+            answer.borrow().is_some()
+        });
         let answer = answer.borrow_mut().take();
         assert!(
             matches!(answer, Some(Ok(Err(SubmitError::NotReady(_))))),

@@ -105,7 +105,8 @@ impl Proxy {
             sent = sent.header("authorization", token);
         }
         let transport_error = |error: reqwest::Error| refused(-32000, &error.to_string());
-        let mut answer: Value = sent.send().await.map_err(transport_error)?.json().await.map_err(transport_error)?;
+        let mut answer: Value =
+            sent.send().await.map_err(transport_error)?.json().await.map_err(transport_error)?;
         match answer.get_mut("result") {
             Some(result) => Ok(result.take()),
             None => Err(answer["error"].take()),

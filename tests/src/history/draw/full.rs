@@ -1,10 +1,10 @@
 //! Draws the full node of a seed and its faults. A separate generator keeps the rest of the history
 //! unchanged.
 
-use super::{CALM_MS, SeededRng, SPAN_MS, left};
+use super::{CALM_MS, SPAN_MS, SeededRng, left};
 use crate::cluster::Sources;
-use crate::history::full::{FullDeed, FullNode};
 use crate::history::forgeries::Lie;
+use crate::history::full::{FullDeed, FullNode};
 use crate::history::{Deed, DiskFault, Left, What};
 
 /// Percentage of histories with a full node.

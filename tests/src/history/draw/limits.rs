@@ -10,7 +10,7 @@
 //!
 //! One draw from a separate generator decides whether a seed gets any of these.
 
-use super::{CALM_MS, SeededRng, SPAN_MS};
+use super::{CALM_MS, SPAN_MS, SeededRng};
 use crate::history::{Deed, DiskFault, EngineFault, Form, Left, Limits, What, Who};
 
 /// Percentage of histories that reach limits.
@@ -100,8 +100,7 @@ fn slow_disks(rng: &mut SeededRng, form: Form) -> Vec<Deed> {
 fn slow_successors(rng: &mut SeededRng, form: Form) -> Vec<Deed> {
     let mut deeds = vec![];
     for _ in 0..rng.between(2, 5) {
-        let (at_ms, node) =
-            (rng.between(CALM_MS, SPAN_MS - 2_000), Who::Node(rng.index(form.voters())));
+        let (at_ms, node) = (rng.between(CALM_MS, SPAN_MS - 2_000), Who::Node(rng.index(form.voters())));
         let fault = EngineFault::Slow(rng.pick(&[50, 80, 95, 120]));
         deeds.push(Deed { at_ms, what: What::Engine { node, fault, for_ms: 1_500 } });
         let later_ms = rng.between(100, 600);

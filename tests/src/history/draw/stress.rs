@@ -2,7 +2,7 @@
 //!
 //! Each feature appears in a fraction of the histories, independently of the other features.
 
-use super::{CALM_MS, SeededRng, SPAN_MS, a_while, left};
+use super::{CALM_MS, SPAN_MS, SeededRng, a_while, left};
 use crate::history::{Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
 
 /// Seeds that get none of these features. `tests/seeds.txt` and the table of planted bugs list these seeds,
