@@ -111,6 +111,7 @@ async fn run_for(site: &Site, node: &mut Child, time: Duration) {
 async fn a_node_killed_at_fail_points_or_random_moments_loses_nothing() {
     let mut places = fail_points();
     places.retain(|place| pass_of(place) != Pass::Following);
+    assert!(places.contains("node.after_close"), "the scan misses the fail points of the node: {places:?}");
     assert!(places.len() >= 20, "only {} fail points", places.len());
     let kills = std::env::var("BATON_KILLS").ok().and_then(|kills| kills.parse().ok()).unwrap_or(KILLS);
     let began = Instant::now();

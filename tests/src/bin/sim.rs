@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use clap::{Args, Parser, Subcommand};
-use sim::campaign::Campaign;
+use sim::campaign::{Campaign, CampaignError};
 use sim::history::{Form, History, Outcome};
 use sim::{shrink, story};
 
@@ -138,7 +138,7 @@ fn main() -> ExitCode {
 
 /// Paths whose changes count as a new version of the simulated code.
 const SOURCES: [&str; 7] =
-    ["Cargo.toml", "Cargo.lock", "messages/src", "storage/src", "actors/src", "node/src", "tests/src"];
+    ["Cargo.toml", "Cargo.lock", "messages/src", "storage/src", "actors/src", "node", "tests/src"];
 
 /// Returns the last commit that changed `SOURCES`, followed by `-dirty` if they have uncommitted changes.
 fn version() -> String {
@@ -163,7 +163,14 @@ fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
     if let Some(directory) = state.parent() {
         std::fs::create_dir_all(directory)?;
     }
-    let mut campaign = Campaign::take_up(&state, &version(), run.shape, run.seeds.clone())?;
+    let version = version();
+    let mut campaign = match Campaign::take_up(&state, &version, run.shape, run.seeds.clone()) {
+        saved if run.state.is_some() => saved?,
+        // The default file only resumes an interrupted run. Uncommitted code may have changed since.
+        Ok(saved) if !saved.is_done() && !version.ends_with("-dirty") => saved,
+        Ok(_) | Err(CampaignError::Other { .. }) => Campaign::new(&version, run.shape, run.seeds.clone()),
+        Err(error) => return Err(error.into()),
+    };
     let failed = |history: &History, outcome: &Outcome| {
         eprint!("{}", story::failure(history, outcome, out));
         if let Some(list) = &run.record {

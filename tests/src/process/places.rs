@@ -7,7 +7,7 @@ use std::path::Path;
 /// The source text that precedes the name of a fail point.
 const MARKS: [&str; 2] = ["fail_point!(\"", "failpoints::pass(\""];
 
-/// Returns the names of all fail points in `storage/src`, `actors/src` and `node/src`.
+/// Returns the names of all fail points in the storage, the actors and the node's start and stop.
 ///
 /// # Panics
 ///
@@ -16,9 +16,11 @@ const MARKS: [&str; 2] = ["fail_point!(\"", "failpoints::pass(\""];
 pub fn fail_points() -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are inside the workspace");
     let mut found = BTreeSet::new();
-    for part in ["storage", "actors", "node"] {
+    for part in ["storage", "actors", "node", "node/core"] {
         read(&root.join(part).join("src"), &mut found);
     }
+    // This one injects a measurement, and is no place between two effects.
+    found.remove("disk.free");
     found
 }
 
