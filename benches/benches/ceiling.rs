@@ -38,7 +38,8 @@ fn report(place: StoreKind, txs: usize, blocks: usize) {
     let before = node.timings();
     let elapsed = node.execute(feed.txs(blocks * txs));
     let spent = node.timings() - before;
-    // Clamp at zero: the first block may have started just before the timer.
+    // A difference of times can be negative, because the first block may have started just before the timer.
+    // Clamp it at zero.
     let share = |seconds: f64| format!("{:.0}%", 100.0 * seconds.max(0.0) / elapsed.as_secs_f64());
     println!(
         "{:<28} {:>8} {:>8} {:>8} {:>8} {:>8} {:>8} {:>10.1}",

@@ -114,8 +114,8 @@ pub struct MembersChanged {
 
 /// Another member started or stopped denying that this node belongs to the cluster.
 ///
-/// Sent by Raft to the supervisor and the sequencer. The sequencer needs it because no leader takes the
-/// transactions that a non-member has accepted.
+/// Sent by Raft to the supervisor and the sequencer. The sequencer must know, because leaders refuse
+/// transactions that a non-member forwards.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct MembershipDenialChanged {
@@ -202,9 +202,10 @@ pub enum TransferError {
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Receipt>, ForwardError>")]
 pub struct ForwardTxs {
-    /// The intended leader, which has received all transactions that this node accepted earlier.
+    /// The member that the sequencer considers the leader. It has received all transactions that this node
+    /// accepted earlier.
     ///
-    /// Leadership may have changed without the sequencer knowing. A different leader must not receive these
+    /// Leadership may have changed before the sequencer is notified. A new leader must not receive these
     /// transactions before the earlier ones (hazard B7).
     pub leader: MemberId,
     pub txs: Vec<Tx>,
@@ -223,8 +224,8 @@ pub enum ForwardError {
     /// The leader's queue is full. The sender keeps the transactions and retries later.
     #[error("the leader's queue is full")]
     Full,
-    /// The sender's duplicate check ends below the leader's replay window. The sender must catch up, then
-    /// retry.
+    /// The sender checked for duplicates only up to a height below the leader's replay window, so neither
+    /// node has checked the blocks in between. The sender must catch up, then retry.
     #[error(
         "searched for duplicates up to block {checked}, but the leader's replay window begins at {window}"
     )]

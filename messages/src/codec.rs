@@ -14,7 +14,7 @@ pub const FORMAT_VERSION: u8 = 1;
 /// Maximum size of a decoded value, in bytes.
 ///
 /// A length prefix in hostile input cannot make the decoder allocate more than this. A full block with its
-/// proof and signatures is well below the limit.
+/// header and signatures is well below the limit.
 pub const MAX_ENCODED: usize = 64 * 1024 * 1024;
 
 /// Hard limit on the transaction bytes in a block, including forced transactions. No setting overrides it.

@@ -44,7 +44,8 @@ pub struct HeaderSignature {
 
 /// The position of the next forced transaction to include (hazards E7, I8). Positions are ordered.
 ///
-/// All forced transactions below `da_height` have been consumed. A zero height means the start of the chain,
+/// Forced transactions are read from DA in *epochs*, which are fixed-size ranges of DA heights. All forced
+/// transactions below `da_height` have been consumed. A `da_height` of zero means the start of the chain,
 /// regardless of the DA start height in the genesis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ForcedPosition {
@@ -69,7 +70,8 @@ pub struct BlockEntry {
 
 /// A contiguous range of blocks whose blobs the DA layer has accepted.
 ///
-/// A range whose heights are already recorded carries a `DaNote` instead, encoded in `da_height`.
+/// If the log has already recorded these heights, the entry does not report a new range. It then carries a
+/// `DaNote`, encoded in `da_height`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submitted {
     pub lane: Lane,
@@ -89,8 +91,8 @@ pub struct Submitted {
 pub enum DaNote {
     /// The leader starts to submit the blocks after the range. The value is the current DA height.
     ///
-    /// The lane's next range ends the submission. Until then, a new leader waits for the submission's outcome
-    /// (hazard D1).
+    /// The submission is pending until the log records the next range in this lane. A new leader waits for
+    /// the outcome of a pending submission (hazard D1).
     Submitting(DaHeight),
     /// Like `Submitting`, but the leader resubmits the range itself, because the DA layer lost it.
     SubmittingAgain(DaHeight),

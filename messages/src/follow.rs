@@ -47,8 +47,8 @@ impl fmt::Display for Origin {
 pub enum Piece {
     /// A signed header that has not been validated yet.
     Header(Arc<SignedHeader>),
-    /// A header that passed [`CheckHeaders`]: it is well-formed, and its signature covers the current
-    /// encoding.
+    /// A header that passed [`CheckHeaders`]: it is well-formed and correctly signed. The signature does not
+    /// use the legacy encoding of chains older than ev-node 1.0.
     ///
     /// The syncer still has to check that the signer is the chain's proposer.
     Checked(Arc<SignedHeader>),
@@ -70,7 +70,7 @@ pub struct DaRead {
     pub next: DaHeight,
     /// The newest known DA height.
     pub head: DaHeight,
-    /// The DA height above which headers without an envelope signature are rejected.
+    /// The DA height above which each header must come in an envelope, a blob format with a second signature.
     ///
     /// `None` until an envelope signed by the proposer has been found.
     pub strict_from: Option<DaHeight>,
@@ -168,7 +168,8 @@ pub struct ForcedLeftOut {
 
 /// The reasons why a sequencer that is catching up cannot produce blocks yet.
 ///
-/// Sent to the observer after every check.
+/// The node checks repeatedly whether it has caught up, and sends this message to the observer after every
+/// check.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ProductionWaits {

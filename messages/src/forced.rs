@@ -18,7 +18,8 @@ pub struct NextForced {
     pub max_bytes: usize,
 }
 
-/// Wait until the inbox has read every completed epoch, so that [`Forced::behind`] is `None`.
+/// Wait until the inbox has read every completed epoch (fixed-size range of DA heights), so that
+/// [`Forced::behind`] is `None`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AwaitForced;
@@ -40,7 +41,7 @@ pub struct Forced {
     pub txs: Vec<ForcedTx>,
     /// The position after all of `txs`. It also skips DA heights that have no forced transactions.
     pub end: ForcedPosition,
-    /// Set to the reason if the inbox may have completed epochs left to read.
+    /// The reason why the inbox may not have read all completed epochs yet. `None` if it has read them all.
     ///
     /// While this is set, a block may contain only forced transactions. If there are none, no block is
     /// produced.

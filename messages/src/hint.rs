@@ -1,8 +1,8 @@
 //! Build hints, which save the followers' engines from rebuilding a committed block.
 //!
-//! An engine executes a block twice if it has to build the block, but only once if it can verify an already
-//! built one. The leader's engine therefore sends a hint to Raft as soon as it has built a block, and Raft
-//! forwards the hint to the other members.
+//! An engine that builds a block executes its transactions twice. An engine that only verifies an already
+//! built block executes them once. The leader's engine therefore sends a hint to Raft as soon as it has built
+//! a block, and Raft forwards the hint to the other members.
 //!
 //! Hints are only an optimisation. If a hint is missing or wrong, the engine builds the block from the
 //! committed transactions. Lost hints are not resent.

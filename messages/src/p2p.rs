@@ -171,7 +171,8 @@ pub enum Verdict {
 pub struct Gossiped {
     /// The peer that forwarded the item to this node. It may differ from the publisher.
     pub peer: PeerId,
-    /// The peer that published the item. It is penalised for defects that ev-node forwards without checking.
+    /// The peer that published the item. ev-node forwards items with certain defects unchecked, so the
+    /// penalty for those defects goes to the publisher instead of the forwarding peer.
     pub publisher: PeerId,
     /// The item. Its encoding has at most [`crate::wire::p2p::MAX_PUBSUB_RPC`] bytes.
     pub item: Item,

@@ -82,7 +82,8 @@ pub struct Posted {
 }
 
 impl Posted {
-    /// Creates the result. No block up to `queued_since` may contain any of the queued transactions.
+    /// Creates the result. The caller guarantees that the blocks up to `queued_since` contain none of the
+    /// queued transactions.
     #[must_use]
     pub fn new(receipts: Vec<Receipt>, queued_since: Height) -> Self {
         let before = receipts.iter().filter_map(|receipt| match receipt {
@@ -101,8 +102,8 @@ pub enum Receipt {
     Queued(Hash),
     /// The transaction is already in a block within the replay window.
     InChain(Hash, Place),
-    /// The leader's engine rejected the transaction permanently, for the given reason. Returned to a member
-    /// that forwards it again.
+    /// The leader's engine rejected the transaction permanently, for the given reason. The leader returns
+    /// this receipt when a member forwards the transaction again.
     Dropped(Hash, String),
 }
 
@@ -150,9 +151,9 @@ pub enum SubmitError {
 
 /// Mark queued transactions as held: the engine cannot include them yet, for example because of a nonce gap.
 ///
-/// Batches rotate through the held transactions alongside the others, so held ones do not block the queue.
-/// Held transactions are never evicted, because they were accepted. An intake for such an engine must
-/// therefore limit them before it accepts them.
+/// Held transactions are offered round-robin in a part of each batch, so they do not block the rest of the
+/// queue. They are never evicted, because they were accepted. If an engine can hold transactions, its intake
+/// must therefore limit how many such transactions it accepts.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HoldTxs(pub Vec<Hash>);

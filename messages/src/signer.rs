@@ -54,12 +54,12 @@ pub struct SignAgain {
 /// Advance the guard to a header that another member signed with the same key.
 ///
 /// A follower reports the signatures in the log to its guard, so that it can sign the remaining unsigned
-/// blocks once it becomes leader. The signer verifies the signature as proof. Only the newest signature
-/// matters, so heights may be skipped. The reply is sent once the guard is on disk.
+/// blocks once it becomes leader. The signer verifies the signature as proof that the header was signed. Only
+/// the newest signature matters, so heights may be skipped. The reply is sent once the guard is on disk.
 ///
-/// Do not send this on a sole voter. That node made every signature itself, so a guard that lags behind the
-/// log is a stale copy. With several voters a lagging guard is normal, and this message clears the resulting
-/// refusal (`docs/adr/0007-double-sign-guard.md`).
+/// The signer refuses to sign while its guard lags behind the log. With several voters such a lag is normal,
+/// and this message clears the refusal. Do not send it on a sole voter. That node made every signature
+/// itself, so a lagging guard there is a stale copy (`docs/adr/0007-double-sign-guard.md`).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), SignError>")]
 pub struct NoteSigned {
@@ -132,7 +132,7 @@ pub enum SignError {
         /// The guard's height.
         guarded: Height,
     },
-    /// The guard has not caught up with the chain to this height yet.
+    /// The guard has not yet advanced to the requested height.
     ///
     /// This error is temporary. Retry after the guard has been checked against the chain in the current term.
     #[error("height {asked} is above the guard, which has followed the chain to {guarded}")]

@@ -103,7 +103,7 @@ pub struct SnapshotRefused {
     pub reason: String,
 }
 
-/// Returns the libp2p protocol name for snapshot requests. This protocol is Baton's addition to ev-node's.
+/// Returns the libp2p protocol name for snapshot requests. ev-node does not have this protocol.
 #[must_use]
 pub fn protocol(chain_id: &str) -> String {
     format!("/{chain_id}-baton/snapshots/1")

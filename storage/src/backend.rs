@@ -80,8 +80,8 @@ impl Family {
 pub struct Batch {
     /// The changes, in order. A later change to a key overrides an earlier one.
     pub operations: Vec<Operation>,
-    /// If set, the write fails unless the backend is still in this generation (see `Backend::generation`).
-    /// The batch may depend on data that a later generation has lost.
+    /// If set, the write fails unless the backend is still in this generation (see `Backend::generation`). A
+    /// reopen starts a new generation, and may lose unsynced data that the batch depends on.
     pub only_in: Option<u64>,
 }
 
@@ -159,8 +159,8 @@ impl StoreError {
         Self::Io(format!("the files of the store are gone from {}: is its volume mounted?", path.display()))
     }
 
-    /// Creates the error for a directory that has a different storage ID or a lower boot counter than the
-    /// open store.
+    /// Creates the error for a reopen that finds a different store or an older copy in the directory. A
+    /// different store has another storage ID, and an older copy has a lower boot counter.
     #[must_use]
     pub fn replaced() -> Self {
         Self::Io("the directory has another store, or an older copy of this one: restore the original".into())

@@ -42,11 +42,11 @@ impl Reader {
         self.with_bases(expected)
     }
 
-    /// Returns `true` if the store resumed from a base and has not yet verified any later block against data
-    /// that the proposer signed.
+    /// Returns `true` if the store resumed from a base and the links between its blocks are still unverified.
     ///
-    /// Each block's data includes the hash of the previous block's data. The data below the base is unknown,
-    /// so these links are unverified until then.
+    /// A *link* is the hash of the previous block's data, which each block's data includes. The data below
+    /// the base is unknown, so the node has no trusted link to start from. The links become trusted once a
+    /// later block matches data that the proposer signed.
     #[must_use]
     pub fn has_unproven_links(&self) -> bool {
         self.with_bases(|bases, tip| bases.last().is_some_and(|base| base.height <= tip))
@@ -120,7 +120,7 @@ impl Writer {
     /// Applies the expected base as the new tip.
     ///
     /// The engine's state already includes the block's transactions. All lower blocks count as pruned. They
-    /// also count as included in DA, because a snapshot is complete only after their inclusion.
+    /// also count as included in DA, because a snapshot is completed only after its block is final.
     ///
     /// As in [`Writer::follow`], the block and the sync progress in `record` are written in one batch, which
     /// is visible on return but not synced.

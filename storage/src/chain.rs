@@ -80,8 +80,8 @@ impl Recent {
 impl Chain {
     /// Returns the applied state of a chain without blocks.
     ///
-    /// The DA progress starts just below the initial height, so that its successor is the first block even if
-    /// the chain does not start at height one.
+    /// The DA progress starts one below the initial height. The next block to post is then the chain's first
+    /// block, even if the chain does not start at height one.
     pub(crate) fn empty(genesis: &Genesis) -> Applied {
         let mut applied = Applied::default();
         let before = genesis.initial_height.previous();
@@ -261,8 +261,8 @@ pub(crate) fn wanted_hash(backend: &dyn Backend, height: Height) -> Result<Hash,
     Ok(Hash(hash))
 }
 
-/// Returns the positions of the blocks in the verdict window (the last `WINDOW` blocks), in ascending order.
-/// Positions whose headers are not stored come from `snapshot`.
+/// Returns the positions of the last `WINDOW` blocks, in ascending order. If a block's header is not stored,
+/// its position is taken from `snapshot`.
 pub(crate) fn window(
     backend: &dyn Backend,
     tip: Tip,
@@ -275,7 +275,8 @@ pub(crate) fn window(
     for (key, value) in backend.scan(Family::Headers, all, Direction::Reverse, newest)? {
         let height = Height(key_number("header", &key)?);
         let record: HeaderRecord = decode("header", &value)?;
-        // For a backfilled header, the index still holds the snapshot's position, which has the correct term.
+        // A backfilled header does not reveal its term. The index still has the correct term, because it
+        // keeps the position that the snapshot provided.
         if let Some(place) = place(backend, record.hash)? {
             places.insert(height, place);
         }

@@ -1,10 +1,12 @@
 //! DA notes record whether a submission to DA is pending and which heights must be reposted (ADR 22).
 //!
-//! Headers and data are posted in separate *lanes*, each with its own notes. A note travels in the Raft log
-//! as a `Submitted` entry for a range that is already recorded.
+//! Headers and data are posted in separate *lanes*, each with its own notes. A `Submitted` log entry normally
+//! records a newly posted range of blocks. If the log has already recorded that range, the entry carries a
+//! note instead.
 //!
-//! Notes are not included in snapshots. A member that installs a snapshot has no notes until the next
-//! submission, so it waits instead of risking a duplicate post.
+//! Notes are not included in snapshots. After installing a snapshot, a member has no notes until the next
+//! submission. It cannot know whether a submission is pending, so it waits instead of risking a duplicate
+//! post.
 
 use baton_messages::command::{DaNote, Lane, Submitted};
 use baton_messages::types::{DaHeight, Height};

@@ -23,12 +23,12 @@ use crate::writer::Writer;
 /// ahead of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowRecord {
-    /// The DA height at which to resume reading. All blobs that are not yet recorded are at or above it.
+    /// The DA height at which to resume reading. The store has recorded all blobs below this height.
     pub cursor: DaHeight,
     /// The signer of the chain's headers. The key is empty until the first block arrives.
     pub signer: Signer,
-    /// The DA height above which headers must come in a signed envelope; `None` until the first envelope is
-    /// seen. Stored under a separate key, which older versions ignore.
+    /// The DA height above which each header must come in an envelope, a blob format with a second signature.
+    /// `None` until the first envelope is seen. Stored under a separate key, which older versions ignore.
     #[serde(skip)]
     pub strict_from: Option<DaHeight>,
     /// Whether the node stores only headers. Stored under a separate key and never changed.
@@ -60,7 +60,7 @@ pub struct LeftOut {
     pub from: DaHeight,
     /// The last DA height of that epoch.
     pub to: DaHeight,
-    /// The height of the block that passed the inclusion deadline.
+    /// The height of the block by which the chain had to contain the transactions.
     pub height: Height,
     /// The DA height of that block.
     pub da_height: DaHeight,

@@ -118,8 +118,8 @@ impl Head {
         self.log.map(Into::into)
     }
 
-    /// Returns the lowest height whose body the creating member could serve when it built the head. Lower
-    /// blocks need not be fetched to rebuild the replay window.
+    /// Returns the *replay horizon*: the lowest height whose body the member that built this head could serve
+    /// at the time. A member that installs the head need not fetch lower blocks to rebuild its replay window.
     #[must_use]
     pub const fn replay_horizon(&self) -> Height {
         self.replay_horizon

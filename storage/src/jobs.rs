@@ -68,8 +68,8 @@ struct Queue {
     jobs: VecDeque<Job>,
     /// Changes without a completion callback. They are written after the jobs queued before them.
     background: Batch,
-    /// An optional change that is written with the next group instead of causing a write. A newer hint
-    /// replaces it.
+    /// An optional change that never triggers a write by itself. It is written with the next group. A newer
+    /// hint replaces it.
     hint: Option<Operation>,
     /// The sequence number of the last queued job. Votes are not numbered.
     pushed: u64,
@@ -261,7 +261,8 @@ impl Jobs {
             let mut queue = lock(&self.runner.queue);
             (std::mem::take(&mut queue.jobs), queue.take_background())
         };
-        // Jobs remain only behind a delayed inline sync. They will never run, so fail them.
+        // Jobs are left over only in inline mode, if they were queued behind a delayed sync. They will never
+        // run, so fail them.
         for job in left {
             (job.done)(Err(StoreError::closed()));
         }
@@ -397,8 +398,9 @@ impl JobRunner {
     /// Passes the group's result to each job's callback.
     fn finish(&self, group: Vec<Job>, result: &Result<(), StoreError>) {
         if let Err(trouble) = result {
-            // Hold the lock that `clear_failure` takes. Otherwise a concurrent reopen could leave the store
-            // healthy with every job marked as written.
+            // Hold the queue lock, which `clear_failure` also takes. Otherwise a concurrent reopen could
+            // clear the failure between the next two steps. The store would then look healthy, with every job
+            // marked as written.
             let _queue = lock(&self.queue);
             self.report(trouble);
             // Wake all `until_written` callers, which then see the failure.

@@ -97,7 +97,8 @@ impl Log {
                 state.sizes.push_back(*bytes);
             }
         }
-        // A crash may have lost unsynced entries, and only entries in the log can be reapplied.
+        // The stored commit position may point to unsynced entries that a crash has lost. Lower it to the end
+        // of the log, because lost entries cannot be reapplied.
         state.committed = state.committed.min(state.last);
         let durable = Arc::new(Mutex::new(state.last));
         let grown = watch::Sender::new(state.last.map_or(0, |last| last.index));
@@ -131,8 +132,9 @@ impl Log {
 
     /// Lowers the last synced entry to `last`, after a truncation.
     ///
-    /// No earlier append can raise it again: a truncation follows a new leader's vote, and saving a vote waits for all
-    /// queued appends.
+    /// An append from before the truncation cannot raise the value again, because it has already completed. A
+    /// member saves the new leader's vote before it truncates, and saving a vote waits for all queued
+    /// appends.
     pub(crate) fn limit_durable(&self, last: Option<LogId>) {
         let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
         if durable.map(|id| id.index) > last.map(|id| id.index) {
@@ -211,8 +213,8 @@ impl Log {
 
     /// Handles a missing entry at index `at`.
     ///
-    /// A gap is valid only before the start of the log, which a concurrent purge may have moved. The entries
-    /// read so far are then discarded. Any other gap is corruption.
+    /// A concurrent purge may have moved the start of the log past `at`. In that case, the entries read so
+    /// far are discarded. Any other missing entry is corruption.
     fn tolerate_gap(&self, at: u64, found: &mut Vec<Entry>) -> Result<(), StoreError> {
         if at < self.lock().first_retained() {
             found.clear();
@@ -377,7 +379,7 @@ impl State {
         self.last = Some(entry.log_id);
         self.tail_bytes += bytes;
         self.tail.push_back(TailEntry { entry, bytes, job });
-        // Evict only written entries, because the tail holds the only readable copy of the others.
+        // Evict only written entries, because an unwritten entry can be read only from the tail.
         while let Some(first) = self.tail.front().filter(|first| first.job <= written)
             && (self.tail.len() > TAIL_ENTRIES || self.tail_bytes - first.bytes > TAIL_BYTES)
         {

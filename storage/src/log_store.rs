@@ -248,8 +248,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// The position is written with the next job and is not durable on return. It is written after all queued
-    /// entries, so it never points beyond the stored log.
+    /// The commit position is written with the next job and is not durable on return. It is written after all
+    /// queued entries, so it never points beyond the stored log.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.inner.log.lock().committed = committed;
         if let Some(committed) = committed {
@@ -376,7 +376,7 @@ mod tests {
         store.log().truncate_after(Some(log_id(4, 0))).await.unwrap();
         assert_eq!(store.reader().durable_log().map(|(_, index)| index.0), Some(0));
 
-        // A new leader's entry is written in their place, and not synced yet.
+        // Write a new leader's entry in place of the truncated entries, without syncing it.
         let mut batch = Batch::default();
         let entry = Entry { log_id: log_id(5, 1), payload: EntryPayload::Blank };
         batch.put(Family::Log, number_key(1), encode(&record_of(&entry)));

@@ -1,11 +1,11 @@
 //! The durable queue of accepted transactions (P3).
 //!
 //! The queue is stored with a *checked height*: no block up to that height contains a queued transaction.
-//! After loading the queue, the sequencer must scan the blocks above that height before it proposes or
-//! forwards any queued transaction, however old.
+//! After loading the queue, the sequencer must scan all blocks above that height, however old they are. Only
+//! then may it propose or forward a queued transaction.
 //!
-//! The checked height is a separate record instead of a field of each entry. Older versions ignore the record
-//! and leave it too low, which is always safe.
+//! The checked height is a separate record instead of a field of each entry. Older versions of baton do not
+//! update the record, so its value may be too low. A value that is too low is always safe.
 
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -107,7 +107,8 @@ impl QueueStore {
                 let _ = sender.send(result);
             });
             {
-                // Push under the lock, so that a later job cannot write a lower sequence number.
+                // Queue the job while holding the sequence lock. Otherwise a later job could overwrite
+                // `QUEUE_NEXT` with a lower number.
                 let next = inner.sequence.0.lock().unwrap_or_else(PoisonError::into_inner);
                 batch.put(Family::Meta, meta::QUEUE_NEXT, number_key(*next));
                 let sync = !planted(Mutation::AcceptBeforeSync);
@@ -188,8 +189,8 @@ impl QueueStore {
         self.inner.jobs.background(batch);
     }
 
-    /// Records that the replay window was full after the block `after` and started at the height `first`. The
-    /// write happens in the background and is not synced.
+    /// Records the bounds of a full replay window: `first` is its first height, and `after` is its last
+    /// block. The write happens in the background and is not synced.
     pub fn note_window(&self, first: Height, after: &Block) {
         let mut batch = Batch::default();
         let begin = WindowBegin { first, after: after.height(), hash: after.hash() };

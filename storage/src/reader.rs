@@ -194,8 +194,8 @@ impl Reader {
         self.chain().left_out.clone()
     }
 
-    /// Returns the record from `left_out` only while it blocks finality, that is, while its block is above
-    /// the included height.
+    /// Returns the record from `left_out` if it still prevents blocks from becoming final. This is the case
+    /// while the block named in the record is above the included height.
     ///
     /// An operator can move the node past that block by temporarily disabling the forced-inclusion check.
     #[must_use]

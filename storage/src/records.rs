@@ -58,8 +58,8 @@ pub(crate) mod meta {
     pub(crate) const WINDOW_BEGIN: &[u8] = b"window_begin";
     /// A `FollowRecord`. Present only on full and light nodes, which have no Raft log.
     pub(crate) const FOLLOW: &[u8] = b"follow";
-    /// A DA height, as a big-endian `u64`. Headers above it must come in a signed envelope. Absent until the
-    /// first envelope is seen.
+    /// A DA height, as a big-endian `u64`. Headers posted above it must come in an envelope, a blob format
+    /// with a second signature. Absent until the first envelope is seen.
     pub(crate) const STRICT_FROM: &[u8] = b"strict_from";
     /// An empty marker, present on light nodes.
     pub(crate) const HEADERS_ONLY: &[u8] = b"headers_only";
@@ -276,9 +276,9 @@ pub(crate) struct OthersSign {
     pub(crate) up_to: Height,
     /// Whether other members may still sign new blocks.
     ///
-    /// True while there are other voters. After the last one is removed, it stays true until the next
-    /// election, because the removed voter may still be the leader. If this member was the leader during the
-    /// removal, it becomes false immediately.
+    /// True while there are other voters. After the last other voter is removed, the flag stays true until
+    /// the next election, because that voter may still be the leader. If this member was the leader during
+    /// the removal, the flag becomes false immediately.
     pub(crate) on: bool,
 }
 

@@ -117,8 +117,8 @@ impl Store {
         let id = MemberId::of(inner.identity.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, rest.own.clone())]))
             .map_err(|error| RecoverError::Membership(error.to_string()))?;
-        // Use a new term, because other members may have had a different entry at this index in the last
-        // term.
+        // Append the membership entry in a new term. Other members may hold a different entry with the same
+        // index in the last term, and two different entries must not share a log ID.
         let (term, index) = {
             let log = inner.log.lock();
             let (last, vote) =
@@ -129,8 +129,8 @@ impl Store {
         let entry = Entry { log_id, payload: EntryPayload::Membership(membership) };
         let mut batch = Batch::default();
         batch.put(Family::Log, number_key(log_id.index), encode(&record_of(&entry)));
-        // Store the vote of an unelected candidate in that term, so that the next election uses a higher
-        // term.
+        // Store an uncommitted vote for this node in the new term, as if it had lost an election. Its next
+        // election then uses a higher term.
         let vote = VoteRecord { term, voted_for: id, committed: false };
         batch.put(Family::Meta, meta::VOTE, encode(&vote));
         batch.put(Family::Meta, meta::CLUSTER, encode(&cluster));

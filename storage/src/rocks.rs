@@ -183,8 +183,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     // Filters and indices grow with the chain, so keep them in the block cache to bound their memory.
-    // Partition them so that a read loads only a few kilobytes. Unpartitioned, they take half a megabyte each
-    // and would evict each other.
+    // Partition them so that a read loads only a few kilobytes. Without partitions, each takes half a
+    // megabyte, and they would evict each other from the cache.
     table.set_cache_index_and_filter_blocks(true);
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
@@ -195,8 +195,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
-    // A flush frees this much at once, so it determines how far resident memory fluctuates under load
-    // (docs/testing.md).
+    // Each flush frees a whole write buffer at once. The buffer size therefore determines how much resident
+    // memory fluctuates under load (docs/testing.md).
     options.set_write_buffer_size(8 * MIB);
     match family {
         Family::Bodies => {
@@ -320,8 +320,8 @@ impl Backend for Rocks {
         db.flush_wal(true).map_err(|error| store_error(&error))
     }
 
-    /// `close` and `reopen` wait for the view. The view detects them within `CLOSE_CHECK_INTERVAL_KEYS` keys
-    /// and fails.
+    /// `close` and `reopen` wait until the view is released. To keep that wait short, the view checks for a
+    /// pending close every `CLOSE_CHECK_INTERVAL_KEYS` keys, and fails if there is one.
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
         let db = self.db()?;
         read(&Frozen { rocks: self, db: &db, snapshot: db.snapshot() })

@@ -125,7 +125,7 @@ impl Staging {
         }
         self.inner.report_err(self.backend().write(batch))?;
         if last.is_none() {
-            // A new generation makes the engine reload its position.
+            // The engine reloads its position when the generation changes (see `Backend::generation`).
             self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         }
         Ok(last.map(|after| Replacement { generation, after }))

@@ -112,7 +112,8 @@ pub enum ClusterError {
         /// The requested cluster.
         asked: Uuid,
     },
-    /// A leader added this node, so its cluster exists even if none of its members replies.
+    /// This node cannot form a cluster, because a leader has already added it to one. That cluster exists
+    /// even if none of its members replies.
     #[error(
         "this node was added to cluster {0} and cannot form another one: if all members of that cluster are lost, \
          give this node a new home"
@@ -634,7 +635,7 @@ impl Backend for ReportingBackend {
         self.0.report_err(self.0.backend.freeze(read))
     }
 
-    /// Also changes when a snapshot replaces the engine's state.
+    /// The generation changes on each reopen, and also when a snapshot replaces the engine's state.
     fn generation(&self) -> u64 {
         self.0.engine_generation.load(Ordering::Relaxed) << REOPEN_MASK.count_ones()
             | self.0.backend.generation() & REOPEN_MASK

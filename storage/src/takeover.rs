@@ -157,8 +157,8 @@ impl Writer {
         batch.put(Family::Meta, meta::PURGED, encode(&LogIdRecord::from(first)));
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
         if guard_term > Term(0) {
-            // Store the vote of an unelected candidate in that term, so that the next election uses a higher
-            // term.
+            // Store an uncommitted vote for this node in `guard_term`, as if it had lost an election. Its
+            // next election then uses a higher term.
             let vote = VoteRecord { term: guard_term.0, voted_for: id, committed: false };
             batch.put(Family::Meta, meta::VOTE, encode(&vote));
         }

@@ -55,8 +55,8 @@ pub fn block(
     decide(genesis, tip, existing, log_term, entry, TimeRule::Increasing)
 }
 
-/// Refuses a new block that would move the forced-inclusion position backwards, which would include forced
-/// transactions twice (hazard E7). Other decisions pass through unchanged.
+/// Refuses a new block that would move the forced-inclusion position backwards. Such a block would cause
+/// forced transactions to be included twice (hazard E7). Other decisions pass through unchanged.
 #[must_use]
 pub fn forced(decision: Decision, before: ForcedPosition, after: ForcedPosition) -> Decision {
     match decision {
@@ -131,7 +131,8 @@ fn refusal_of_header(genesis: &Genesis, tip: &Tip, header: &Header, rule: TimeRu
     let first = tip.height == Height(0);
     let next = if first { genesis.initial_height } else { tip.height.next() };
     let parent: &[u8] = if first { &[] } else { &tip.hash.0 };
-    // Block producers also refuse equal timestamps (hazard E8).
+    // A cluster member refuses a block with the same timestamp as its parent (hazard E8). Full and light
+    // nodes accept it.
     let allow_equal_time = rule == TimeRule::NonDecreasing || planted(Mutation::EqualTime);
     let is_allowed_equal = allow_equal_time && header.time == tip.time;
     let time_is_valid =
@@ -166,8 +167,9 @@ pub fn agrees_with_itself(block: &Block) -> bool {
 /// A header does not commit to all of the metadata, so two different bodies can match one header. Only one of
 /// them was committed, and the DA blobs must contain exactly those bytes (P7).
 ///
-/// The check passes if `above` has no `last_data_hash`. It also passes for an empty block: empty data is
-/// never posted, so ev-node's full nodes construct their own, which can differ.
+/// The check passes if `above` has no `last_data_hash`. It also passes for an empty block. The data of an
+/// empty block is never posted to DA, so ev-node's full nodes construct that data themselves. Their version
+/// can differ from the committed one.
 ///
 /// No verdict depends on this function.
 #[must_use]

@@ -194,7 +194,8 @@ impl Writer {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.applied, chain.command_version, chain.others_sign)
         };
-        // Only check cluster members: openraft's test suite applies entries that are not consecutive.
+        // Skip the check if the store belongs to no cluster, because openraft's test suite applies entries
+        // that are not consecutive.
         if inner.cluster.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
             check_consecutive(applied.log, entries)?;
         }
@@ -331,8 +332,8 @@ impl Writer {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn build_head(&self) -> Result<Head, StoreError> {
-        // Mark the store as failed. No other read may hit this corruption, and the build would be retried
-        // forever.
+        // Mark the store as failed on an error. This may be the only read that reaches a corrupt record, and
+        // the build would otherwise be retried forever.
         self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
@@ -574,7 +575,8 @@ impl Writer {
         batch.put(Family::Headers, number_key(height.0), encode(&record));
         batch.put(Family::Bodies, body_key(height, found), encode(block.data()));
         if chain::place(backend, found)?.is_none() {
-            // The term is unknown, but it is only read for blocks inside the verdict window.
+            // The block's term is unknown, so store zero. The term is read only for blocks inside the verdict
+            // window (`verdict::WINDOW`).
             let place = Tip { height, hash: found, time: block.header().time, term: Term(0) };
             batch.put(Family::Index, found.to_bytes(), encode(&place));
         }
@@ -654,8 +656,8 @@ impl Draft<'_> {
         self.applied.log = Some(LogIdRecord::from(entry.log_id));
         match &entry.payload {
             EntryPayload::Blank => {
-                // A new leader's first entry. Other members, including a removed leader, may have signed the
-                // blocks before it.
+                // A blank entry is the first entry of a new leader. Other members, including a removed
+                // leader, may have signed the blocks before it.
                 if self.others_sign.on {
                     self.others_sign = OthersSign { up_to: self.applied.tip.height, on: false };
                 }
@@ -716,10 +718,11 @@ impl Draft<'_> {
         self.da_notes = Some(notes);
     }
 
-    /// Applies the DA note carried by a range that is already recorded.
+    /// Applies the DA note that `range` carries (see `DaNote`).
     ///
-    /// A `Moved` range must start where a recorded range starts. Stored ranges are not read here, because the
-    /// result would then depend on how the log is split into batches.
+    /// A `Moved` note replaces the stored DA heights of the range. Its range must start where a recorded
+    /// range starts. This function does not read the stored ranges, because they lack the changes of the
+    /// current batch. The result would otherwise depend on how the log is split into batches.
     fn note_da(&mut self, range: &Submitted) {
         self.change_notes(|notes| notes.note(range));
         if let DaNote::Moved(_) = range.note() {
@@ -731,8 +734,8 @@ impl Draft<'_> {
 
     /// Activates a log entry version.
     ///
-    /// This is the only entry that can stop a member. A member that does not support the version would reach
-    /// different verdicts than the other members (hazard A25).
+    /// This is the only entry that can stop a member. A member that does not support the version must stop,
+    /// because it would reach different verdicts than the other members (hazard A25).
     fn activate(&mut self, version: u8) -> Result<Verdict, StoreError> {
         let known = self.inner.known.load(Ordering::Relaxed);
         if version > known {

@@ -220,7 +220,8 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
     let other = MemberId(own.0 ^ 1);
     store.writer(no_notify()).commit(&[named(1, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(false));
-    // One batch adds and removes the node, so no membership that readers can see includes it.
+    // One batch adds the node and removes it again. Readers never see a membership with the node, but it must
+    // still count as a former member.
     store.writer(no_notify()).commit(&[named(2, &[other, own]), named(3, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(true));
     disk.crash(Keep::All);
@@ -252,8 +253,8 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reopen(&disk).reader().signs_alone_above(), Some(Height(3)));
 }
 
-/// The guard must be checked against every block that the member signs alone. Otherwise an outdated copy of
-/// the guard could sign those heights again (A15).
+/// A member that signs alone must check its guard against every block from then on. Otherwise, with an
+/// outdated copy of the guard, it could sign those heights again (A15).
 #[tokio::test]
 async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
     let (_, _, chain) = store_with_blocks(3);
@@ -320,7 +321,7 @@ async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
     let head = leader.writer(no_notify()).build_head().unwrap();
     let store = create(&Disk::new());
     let writer = store.writer(no_notify());
-    // A different first block with the genesis time creates a fork, which the backfill must detect.
+    // Give this store a different block 1 than the leader's. The backfill must detect the fork.
     writer.import(&[entry(1, 1, &next_block(&Tip::default(), &[b"fork"]))]).unwrap();
     writer.install_head(head).await.unwrap();
     let fill: Vec<Backfill> = chain[1..].iter().rev().map(filling).collect();

@@ -29,7 +29,7 @@ fn apply(store: &Store, entries: &[baton_storage::raft_types::Entry]) -> Vec<Ver
     store.writer(no_notify()).commit(entries).unwrap()
 }
 
-/// A follower that a new leader needs for its quorum may have hundreds of blocks to apply at once.
+/// A lagging follower may have hundreds of blocks to apply at once, while a new leader needs it for a quorum.
 #[tokio::test]
 async fn what_is_applied_is_read_a_few_large_blocks_at_a_time() {
     static LARGE: [u8; 3 << 20] = [7; 3 << 20];
@@ -103,8 +103,8 @@ async fn a_purge_takes_the_bodies_of_refused_blocks_only() {
     assert_eq!(log.try_get_log_entries(..).await.unwrap(), [blank(1, 2)]);
 }
 
-/// Only a corrupt log could cause this. Applying the entry would make this member's verdicts diverge from
-/// those of the other members.
+/// Only a corrupt log could skip or repeat an entry. Applying such a log would make this member's verdicts
+/// diverge from those of the other members.
 #[tokio::test]
 async fn no_entry_is_left_out_and_none_is_applied_twice() {
     for next in [0, 1, 3] {
@@ -407,8 +407,9 @@ async fn closing_finishes_what_is_queued_and_refuses_the_rest() {
     assert_eq!(next, [1], "a number is never given out twice, also when the queue was empty");
 }
 
-/// openraft proceeds as soon as `append` returns, before the completion callback. If the append succeeded,
-/// openraft would try to apply unreadable entries.
+/// openraft proceeds as soon as `append` returns, without waiting for the completion callback. A failed store
+/// must therefore return the error from `append` itself. Otherwise openraft would try to apply entries that
+/// cannot be read.
 #[tokio::test]
 async fn a_store_in_trouble_takes_no_entries_that_nobody_could_read() {
     let disk = Disk::new();
@@ -436,7 +437,7 @@ async fn a_failed_store_can_be_reopened_in_place_with_durable_data() {
     let first = entry(1, 0, block);
     append(&mut log, vec![first.clone()]).await.unwrap();
     apply(&store, std::slice::from_ref(&first));
-    // Any damage a reader meets is trouble for the whole store.
+    // A corrupt record that a reader finds puts the whole store into the failed state.
     let mut batch = baton_storage::Batch::default();
     batch.put(Family::Signatures, 1u64.to_be_bytes().to_vec(), &b"nonsense"[..]);
     store.backend().write(batch).unwrap();

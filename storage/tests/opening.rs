@@ -239,8 +239,8 @@ async fn everything_synced_is_there_after_a_restart_of_rocksdb() {
     assert_eq!(store.queue().load().unwrap(), [(0, Tx(Bytes::from_static(b"waiting")))]);
 }
 
-/// One response can reveal several conflicts. They are stored concurrently while the storage thread is still
-/// writing the first.
+/// A single response can reveal several pairs of conflicting headers. The later pairs then arrive while the
+/// storage thread is still writing the first.
 #[tokio::test]
 async fn concurrently_found_evidence_and_the_envelope_start_survive() {
     let directory = tempfile::tempdir().unwrap();

@@ -77,7 +77,8 @@ async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
     assert!(matches!(verdicts[0], Verdict::Committed(tip) if tip.height == Height(6)), "{verdicts:?}");
 }
 
-/// The guard refuses older terms, and its file may be older than the store.
+/// The guard file may be left over from before this store was created. The guard refuses terms below its last
+/// one, so the new cluster must start above that term.
 #[tokio::test]
 async fn terms_begin_above_the_one_in_which_the_guard_signed_last() {
     let (disk, store, chain) = followed(5, true).await;

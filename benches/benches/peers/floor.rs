@@ -84,8 +84,8 @@ fn own_cpu() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).expect("it is not negative")
 }
 
-/// Appends and syncs once per `slot`, for the duration `time`. Returns the intervals in which an iteration
-/// took more than two slots.
+/// Appends to a file and syncs it once per `slot`, until `time` has passed. Returns the start and end of each
+/// iteration that took longer than two slots.
 pub fn late_slots(slot: Duration, time: Duration) -> Vec<Range<SystemTime>> {
     let directory = place::directory();
     let mut log = File::create(directory.path().join("log")).expect("a new file");
@@ -99,8 +99,8 @@ pub fn late_slots(slot: Duration, time: Duration) -> Vec<Range<SystemTime>> {
     late
 }
 
-/// Starts a thread that appends all queued requests with a single sync. The thread ends when the sender is
-/// dropped.
+/// Starts a thread that appends all queued requests with a single sync. The thread ends when the returned
+/// sender is dropped.
 fn group_commit(mut log: File) -> mpsc::Sender<(Vec<u8>, oneshot::Sender<Vec<u8>>)> {
     let (sender, requests) = mpsc::channel::<(Vec<u8>, oneshot::Sender<Vec<u8>>)>();
     let runtime = Handle::current();

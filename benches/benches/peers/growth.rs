@@ -1,5 +1,5 @@
-//! Measures how one node scales. Compares a baseline with ten times as many keys, stored blocks, queued
-//! transactions or bytes per block.
+//! Measures how one node scales. Each case runs at a baseline size and at ten times that size. The cases vary
+//! the number of keys, stored blocks, queued transactions or bytes per block.
 
 use std::process::Stdio;
 use std::time::Instant;

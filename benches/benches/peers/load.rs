@@ -1,5 +1,5 @@
-//! The load generator. One thread drives all connections. Requests are built once, and only their numbers are
-//! rewritten for each post.
+//! The load generator. One thread drives all connections. Each request is built once. Only the keys and
+//! values of its transactions are rewritten for each post.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -53,7 +53,8 @@ impl Row {
         }
     }
 
-    /// Measures the row. Repeats the run if a node of ev-node exits, because its counters are then lost.
+    /// Measures the row. Repeats the run if an ev-node process exits, because that process's counters are
+    /// then lost.
     fn measure(&self, kind: &Kind, time: Duration) -> Vec<f64> {
         for _ in 0..ATTEMPTS {
             if let Some(figures) = self.attempt(kind, time) {

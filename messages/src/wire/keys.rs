@@ -33,8 +33,8 @@ pub enum KeyError {
     Malformed(String),
     /// The key's encoding is oversized or not canonical.
     ///
-    /// No signature covers the key in a header, so any peer could otherwise pad a valid header with extra
-    /// bytes.
+    /// No signature covers the key in a header. Without this check, any peer could pad a valid header with
+    /// extra bytes.
     #[error("{0} bytes that are not the only encoding of a libp2p public key")]
     Padded(usize),
     /// Baton cannot verify signatures of this key type.

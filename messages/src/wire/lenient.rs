@@ -204,8 +204,8 @@ mod tests {
     #[test]
     fn a_field_of_another_wire_type_is_unknown_to_go() {
         let bytes = header().encode();
-        // First the hint is encoded as bytes, as in a DA envelope. Then the header's height is encoded as
-        // bytes.
+        // Two integer fields get the wire type for bytes. The first is the DA height hint, whose tag holds
+        // bytes in a DA envelope. The second is the header's height.
         assert_eq!(decode_both(&[&bytes[..], &[0x22, 2, 0xff, 0xff]].concat()), (false, expected_glance()));
         assert_eq!(decode_both(&[&bytes[..], &[0x0a, 3, 0x12, 1, 0]].concat()), (false, expected_glance()));
         let groups = [vec![0x7b; 200], vec![0x7c; 200]].concat();

@@ -170,7 +170,7 @@ pub struct GetMetadataResponse {
 #[derive(Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GetGenesisDaHeightResponse {
-    /// The DA height. Its tag is 3, not 1, as in ev-node.
+    /// The DA height. ev-node gives this field the tag 3 instead of 1.
     #[prost(uint64, tag = "3")]
     #[serde(with = "json::u64", skip_serializing_if = "json::is_zero")]
     pub height: u64,

@@ -77,7 +77,8 @@ fn recorded_ev_node_pubsub_messages_verify_and_reencode() {
     assert!(headers.len() >= 4 && data.len() >= 4, "{gossiped:?}");
     for (_, height) in data {
         let place = |service| gossiped.iter().position(|item| *item == (service, height));
-        // The header may be missing if the recording started between the header and its data.
+        // The header may be missing if the recording started between the header and its data. The assertion
+        // then passes, because `None` sorts first.
         assert!(place(Service::Headers) < place(Service::Data), "the header of {height} comes first");
     }
 }

@@ -162,7 +162,8 @@ fn every_constant_of_the_upstream_tests_holds() {
             what if what.starts_with("two-share commitment") => da::two_shares(&bytes(value)),
             what if what.starts_with("blob commitment (base64)") => da::celestia_sample(text(value)),
             what if what.starts_with("dev EVM genesis") => {
-                // Another program computed these hashes. The state root must equal the `app_hash` of block 1.
+                // Another program computed the hashes of this genesis, so the test cannot recompute them. The
+                // state root must equal the `app_hash` of block 1.
                 let root = text(&value["state_root"]).trim_start_matches("0x");
                 assert_eq!(root, text(Vector::named("header-block-1").input("app_hash")));
                 assert_eq!(text(&value["hash"]).len(), 66);
