@@ -1,13 +1,15 @@
-//! Simulates a leader that signs ahead, as it does at block times of one or two milliseconds.
+//! Simulates a leader that signs ahead: it signs a block before the previous block's signature is in the log.
+//! Real leaders do this at block times of one or two milliseconds.
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use baton::wiring::{Between, RaftPorts, Wiring};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
 
-/// Enables `signs_ahead` and removes the attached signature from every fifth proposal.
+/// Enables `signs_ahead`, and removes the signature from every fifth proposal.
 ///
-/// The simulated signer takes no time, so its signature is always ready for the next proposal. Removing it
-/// imitates a slow signer, which leaves two signatures outside the log.
+/// A proposal normally carries an earlier block's signature into the log. The simulated signer takes no time,
+/// so that signature is always ready. Removing it imitates a slow signer: two signatures are then not in the
+/// log yet.
 pub fn sign_ahead(wiring: &mut Wiring) {
     wiring.settings.executor.signs_ahead = true;
     let inner = wiring.proposals.take();

@@ -450,8 +450,8 @@ impl Cluster {
         self.hosts[index].metrics().unwrap_or_else(|| panic!("node {index} is down"))
     }
 
-    /// Returns the leader of the newest term in the stored votes of the running nodes, if that leader is
-    /// running.
+    /// Returns the current leader, if it is running. The leader is taken from the newest vote that a running
+    /// node has stored.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         let votes = self.up().filter_map(|index| Some((index, self.hosts[index].vote()?)));
@@ -495,7 +495,8 @@ impl Cluster {
             HostRuntime::Shared(shared) => shared.end(index),
             HostRuntime::Turmoil(sim) => sim.crash(name(index)),
         }
-        // Only a killed process has its connections closed. A machine that loses power cannot close them.
+        // The operating system closes the connections of a killed process. A machine that loses power closes
+        // no connections.
         if matches!(keep, Keep::All) {
             self.net.close(&address(index));
         }

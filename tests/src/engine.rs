@@ -110,8 +110,8 @@ impl Script {
         self.state().pool.push(Tx(Bytes::copy_from_slice(text.as_bytes())));
     }
 
-    /// Records the DA progress in the store. A reopened store may report less, but a `SetFinal` request from before the
-    /// reopening is still valid.
+    /// Records the included height that the store reports. Only the highest value is kept: a reopened store
+    /// may report a lower height, but an earlier `SetFinal` request is still valid.
     pub(crate) fn saw_included(&self, height: Height) {
         let mut state = self.state();
         state.included = state.included.max(height);
@@ -258,8 +258,8 @@ impl Execution for FakeEngine {
         Ok(executed)
     }
 
-    /// Uses the leader's hint if it matches the block. Otherwise simulates building the block, which doubles
-    /// the latency.
+    /// Executes a block with a hint, which is the block as the leader's engine built it. Without a matching
+    /// hint, simulates building the block, which doubles the latency.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,

@@ -174,8 +174,8 @@ pub struct Deed {
 pub enum What {
     /// A node crashes, and restarts later.
     Crash { node: Who, left: Left, down_ms: u64 },
-    /// A node crashes just before an upcoming effect, and restarts later. `among` selects the kind of effect,
-    /// and `after` counts these effects from one.
+    /// A node crashes just before an upcoming effect, such as a disk write, and restarts later. `among`
+    /// selects the kind of effect. `after` selects the occurrence: 1 is the next one.
     CrashAt { node: Who, among: Among, after: u64, left: Left, down_ms: u64 },
     /// All nodes lose power at once, and restart `apart_ms` after each other.
     Blackout { left: Left, down_ms: u64, apart_ms: u64 },
@@ -240,7 +240,8 @@ pub enum What {
     /// The leader's actors receive requests with an outdated grant or an uncommitted block, and must refuse
     /// them all.
     Stale,
-    /// A fault strikes the next member that has the event `trigger`, `after_ms` after the event.
+    /// Waits until the event `trigger` occurs on any member. The fault `strike` hits that member `after_ms`
+    /// later.
     On { trigger: Trigger, after_ms: u64, strike: Strike, for_ms: u64 },
     /// The replies of one port of a node arrive `by_ms` late.
     Delay { node: Who, port: Port, by_ms: u64, for_ms: u64 },
@@ -279,7 +280,7 @@ pub enum Who {
     Node(usize),
     /// The current leader.
     Leader,
-    /// The running node at this position among those that are not the leader.
+    /// A running node other than the leader. The number is an index into the list of these nodes.
     Follower(usize),
 }
 

@@ -16,7 +16,7 @@ use crate::threads::broken_order;
 
 /// Number of seeds within which every mutation must be found.
 pub const LIMIT: u64 = 200;
-/// Number of crashes tried with a blocked storage thread.
+/// Number of crashes in the thread-order test, which crashes a member while its storage thread is blocked.
 const ORDER_ATTEMPTS: u64 = 50;
 /// Maximum number of seeds listed per mutation.
 const MAX_LISTED_SEEDS: usize = 8;
@@ -105,7 +105,8 @@ fn found_by_order(mutation: Mutation) -> Option<Broken> {
     broken
 }
 
-/// Searches for a mutation with its short history, then with the thread-order test, then with `seeds`.
+/// Searches for a run in which `mutation` breaks a promise. Tries the mutation's short history first, then
+/// the thread-order test (`broken_order`), then `seeds`.
 ///
 /// Seeds that also fail without the mutation are ignored. If `compares` is set, the result lists the seeds
 /// whose runs the bug changed without breaking a promise. This doubles the run time.

@@ -21,8 +21,8 @@ use bytes::Bytes;
 pub struct Neighbours {
     reader: Reader,
     signer: Signer,
-    /// The malicious peer serves the heights that are multiples of this number, until the node reports a
-    /// peer.
+    /// The malicious peer forges the items at heights that are multiples of this number. It stops once the
+    /// node has reported any peer.
     forge_every: Option<u64>,
     reported: Rc<RefCell<Vec<ReportPeer>>>,
 }

@@ -449,7 +449,8 @@ impl Endpoint {
         }
         let answer = match answered.await {
             Ok(answer) => answer,
-            // The request or its handler was dropped. Unless the connection is reset, the call times out.
+            // The request or its handler was dropped. If the recipient has stopped and the link is intact,
+            // the connection is reset. Otherwise the call waits until it times out.
             Err(_) => {
                 let reset = {
                     let inner = self.net.lock();

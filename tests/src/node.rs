@@ -664,8 +664,9 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             } else {
                 0
             },
-            // A short timeout leaves the outcome of proposals unknown while the grant continues. This is the
-            // situation that could produce sibling blocks (A6).
+            // The timeout is short, so that the executor often has a proposal with an unknown outcome while
+            // it keeps its grant. A faulty executor would then propose a second block for the same height
+            // (A6).
             reply_within: Duration::from_secs(2),
             retry_after: Duration::from_millis(100),
             record_signature_after: plan.block_time * 3,
@@ -706,7 +707,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             da_limit: da_block_time * 25,
             da_every: Duration::from_secs(1),
             witness: plan.witness,
-            // A witness does not need the settings that members must agree on, so its settings hash differs.
+            // Members must agree on certain settings. A witness needs none of them, so its settings hash
+            // differs.
             settings: if plan.witness { Hash::of(b"no settings") } else { Hash::default() },
             ..supervisor::Config::default()
         },

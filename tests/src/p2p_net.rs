@@ -466,7 +466,7 @@ impl P2pNet {
         });
         let failure = match there {
             (false, _) => AskFailure::Closed,
-            // Scripted peers do not support snapshots, like ev-node.
+            // Like ev-node, scripted peers do not support snapshots.
             (true, true) => AskFailure::Unsupported,
             (true, false) => {
                 let (token, delay) = (self.token(), self.delay());

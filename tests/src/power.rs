@@ -103,7 +103,8 @@ impl Power {
         !state.off
     }
 
-    /// Schedules a power failure just before the `after`-th next effect whose name starts with `prefix`.
+    /// Schedules a power failure just before an upcoming effect whose name starts with `prefix`. `after`
+    /// selects the occurrence: 1 is the next one.
     pub fn cut_at(&self, prefix: &'static str, after: u64) {
         self.state().next_cut = Some((prefix, after.max(1)));
     }

@@ -83,6 +83,6 @@ pub const CALM_FLAGS: [&str; 6] = [
     "1400ms",
 ];
 
-/// Maximum gap between blocks, excluding stalls of the machine. It is far above the typical gap, which the
-/// long test runs report.
+/// Maximum gap between blocks, not counting the time in which the machine stalls. The typical gap is far
+/// shorter; the long test runs report it.
 pub const COARSE: Duration = Duration::from_secs(5);

@@ -55,8 +55,8 @@ pub fn least<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<
     while left.len() >= 2 {
         let before = left.len();
         let mut start = 0;
-        // Chunks that were just found necessary usually still are, so a pass does not restart after a
-        // removal.
+        // After a removal, continue with the next chunk instead of starting over. The earlier chunks were
+        // needed before, and usually still are.
         while start < left.len() && left.len() >= 2 {
             let end = (start + size).min(left.len());
             let fewer = [&left[..start], &left[end..]].concat();

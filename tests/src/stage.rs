@@ -1,4 +1,4 @@
-//! A fixture for testing one actor among probes: a store with a chain, and no other actors.
+//! A fixture for testing a single actor. It provides a store with a chain, and starts no actors.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};

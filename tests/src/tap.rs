@@ -24,7 +24,7 @@ impl<M: Message<Result: Send> + Send + 'static> Actor for Tap<M> {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // The actor behind the tap applies its own bound.
+        // Make the mailbox unbounded. The actor behind the tap has its own mailbox limit.
         ctx.set_mailbox_capacity(0);
     }
 }

@@ -1,9 +1,9 @@
 //! Tests the ordering between the storage thread and its callers.
 //!
 //! Simulated histories run storage jobs inline, so a caller can never overtake a queued job. This module uses
-//! the real storage thread and blocks it in a sync. Meanwhile, the member performs its next step as far as it
-//! can. Then the power fails, either immediately or after the thread has advanced to its next sync. The
-//! surviving log and applied state must be consistent (P4).
+//! the real storage thread and blocks it in a sync. Meanwhile, a member starts one `Step`: it installs a
+//! snapshot or applies log entries. Then the power fails, either immediately or after the thread has advanced
+//! to its next sync. The surviving log and applied state must be consistent (P4).
 //!
 //! The thread advances only when the test releases it, so each run is determined by its seed.
 

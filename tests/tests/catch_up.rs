@@ -62,8 +62,8 @@ fn catch_up(node: &FollowingNode, machine: &Machine) -> CatchUp<MemoryGuard> {
     }
 }
 
-/// Takes over the chain as `baton start` does after the catch-up. The guard has survived the store, so its
-/// term is above the first terms of a new cluster.
+/// Takes over the chain as `baton start` does after the catch-up. The store was lost but the guard was not,
+/// so the guard's term is higher than the first terms of a new cluster.
 async fn take_over(machine: &Machine, (height, hash): (Height, Hash)) {
     let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
     let guard = Guard::at(&chain, height, hash, SIGNED_IN).expect("a chain's name");

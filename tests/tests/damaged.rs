@@ -203,8 +203,8 @@ impl Damage {
     }
 }
 
-/// The node either recovers the exact position of a damaged guard, or signs nothing. In the second case it
-/// keeps running, and reports the cause and the remedy.
+/// A node with a damaged guard has two valid options. It can recover the guard's exact position. Or it can
+/// keep running without signing, and report the cause and the remedy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_guard_is_never_signed_past() {
     let site = with_blocks().await;
@@ -220,7 +220,8 @@ async fn a_damaged_guard_is_never_signed_past() {
         write(&path, &fresh);
         let before = signed(&site);
         let node = site.start(&[]);
-        // Keep the deciding reply. A second query could find a healthy node unready because of a late block.
+        // Keep the reply that ends the wait, and do not query again. A late block could make a healthy node
+        // unready in a second query.
         let answer = RefCell::new(String::new());
         site.until("an answer", || async {
             let why = site.unready().await;

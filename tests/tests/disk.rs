@@ -147,8 +147,8 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
     assert!(answer.contains(LOW_DISK_MARKER), "{answer}");
-    // On a full disk, the node deletes its reserve file. When that space fills up too, the node keeps running
-    // and reports the cause.
+    // On a full disk, the node frees space by deleting its reserve file. When that space fills up too, the
+    // node keeps running and reports the cause.
     small.fill(0);
     site.until("no reserve", || async { !reserve.exists() }).await;
     small.fill(0);

@@ -132,8 +132,8 @@ impl Rig {
         (value("evnode_engine_execute_seconds_count"), value("evnode_engine_execute_seconds_sum"))
     }
 
-    /// Returns how many blocks a member has verified from a hint, and built itself, as a follower since its
-    /// start.
+    /// Returns two counts of the blocks that a member has executed as a follower since its start: those
+    /// verified from a hint (the block that the leader's geth built), and those built without one.
     async fn hints(&self, member: usize) -> (u64, u64) {
         let scrape = self.scrape(member).await;
         let value = |name: &str| scrape.value(name).expect("it is exported") as u64;
@@ -360,7 +360,7 @@ async fn a_node_executes_its_blocks_with_geth() {
     rig.receipt(0, &waits).await;
     assert_eq!(rig.geths[0].hash(height).await, before, "a replay gives the same blocks");
 
-    // The same holds if geth loses all its data and the node is killed too.
+    // The node also replays the blocks if geth loses all its data and the node is killed too.
     rig.geths[0].terminate().await;
     rig.geths[0].empty().await;
     rig.members.kill(0).await;

@@ -171,7 +171,8 @@ fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
 /// be rolled back.
 #[test]
 fn after_a_crash_an_engine_ahead_keeps_its_committed_blocks() {
-    // Search for a crash that loses applied blocks. They survive if a later write synced them.
+    // Search for a height at which a crash loses applied blocks. Applied blocks survive if a later write
+    // happened to sync them.
     let crashed = (12..40).find_map(|height| {
         let (machine, script) = (Machine::new(16), Script::default());
         run_until_executed(&machine, &script, 16, height);
@@ -241,7 +242,8 @@ fn an_engine_with_a_different_block_is_rolled_back_and_replayed() {
         let script = Script::default();
         let node = Node::start(&plan(&machine, &script));
         node.submit_and_wait("after=1", Level::Executed).await.expect("executed");
-        // The first empty blocks may be identical in both chains.
+        // The rollback need not reach the genesis, because the first empty blocks may be identical in both
+        // chains.
         let lowest = script.rolled_back().last().copied().expect("rolled back");
         assert_eq!(script.executed().first(), Some(&lowest.next()), "replayed from there");
         check_working(&node, &machine).await;
@@ -310,8 +312,8 @@ fn a_different_state_root_at_startup_stops_the_node() {
 
 #[test]
 fn another_root_in_the_middle_stops_the_node() {
-    // On an idle node, only the periodic check detects the wrong root. On a busy node, the next block
-    // contains it.
+    // Test an idle and a busy node. On an idle node, only the periodic check detects the wrong root. On a
+    // busy node, the next block's header contains that root.
     for lazy in [true, false] {
         sim_run(28, move || async move {
             let (machine, script) = (Machine::new(28), Script::default());

@@ -111,8 +111,8 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     same(&another.hashes(), &chain, 1_000);
 }
 
-/// The full node's only peer is a follower. The members connect to each other without configuration, and
-/// relay the leader's gossip.
+/// The full node's only peer is a member that does not lead. The members connect to each other without
+/// configuration, and relay the leader's gossip.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_receives_leader_gossip_through_another_member() {
     let mut members = Members::new(Wish::of(3, &[&FAST[..], &CALM_FLAGS].concat())).await;
@@ -125,8 +125,8 @@ async fn a_full_node_receives_leader_gossip_through_another_member() {
     let mut follower = Follower::of(&members.home(0).genesis(), &place, &[]).await;
     follower.start();
     follower.execute(members.height_of(leader).await + 20).await;
-    // The full node could have fetched the blocks from its peer, so check for gossip. Only the leader
-    // publishes it.
+    // Having the blocks proves nothing, because the full node could have requested them from its peer. Check
+    // that it has accepted gossip, which only the leader publishes.
     follower
         .until("gossip of the leader", || async {
             follower.metrics().await.lines().any(|line| {

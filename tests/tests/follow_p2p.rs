@@ -52,8 +52,8 @@ async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     took.as_secs_f64()
 }
 
-/// The machine may be busy, so the threshold is only a tenth of a standalone engine's rate in the same run.
-/// The printed figures are the benchmark result (`docs/benchmarks.md`).
+/// The full node must reach a tenth of a standalone engine's rate, measured in the same run. The threshold is
+/// low because the machine may be busy. The printed figures are the benchmark result (`docs/benchmarks.md`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let behind = number("BATON_BEHIND").unwrap_or(BEHIND);

@@ -61,10 +61,11 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
     let load = Load::over(&members.kv_urls(), &members.oracle, 2, Duration::from_millis(20));
     let folder = |height: u64| members.home(0).snapshots().join(height.to_string());
     members.until("a complete snapshot", || async { folder(80).join("next").exists() }).await;
-    // Member 1 must have a snapshot at the new node's first request, because the node would catch up before a
-    // second request.
+    // A full node will start below, with member 1 as its peer. Wait until member 1 can offer a snapshot.
+    // Otherwise the full node would catch up block by block before it requests a snapshot again.
     members.until("one to offer", || async { offers_one(&members.home(1).snapshots()) }).await;
-    // Copy the snapshot before two newer ones replace it.
+    // Copy the snapshot of height 80 now, before two newer snapshots replace it. A second full node is
+    // restored from the copy.
     let copy = members.home(0).root().join("copy");
     let copied = std::process::Command::new("cp").arg("-a").arg(folder(80)).arg(&copy).status();
     assert!(copied.is_ok_and(|status| status.success()));

@@ -159,8 +159,8 @@ fn what_strangers_write_into_the_namespaces_changes_nothing() {
     check_follows(&follower, &machine);
 }
 
-/// Anyone can post a header with the proposer's address and a timestamp one year ahead. Rereading it until
-/// that time would block all other DA reads.
+/// Anyone can post a header with the proposer's address and a timestamp one year ahead. The node must discard
+/// it. If the node kept rereading that header until its time came, it would read nothing else from DA.
 #[test]
 fn a_forged_future_header_does_not_block_reading_da() {
     let machine = produced(12, 12);
@@ -170,7 +170,8 @@ fn a_forged_future_header_does_not_block_reading_da() {
         let header = block(&machine, height).header().clone();
         let header = Header { time: header.time.plus(year), ..header };
         let signature = Bytes::from_static(&[7; 64]);
-        // A header without an envelope is allowed until the first envelope appears.
+        // Post the header without an envelope, which is a second signature for DA. Such headers are allowed
+        // until the proposer's first envelope appears.
         blob("headers", SignedHeader { header, signature, signer: machine.signer() }.encode())
     };
     machine.ledger.prepend(vec![forged(1), forged(2), forged(9)]);
@@ -255,8 +256,8 @@ fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
     });
 }
 
-/// The forged data has the right transactions. Only the previous block's data hash distinguishes it from the
-/// real data.
+/// Peers send forged block data with the right transactions. It differs from the real data only in
+/// `last_data_hash`.
 #[test]
 fn data_that_peers_made_up_stop_a_follower_at_no_height() {
     let machine = produced(15, 12);
@@ -292,7 +293,9 @@ fn data_that_peers_made_up_stop_a_follower_at_no_height() {
     });
 }
 
-/// Peers and DA both make offers, but only the DA retriever can act on a request to reread.
+/// The syncer ignores a header from DA that is too far ahead, and later requests that its DA height be read
+/// again. The request is part of the reply to an offer. It must go to the DA retriever, because an offer from
+/// peers cannot lead to a DA read.
 #[test]
 fn the_order_to_read_again_waits_for_who_reads() {
     let machine = produced(16, 12);
@@ -321,7 +324,8 @@ fn the_order_to_read_again_waits_for_who_reads() {
     });
 }
 
-/// A hint reveals a needed header far ahead on DA. The cursor must not skip the unread DA heights before it.
+/// A peer's hint makes the node read a needed header far ahead on DA. The node's DA cursor must not skip the
+/// unread DA heights before that header.
 #[test]
 fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
     let machine = produced(16, 12);
@@ -426,8 +430,9 @@ fn the_last_block_that_is_known_is_told_also_while_catching_up() {
     });
 }
 
-/// A header that has, or could have, legacy fields has a twin: an encoding with the same signed payload but a
-/// different hash. Anyone can create the twin, so it is no evidence of double-signing.
+/// Some headers have a twin: a second encoding with the same signed payload but a different hash. This
+/// applies to every header that has, or could have, legacy fields. Anyone can create the twin, so it is no
+/// evidence of double-signing.
 #[test]
 fn another_encoding_of_a_signed_header_is_no_second_header() {
     let machine = produced(19, 12);
@@ -449,8 +454,8 @@ fn another_encoding_of_a_signed_header_is_no_second_header() {
     });
 }
 
-/// Any peer can send the twin first. The header stays pending until the next header identifies its parent by
-/// hash.
+/// Any peer can send a header's twin (see the previous test) before the real header. The node keeps the
+/// header pending until the next header arrives, whose parent hash selects the right encoding.
 #[test]
 fn the_next_header_decides_which_encoding_of_its_parent_counts() {
     let machine = produced(19, 12);

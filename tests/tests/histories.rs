@@ -15,8 +15,8 @@ const USUAL: u64 = 150;
 /// Minimum batch size at which the histories must reach every situation.
 const COVERED: u64 = 1_000;
 
-/// Other cluster sizes, each with its number of histories per `USUAL` default histories.
-/// `make sim SHAPE=5 SEEDS=1000` runs a thousand.
+/// Other cluster sizes, each with its number of histories. The numbers apply when the default size runs
+/// `USUAL` histories, and scale with that count. `make sim SHAPE=5 SEEDS=1000` runs a thousand for one size.
 const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7", 3)];
 
 /// Number of events that are printed before a broken promise.
@@ -129,8 +129,8 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
     assert!(outcome.coverage.count(Situation::FullFromDa) >= 2, "{:?}", outcome.coverage);
 }
 
-/// Each append reports an error but reaches the disk. The member is cut off, because applying a block would
-/// make it reload its queue.
+/// Each append to the queue reports an error, but reaches the disk. The test cuts the member off from the
+/// cluster, because applying a block would make the member reload its queue.
 #[test]
 fn failed_appends_count_towards_the_queue_limit() {
     let (calm, node) = (History::calm(1), Who::Follower(0));

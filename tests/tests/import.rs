@@ -192,7 +192,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     };
     site.until("the transfer", &sent).await;
 
-    // This directory marks an ev-node EVM chain, whose import requires the client's flags.
+    // This directory marks the home of an ev-node EVM chain. Importing such a chain requires the flags for
+    // the execution client.
     fs::create_dir_all(site.home.data().join("evm-single")).expect("it can be made");
     let passphrase = site.home.root().with_file_name("passphrase");
     let target = Target::new(&passphrase);
@@ -202,7 +203,7 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     let (code, printed) = target.command(0, &[&words(&import)[..], &flags].concat()).await;
     assert_eq!(code, 0, "{printed}");
 
-    // The new node reads the old node's client without modifying it.
+    // The new node reads from the old node's execution client, and does not modify it.
     let own = [&flags[..], &["--eth.address", &new_address, "--da.block_time", "1s"]].concat();
     let follower = target.start(0, &own);
     target.until("the follower to follow", || async { target.height(0).await > 3 }).await;
@@ -223,8 +224,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// A full node with its own client follows a chain of ev-node's EVM app. A Baton node then continues the
-/// chain with the client and data that ev-node used.
+/// A full node with its own execution client follows a chain of ev-node's EVM app. A Baton node then
+/// continues the chain with the execution client and data that ev-node used.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let check = "a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over";
@@ -295,8 +296,8 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     target
         .until("the last block", || async {
             let last = geth.height().await;
-            // A block that was due at the restart arrives within this time. A later block would make the
-            // import fail.
+            // ev-node may still produce a block that was due at its restart. Wait for that block, because it
+            // would make the import fail if it came later.
             sleep(Duration::from_secs(3)).await;
             last == old.height().await && last == target.height(0).await
         })

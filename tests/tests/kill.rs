@@ -1,4 +1,6 @@
 //! Tests that a real node loses nothing when it is killed at every fail point and at random times.
+//!
+//! A fail point is a named place between two side effects. A node *hits* it each time it passes that place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;
@@ -18,7 +20,8 @@ use tokio::time::{Instant, sleep};
 
 /// Default number of kills per fail point. `BATON_KILLS` overrides it.
 const KILLS: usize = 2;
-/// The hit count at which a fail point kills, by round. The values cover both startup and steady operation.
+/// For each round, the number of hits after which a fail point kills the node. The values cover both startup
+/// and steady operation.
 const COUNTS: [u64; 5] = [1, 9, 3, 20, 2];
 /// Time within which a node must reach the fail point.
 const WITHIN: Duration = Duration::from_secs(60);

@@ -178,7 +178,8 @@ async fn noise_on_every_port_does_no_harm_and_takes_nothing() {
         .site
         .until("all connections to be closed", || async {
             let (node, da) = (Footprint::of(target.node.pid()), Footprint::of(target.site.da().pid()));
-            // The slack covers files that the store opens. It cannot hide a leak of 3 000 connections.
+            // Allow a few more descriptors for files that the store opens. This margin is too small to hide a
+            // leak of the 3 000 connections.
             node.files <= before.files + 16 && da.files <= da_before.files + 4
         })
         .await;

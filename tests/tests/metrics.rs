@@ -14,7 +14,7 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
         if path.is_dir() {
             documented(&path, found);
         } else if path.ends_with("metrics.md") {
-            // The reference also lists labelled metrics that have no series in this test.
+            // Skip `metrics.md`. It also lists labelled metrics that have no series in this test.
         } else if path.extension().is_some_and(|extension| extension == "md") {
             let text = fs::read_to_string(&path).expect("text");
             let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');

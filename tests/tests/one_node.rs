@@ -240,7 +240,8 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     listed_seeds(test, effects, |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let machine = Machine::new(seed);
-        // The seeds step the first cut through every side effect. The second cut is random.
+        // The seed selects the side effect of the first power cut, so the seeds together cover every side
+        // effect. The second cut is random.
         run_once(&machine, 1, Cut::AtEffect(1 + seed % effects));
         machine.lose_power(keep(&mut random));
         run_once(&machine, 2, Cut::AtEffect(1 + random.next_u64() % effects));

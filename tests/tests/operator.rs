@@ -199,7 +199,8 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.is_referred(&["handoff"]).await;
     site.is_referred(&["cluster", "remove", "nobody"]).await;
 
-    // An election right after the hand-off replaces it in the devnet's events. In that case, hand off again.
+    // If an election follows the hand-off at once, the devnet's event names the winner of that election
+    // instead of the target. In that case, hand off again.
     let deadline = Instant::now() + PATIENCE;
     let from = loop {
         let (from, to) = site.hand_over().await;
@@ -215,7 +216,7 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.until_cluster(&from, "entries that can say a pause", can_pause).await;
     let paused = site.order(&["pause", "--reason", "a look"], 0).await;
     site.until_cluster(&paused, "the pause", |status| status["pause"].is_string()).await;
-    // No node reports itself as leader during a pause, so address the node directly.
+    // No node reports itself as leader during a pause, so send the command to the node that was paused.
     let deadline = Instant::now() + PATIENCE;
     while !site.ends_with(&paused, &["resume"], 0).await {
         assert!(Instant::now() < deadline, "it does not resume");

@@ -582,7 +582,8 @@ fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
     });
 }
 
-/// Anyone can create a new publisher key, so penalties for publishers do not deter an attacker.
+/// Anyone can create a new publisher key for each message, so penalties for publishers have no effect. The
+/// node must limit how many such messages it checks.
 #[test]
 fn checks_of_forged_messages_from_new_publishers_are_limited() {
     sim_run(18, || async {

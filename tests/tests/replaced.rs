@@ -26,7 +26,8 @@ use baton_storage::memory::Disk;
 use sim::history::{History, Limits, What};
 use sim::prelude::*;
 
-/// Returns the first history with each feature that a replacement might disturb. `BATON_SEEDS` selects a range instead.
+/// Returns one history for each feature that a replacement might disturb: the first history that has both the
+/// feature and a crash. `BATON_SEEDS` selects a range of seeds instead.
 fn histories() -> Vec<History> {
     if let Ok(count) = std::env::var("BATON_SEEDS") {
         return (0..count.parse().expect("BATON_SEEDS is a number")).map(History::of).collect();
@@ -157,7 +158,8 @@ fn a_replaced_signer_with_its_own_guard_passes() {
     for history in histories() {
         let guards = Mutex::new(BTreeMap::<usize, MemoryGuard>::new());
         let outcome = history.run_with(move |node, wiring| {
-            // Machines that only disturb the cluster are numbered from 100, and rely on a copy of a member's guard.
+            // Keep the built-in signer on machines numbered 100 and above. They are not members and only
+            // disturb the cluster. They rely on a copy of a member's guard.
             let Some(mut parts) = wiring.parts.signer.take_if(|_| node < 100) else { return };
             parts.guard = Box::new(guards.lock().unwrap().entry(node).or_default().clone());
             parts.audit = Box::new(MemoryAudit::default());

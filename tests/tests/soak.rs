@@ -24,8 +24,9 @@ async fn soak(settings: &[(&str, &str)]) -> Output {
 
 #[tokio::test]
 async fn memory_does_not_grow_under_overload() {
-    // A block holds ten transactions, so even the slowest machine can overload the node. Transactions of this
-    // size fill the caches and write buffers within the 80 MB written before the baseline.
+    // A block holds only ten transactions, so even the slowest machine can overload the node. The
+    // transactions are large, so that 80 MB are written before the memory baseline is measured. That amount
+    // fills the caches and write buffers.
     let load = [("SOAK_BLOCK_BYTES", "200000"), ("SOAK_TX_BYTES", "20000"), ("SOAK_TIMES", "3")];
     let window = [
         ("SOAK_SECONDS", "40"),

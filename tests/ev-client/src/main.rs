@@ -24,7 +24,7 @@ async fn main() -> Result<(), Failure> {
     let client = Client::connect(url.clone()).await?;
     let mut answers = Map::new();
     ask_store(&mut answers, &StoreClient::new(&client), height, hash, key).await?;
-    // Also cover the other two ways to connect.
+    // The client can also connect in two other ways. Test those too.
     let built = Client::builder().endpoint(url.clone()).timeout(Duration::from_secs(10)).build().await?;
     ask_network(&mut answers, &P2PClient::new(&built)).await?;
     let configured = Client::connect_with_config(url.clone(), |endpoint| endpoint.tcp_nodelay(true)).await?;

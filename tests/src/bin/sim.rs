@@ -166,7 +166,8 @@ fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
     let version = version();
     let mut campaign = match Campaign::take_up(&state, &version, run.shape, run.seeds.clone()) {
         saved if run.state.is_some() => saved?,
-        // The default file only resumes an interrupted run. Uncommitted code may have changed since.
+        // Without `--state`, resume only an interrupted run of committed code. Uncommitted code may have
+        // changed since the progress was saved.
         Ok(saved) if !saved.is_done() && !version.ends_with("-dirty") => saved,
         Ok(_) | Err(CampaignError::Other { .. }) => Campaign::new(&version, run.shape, run.seeds.clone()),
         Err(error) => return Err(error.into()),

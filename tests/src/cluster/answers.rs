@@ -55,8 +55,8 @@ impl Connection {
                 oracle.sat(sitting, *index, tx);
             }
         }
-        // The built-in sequencer's queue is checked after every step, a replacement's queue only here. Only a
-        // post with a sitting is certain to be new, and thus to need room in the queue.
+        // If the test has replaced the sequencer, the regular checks cannot see its queue, so check the limit
+        // here. Skip posts without a sitting: they may be repeats, which need no room in the queue.
         if self.is_sequencer_replaced
             && sitting.is_some()
             && let Ok(view) = node.ports().sequencer.view.send(GetQueueView).await
@@ -109,7 +109,8 @@ impl Cluster {
     pub(crate) fn serve(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Place>>> {
         let connection = self.connection(index);
         connection.oracle.attempt(&tx);
-        // A retry may come after the replay window has moved past the first attempt.
+        // Each attempt names the chain height at the first attempt. The node needs that height, because a
+        // retry may arrive after the replay window has moved on.
         let since = Some(self.hosts[index].tip().height);
         self.begin(index, move |node| async move {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));

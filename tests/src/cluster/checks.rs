@@ -3,6 +3,8 @@
 //! An *effect* is a node's action on the outside world, such as a disk write or a signature. Each step
 //! examines only the changes since the previous step. Observations are never discarded, because a promise
 //! about a height or a term covers every node that has ever run.
+//!
+//! Codes such as I2, L1 and A8 refer to `docs/hazards.md`.
 
 mod followed;
 mod log;
@@ -219,9 +221,9 @@ impl Checks {
         }
         if tracked.starts != starts {
             tracked.starts = starts;
-            // After a restart, the guard knows only the term in its file. The signer may have seen a newer
-            // term while repeating a known signature, which is not written. Forgetting that term is safe,
-            // because the producers of older terms ended with the process.
+            // After a restart, the guard knows only the term in its file. The previous boot may have seen a
+            // newer term, because repeating a known signature does not write the file. Forgetting the newer
+            // term is safe: the producers of older terms ended with the process.
             tracked.signed_under = host.with_machine(|machine| match slot::judge(&machine.guard.slots()) {
                 Verdict::Rules { record, .. } => record.term,
                 _ => Term(0),
@@ -442,8 +444,8 @@ impl Checks {
                             || !host.uses_machine_guard(),
                         "I11: n{index} signed {height} while its guard is at {guarded:?}"
                     );
-                    // Skip signatures of an earlier boot: since then the store may have lost data that the
-                    // signer relied on.
+                    // Check this only for signatures of the current boot. Since an earlier boot, the store
+                    // may have lost data that the signer relied on.
                     if up_to == usize::MAX {
                         check_recoverable(host, height);
                     }
@@ -641,8 +643,10 @@ impl Checks {
     }
 }
 
-/// Checks that at most two signatures exist outside the log (P2, L1). After a crash, the guard can repeat
-/// only the signatures of its own header and of that header's parent.
+/// Checks that at most two signatures are not in the log yet (P2, L1).
+///
+/// A crash loses such signatures, so the signer must make them again. The guard allows that for only two
+/// headers: the header that it records, and that header's parent.
 fn check_recoverable(host: &Host, signed: Height) {
     let Some(node) = host.node().filter(|node| node.trouble().is_none()) else { return };
     let tip = node.tip().height;

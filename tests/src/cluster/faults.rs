@@ -180,12 +180,12 @@ impl Cluster {
         let host = self.hosts[index].clone();
         let machine = host.machine().twin(host.image()?);
         let addresses = (0..self.hosts.len()).map(address).collect();
-        // A machine with an empty disk would only be a new machine with an old name.
+        // Skip an empty copy. It would act as a new machine with an old name, and not as a twin.
         let holds = machine.disk.holds_anything();
         holds.then(|| self.start_guest(machine, Bootstrap::Join(addresses), Some(index)))
     }
 
-    /// Starts a standalone node with the key and a copy of the guard of the node `like`. Returns `None` if
+    /// Starts a standalone node that has the chain's key and a copy of node `like`'s guard. Returns `None` if
     /// that guard is still empty.
     pub(crate) fn start_stray(&mut self, like: usize) -> Option<usize> {
         let model = self.hosts[like].machine();
@@ -289,8 +289,8 @@ impl Cluster {
         self.hosts[index].id()
     }
 
-    /// Returns whether the node `who` has seen the current boot of `other`. Until then, `who` cannot
-    /// distinguish `other` from a copy of it.
+    /// Returns whether the node `who` has seen the current boot of the node `other`. Until then, `who` cannot
+    /// distinguish `other` from a machine that runs on a copy of `other`'s disk.
     pub(crate) fn has_met(&self, who: usize, other: usize) -> bool {
         let (storage, life) = (self.hosts[other].storage(), self.hosts[other].boot());
         let seen = self.hosts[who].with_machine(|machine| {

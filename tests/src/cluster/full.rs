@@ -284,7 +284,8 @@ impl Cluster {
         let executed = full.node().map_or(0, |node| node.metrics.engine.height.get());
         let has_executed = u64::try_from(executed).is_ok_and(|executed| executed >= goal.0);
         let final_here = match full.light {
-            // A light node cannot confirm that the data is on DA. It only has to read DA up to the header.
+            // A light node cannot confirm that a block's data is on DA. It only has to read DA up to the DA
+            // block that contains the header of `goal`.
             true => {
                 let place = full.machine.ledger.header_places().get(&goal).copied();
                 let follow = full.node().and_then(|node| node.reader().follow());

@@ -313,11 +313,13 @@ impl Host {
         self.plan.witness == Some(self.index)
     }
 
-    /// Returns the node's peer-to-peer settings. Guests and witnesses have none.
+    /// Returns the node's peer-to-peer settings. Witnesses and guests (machines that are not members) have
+    /// none.
     fn peering(&self) -> Option<Peering> {
         let net = self.plan.p2p.clone().filter(|_| !self.is_witness())?;
         let Bootstrap::Peers(members) = &self.bootstrap else {
-            // A sole founder dials no peer. A joining node dials all earlier nodes.
+            // Dial all nodes with a lower index. A node that founds the cluster alone therefore dials no
+            // peer.
             let dials = (0..self.index).map(name).collect();
             return (self.index < FIRST_GUEST).then(|| Peering { net, id: name(self.index), dials });
         };

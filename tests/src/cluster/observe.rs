@@ -112,9 +112,9 @@ fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 
 
 /// Lets a test adjust the wiring of a node in a history.
 ///
-/// The test finds a running DA adapter in `wiring.da`, which it can wrap or replace. If the test leaves the
-/// adapter in place, the node starts a new adapter, so that changes to the DA layer or its settings take
-/// effect.
+/// This function first puts a running DA adapter into `wiring.da`, so that the test can wrap or replace it.
+/// If the test does neither, that adapter is discarded and the node starts its own. The test's changes to the
+/// DA layer or its settings then take effect.
 ///
 /// If the test discards the simulated engine, state snapshots are disabled, because the store does not
 /// contain the state of the replacement engine.

@@ -80,8 +80,8 @@ mod tests {
         ProposeBlock { grant: GRANT, block, tail: None, forced: ForcedPosition::default() }
     }
 
-    /// Returns whether the check allows a sibling of an undecided block if Raft replies to the sibling with
-    /// `answer`.
+    /// Proposes a sibling of an undecided block, and lets Raft reply with `answer`. Returns whether the check
+    /// allows the sibling.
     fn passes(answer: ProposeError) -> bool {
         sim_run(1, || async move {
             let mut answers = vec![answer, ProposeError::Unknown("raft stopped".to_owned())];

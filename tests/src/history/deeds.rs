@@ -421,7 +421,8 @@ impl Driver {
         }
         let image = self.cluster.host(index).image();
         if let What::Restore { .. } = what {
-            // A node with an empty copy would only be a new machine with an old name.
+            // Skip an empty copy. The node would act as a new machine with an old name, and not as a restored
+            // one.
             image.as_ref().filter(|image| image.holds_anything())?;
         }
         self.crash(index, Left::All, down_ms, "down");
@@ -467,8 +468,8 @@ impl Driver {
         match what {
             What::Twin { node, for_ms } => {
                 let index = self.spare(*node)?;
-                // A member that sees the copy first treats the original as the copy until the original
-                // restarts (seed 2477). All members must therefore have seen the original.
+                // Every member must already have seen the original node. A member that sees the twin first
+                // takes the original for the copy, until the original restarts (seed 2477).
                 let mut others = (0..self.cluster.len()).filter(|other| *other != index);
                 if !others
                     .all(|other| self.operator.retired.contains(&other) || self.cluster.has_met(other, index))
@@ -621,14 +622,16 @@ impl Driver {
 
     /// Checks that the target of a hand-off had executed every block (F2).
     fn check_hand_off_target(&self, to: usize, request_term: Term, starts: u64, handed: &HandedOff) {
-        // Any other leader won an ordinary election, and was not chosen by the hand-off.
+        // Skip the check unless the target leads the very next term. Any other leader won an ordinary
+        // election.
         if handed.to != name(to) || handed.term != Term(request_term.0 + 1) {
             return;
         }
         let Some(elected) = self.cluster.elected_in(handed.term).filter(|elected| elected.node == to) else {
             return;
         };
-        // A target that crashes after the leader's check may lose executions. P6 then delays its grant.
+        // The target may have crashed after the old leader chose it, and lost executed blocks. In that case,
+        // use the highest height of any boot. The target gets no grant until it has caught up again (P6).
         let executed = if elected.starts == starts { elected.executed } else { elected.ever_executed };
         assert!(
             executed >= elected.tip,

@@ -1,4 +1,4 @@
-//! Generates the history of a seed.
+//! Generates a history (a cluster configuration and a schedule of faults) from a seed.
 //!
 //! This is swarm testing: each history has only a few kinds of faults, each with its own frequency. With all
 //! kinds at once, the cluster would make no progress.
@@ -94,7 +94,7 @@ impl SeededRng {
         from + self.below(to.saturating_sub(from) + 1)
     }
 
-    /// Returns true with a probability of `rng` percent.
+    /// Returns true with a probability of `percentage` percent.
     pub(super) fn percent(&mut self, percentage: u64) -> bool {
         self.below(100) < percentage
     }
@@ -120,7 +120,8 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     let mut rng = SeededRng::new(seed ^ 0x6869_7374_6f72_7900);
     let shape = shape(&mut rng, form);
     let near = limits::near(seed, form);
-    // The older log entry version cannot record the progress of forced inclusion.
+    // Disable forced inclusion if some voters run an older release. Their log entry version cannot record its
+    // progress.
     let forced_ms = if shape.older.is_empty() {
         near.as_ref().map_or(0, |near| near.forced_ms).max(forced_ms(seed))
     } else {
@@ -130,7 +131,8 @@ pub(super) fn history(seed: u64, form: Form) -> History {
         full::full(seed, forced_ms).map_or((None, vec![]), |(full, deeds)| (Some(full), deeds));
     let (rates_ppm, snapshots_every) = (rates_ppm(seed, form), snapshots_every(seed));
     let shape = Shape { forced_ms, full, rates_ppm, snapshots_every, ..shape };
-    // Most histories get a few kinds. Some get none, which tests a cluster without faults.
+    // Select the kinds of faults. Most histories get a few. Some get none, which tests a cluster without
+    // faults.
     let kinds: Vec<Kind> = {
         let often = rng.pick(&[5, 15, 25, 35]);
         KINDS.into_iter().filter(|_| rng.percent(often)).collect()
@@ -165,10 +167,11 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
 }
 
-/// Draws rare deeds, independently of the seed's kinds and from separate generators.
+/// Draws rare faults and operator actions. Any history can get them, whichever kinds of faults it has
+/// selected. They use their own random generators.
 ///
-/// These include faults of all nodes at once, and an engine that takes as long for a block as a signature
-/// needs to reach the log.
+/// Examples are faults of all nodes at once, and a leader whose engine takes 400 to 1 000 ms per call. That
+/// delay is about the time that a signature needs to reach the log.
 fn rare_deeds(seed: u64) -> Vec<Deed> {
     let mut rng = SeededRng::new(seed ^ 0x6576_6572_7977_6865);
     let mut deeds = vec![];

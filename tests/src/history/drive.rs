@@ -119,8 +119,8 @@ pub(super) struct Driver {
     /// Scheduled actions, keyed by due time and insertion order.
     pub(super) scheduled: BTreeMap<(u64, u64), Action>,
     order: u64,
-    /// Nodes that will lose power at an upcoming effect, with their surviving writes and their downtime in
-    /// milliseconds.
+    /// Nodes that will lose power at an upcoming effect. Each value holds the unsynced writes that survive,
+    /// and the downtime in milliseconds.
     pub(super) pending_crashes: BTreeMap<usize, (Left, u64)>,
     pub(super) handing_off: Vec<HandingOff>,
     pub(super) pending_verdicts: Vec<PendingVerdicts>,

@@ -66,7 +66,8 @@ impl Users {
         let Some(leader) = cluster.leader() else { return false };
         let term = cluster.host(leader).vote().map_or(0, |vote| vote.leader_id.term);
         let (before, last) = std::mem::replace(&mut self.last, (term, at));
-        // The chain contains every forced transaction below this DA height.
+        // `last` is the DA height of the previous transaction. The chain contains only the forced
+        // transactions below `forced().da_height`, so a transaction at or above that height is still pending.
         before > 0 && term > before && cluster.reader(leader).forced().da_height <= last
     }
 
@@ -113,8 +114,9 @@ impl Users {
 
 /// An independent implementation of ev-node's forced inclusion rule, against which full nodes are checked.
 ///
-/// Each epoch is followed by a grace period of one epoch. A block that reaches DA after the grace period
-/// violates the rule if a transaction forced in that epoch is missing from the chain up to that block.
+/// DA blocks are grouped into epochs. Each epoch is followed by a grace period of one epoch. Consider a block
+/// that reaches DA after that grace period. The chain up to this block must contain every transaction that
+/// was forced in the epoch.
 pub(super) struct Rule {
     da_start: DaHeight,
     /// Number of DA blocks per epoch.
@@ -133,7 +135,8 @@ impl Rule {
         let (mut first_heights, mut places) = (BTreeMap::new(), BTreeMap::new());
         let (headers, data) = (ledger.header_places(), ledger.data_places());
         for height in (reader.initial_height().0..=reader.tip().height.0).map(Height) {
-            // A snapshot covers this height, and the block has not been fetched yet.
+            // Skip a block that the node lacks. The node installed a snapshot, and has not fetched the block
+            // yet.
             let Ok(Some(block)) = reader.block(height) else { continue };
             for hash in block.txs().iter().map(Tx::hash) {
                 first_heights.entry(hash).or_insert(height);
@@ -150,8 +153,8 @@ impl Rule {
         Epoch::of(at, self.da_start, self.length)
     }
 
-    /// Returns whether the forced transaction `tx` is missing up to block `height`, although that block
-    /// reached DA (at `da`) after the grace period.
+    /// Returns whether the block at `height` violates the rule for the forced transaction `tx`. `da` is the
+    /// DA height at which the block reached DA.
     fn is_left_out(&self, tx: &Hash, height: Height, da: DaHeight) -> bool {
         let late = self.forced.get(tx).is_some_and(|at| da.0 > self.epoch(*at).end.0 + self.length);
         late && self.first_heights.get(tx).is_none_or(|first| *first > height)

@@ -145,7 +145,8 @@ impl Forger {
         let known = self.known();
         let newest = known.headers.last_key_value().map_or(0, |(height, _)| *height);
         let (from, amount) = match request {
-            // A peer that forged its head would receive no further requests.
+            // Report the real head. The full node would send no further requests to a peer with a forged
+            // head.
             HeaderRequest::Head if lie == Lie::Forged => return answer_true(&known, service, newest),
             HeaderRequest::Head => (newest, 1),
             HeaderRequest::Range { .. } if matches!(lie, Lie::Withheld | Lie::Ahead) => {

@@ -36,8 +36,8 @@ pub struct FullNode {
 pub enum FullDeed {
     /// The node crashes, and restarts later.
     Crash { left: Left, down_ms: u64 },
-    /// The node crashes just before an upcoming disk operation, and restarts later. `after` counts these
-    /// operations from one.
+    /// The node crashes just before an upcoming disk operation, and restarts later. `after` selects the
+    /// operation: 1 is the next one.
     CrashAt { after: u64, left: Left, down_ms: u64 },
     /// The node's connections to these sources are cut.
     Cut { ways: Sources, for_ms: u64 },
@@ -62,8 +62,8 @@ pub(super) struct FullFaults {
     pub(super) forger: Forger,
     net: Option<P2pNet>,
     hostile_peers: usize,
-    /// The surviving writes and the downtime in milliseconds, if the node will lose power at an upcoming
-    /// effect.
+    /// A power loss that is scheduled for an upcoming effect: the unsynced writes that survive, and the
+    /// downtime in milliseconds.
     pending_crash: Option<(Left, u64)>,
     /// Whether the node is cut off from its peers.
     away: bool,
@@ -228,11 +228,11 @@ impl Driver {
         Height(past)
     }
 
-    /// Checks that the full node has stopped at an omitted forced transaction, and nowhere else (E7).
+    /// Checks that the full node stops if a block omits a forced transaction, and only then (E7).
     ///
-    /// Even an honest cluster can violate ev-node's rule. After an outage longer than the grace period, the
-    /// leader posts older blocks that lack the transactions forced in the meantime. See
-    /// `docs/adr/0018-forced-inclusion-after-an-outage.md`.
+    /// Even an honest cluster can violate ev-node's forced inclusion rule. After an outage longer than the
+    /// rule's grace period, the leader posts older blocks to DA. These blocks lack the transactions that were
+    /// forced in the meantime. See `docs/adr/0018-forced-inclusion-after-an-outage.md`.
     fn check_full_forced_inclusion(&mut self) {
         let Some(full) = self.cluster.full().filter(|full| full.judges_forced()) else { return };
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };

@@ -166,8 +166,8 @@ impl Refusals {
 const REFUSALS_PER_ROUND: u64 = 3;
 
 impl Driver {
-    /// Sends a round of invalid requests to the leader. Returns `None` if the leader has not yet signed in
-    /// its term, or if that is the first term.
+    /// Sends a round of invalid requests to the leader. Returns `None` in term 1, or if the leader has not
+    /// yet signed in its current term.
     pub(super) fn send_invalid_requests(&mut self, leader: usize) -> Option<()> {
         let host = self.cluster.host(leader);
         let term = host.vote().map(|vote| vote.leader_id.term)?;

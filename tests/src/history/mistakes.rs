@@ -1,4 +1,5 @@
-//! Trials in which an operator makes a mistake after the cluster has recovered.
+//! Simulates an operator's mistake after the cluster has recovered from a history's faults. Each such
+//! scenario is called a *trial*.
 //!
 //! Baton must refuse the mistake, and the chain must continue afterwards.
 
@@ -76,8 +77,8 @@ impl Driver {
         }
     }
 
-    /// Checks that a sole voter signs nothing with an old copy of its guard (P2). Its store could be an old
-    /// copy too.
+    /// Checks that a sole voter signs nothing with an old copy of its guard (P2). The node must refuse,
+    /// because its store could be an old copy too.
     fn old_guard(&mut self, leader: usize) {
         for other in self.voters_up().into_iter().filter(|index| *index != leader) {
             let change =
@@ -91,7 +92,8 @@ impl Driver {
             return;
         }
         let old = self.cluster.machine(leader).guard.slots();
-        // Up to two signatures can be outside the log. The copy must be older than both.
+        // Produce more blocks, so that the copy is older than a signature in the log. The two newest
+        // signatures may not be in the log yet.
         self.blocks("L1: no block by a sole voter", REPLY_MS);
         self.blocks("L1: no block by a sole voter", REPLY_MS);
         if let Some(slots) = self.run_with_guard(leader, &old) {

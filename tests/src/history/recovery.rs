@@ -55,8 +55,8 @@ impl Driver {
             operator.retire(cluster);
             !operator.is_busy() && drive.is_caught_up()
         });
-        // A pause is not a fault, but it would fail the next checks. Its log entry may have been in flight
-        // during the first resume request.
+        // An operator's pause is not a fault, but it would fail the next checks. A pause can outlast the
+        // first resume request if its log entry was still in flight then.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
         self.pass(self.slowed(ELECTION_GRACE_MS));
         self.full_rate(block_time);
@@ -68,7 +68,8 @@ impl Driver {
         });
         self.wait_for_full_node(drained);
         self.wait("L1: somebody is not fit to lead again", ELIGIBLE_MS, |drive| {
-            // A node with a reopened store reports itself as eligible until it learns that it is behind.
+            // Also require that all nodes have caught up. A node with a reopened store reports itself as
+            // eligible until it learns that it is behind.
             drive.is_caught_up()
                 && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
         });
@@ -170,7 +171,8 @@ impl Driver {
         let mut resumed = since;
         while !holds(self) {
             let waited = self.now_ms() - since;
-            // The log entry of a pause may have been in flight during the last resume request.
+            // Repeat the resume request. The previous request may have arrived while the pause's log entry
+            // was still in flight.
             if self.now_ms() >= resumed + RESUME_AGAIN_MS && self.is_paused() {
                 resumed = self.now_ms();
                 self.resume();

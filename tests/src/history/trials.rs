@@ -39,8 +39,8 @@ const BLOCKS: u64 = 3;
 const ATTEMPTS: usize = 30;
 
 impl Driver {
-    /// Runs the trial that the seed selects. Seeds that are multiples of four have the hand-off check
-    /// instead.
+    /// Runs the trial that the seed selects. A seed that is a multiple of four gets no trial, because its
+    /// recovery phase ends with a hand-off.
     pub(super) fn trial(&mut self, history: &History) {
         let Some(leader) = self.cluster.leader().filter(|_| self.voters_up().len() >= 3) else { return };
         match history.seed % 4 {

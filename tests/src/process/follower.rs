@@ -216,7 +216,7 @@ impl Follower {
         answer.expect("it answers").text().await.expect("metrics are text")
     }
 
-    /// Returns the number of forced transactions that the node found missing from the chain.
+    /// Returns the number of forced transactions that are missing from the chain according to the node.
     pub async fn left_out(&self) -> Option<f64> {
         let scrape = Scrape::parse(&self.metrics().await);
         let scrape = scrape.unwrap_or_else(|wrong| panic!("/metrics is not valid: {wrong}"));

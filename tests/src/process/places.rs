@@ -1,4 +1,6 @@
 //! Finds fail points by scanning the source code, so that tests cannot overlook a new one.
+//!
+//! A fail point is a named place between two side effects, at which a test can kill or block the process.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,7 +21,7 @@ pub fn fail_points() -> BTreeSet<String> {
     for part in ["storage", "actors", "node", "node/core"] {
         read(&root.join(part).join("src"), &mut found);
     }
-    // This one injects a measurement, and is no place between two effects.
+    // `disk.free` only injects a fake measurement of free space. It is not a place between two side effects.
     found.remove("disk.free");
     found
 }

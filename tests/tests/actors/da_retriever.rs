@@ -1,4 +1,5 @@
-//! Tests the DA retriever with slow connections, floods of peer hints, and a DA layer that is reset.
+//! Tests the DA retriever with slow connections, a DA layer that is reset, and floods of hints (DA heights
+//! that peers report for their blocks).
 
 use actix::{Handler, ResponseFuture};
 use baton_actors::da_retriever::{self, DaRetriever};
@@ -230,7 +231,8 @@ fn a_da_layer_that_began_anew_is_read_from_the_beginning() {
         assert_eq!(read(&offered), (1..=25).collect::<Vec<_>>());
         drop(first);
 
-        // A reset during a restart is detected too, because the store records a header that DA held.
+        // The retriever also detects a reset that happened while the node was down. The store remembers one
+        // header and its DA height, and DA no longer has that header there.
         let hash = stage.reader().hash(Height(5)).expect("readable").expect("there");
         let _again = start(26, Some((DaHeight(5), hash)));
         pass(10_000).await;

@@ -253,8 +253,8 @@ fn a_new_submitter_looks_before_it_sends() {
     });
 }
 
-/// Hazard D1: an ev-node full node that reads a second copy of a header forgets the header's DA height, and
-/// stops finalising blocks.
+/// Hazard D1: a header must not be posted twice. If an ev-node full node reads a second copy, it forgets the
+/// header's DA height and stops finalising blocks.
 #[test]
 fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
     sim_run(1, || async {
@@ -273,8 +273,8 @@ fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
     });
 }
 
-/// Hazard D1: the leader has no quorum when DA confirms a submission. It then queries a DA node that lacks
-/// the newest DA blocks.
+/// Hazard D1: DA confirms a submission, but the leader has no quorum and cannot record it. The leader then
+/// looks for the blobs on a DA node that lacks the newest DA blocks. It must not post them again.
 #[test]
 fn what_could_not_be_recorded_is_waited_for_and_not_sent_twice() {
     sim_run(1, || async {
@@ -325,8 +325,9 @@ impl Handler<GetBlobs> for SlowDa {
     }
 }
 
-/// Regression test for seed 19052. Headers were held back while the submitter searched the DA blocks for
-/// them. The backlog paused production, and each new leader restarted the search.
+/// Regression test for seed 19052. A new submitter searches DA for headers that were already posted, and it
+/// used to post nothing during that search. The backlog paused production, and each new leader restarted the
+/// search.
 #[test]
 fn l1_headers_are_posted_while_da_blocks_are_still_searched() {
     sim_run(1, || async {
@@ -406,7 +407,8 @@ fn pauses_grow_up_to_the_da_block_time() {
     });
 }
 
-/// The backlog is long during an outage, so each retry would read and sign a full batch.
+/// Retries during an outage must not sign again. The backlog is long then, so each retry would read and sign
+/// a full batch.
 #[test]
 fn while_da_is_away_nothing_is_signed_again() {
     sim_run(1, || async {
@@ -524,7 +526,7 @@ fn the_bytes_on_da_do_not_depend_on_who_posts_how() {
     });
 }
 
-/// Returns the notes that the log holds for the header lane.
+/// Returns the log's record of pending and lost header submissions.
 fn header_notes(rig: &Rig) -> LaneNotes {
     rig.stage.reader().da_notes(Lane::Header)
 }

@@ -53,7 +53,8 @@ fn a_signature_that_could_not_be_noted_is_shown_again() {
         let asked = noted.take();
         let asked: Vec<_> =
             asked.iter().map(|asked| (asked.signed.header.height, asked.last_block)).collect();
-        // The guard may already be at the last block, whose signature is not in the log yet (seed 51097).
+        // Each request names the signed height (3) and the last block (5). The signer needs the last block,
+        // because the guard may already be there while the log still lacks that signature (seed 51097).
         assert_eq!(asked, [(Height(3), Height(5)); 2]);
         assert_eq!(alarms.count(), 0);
     });

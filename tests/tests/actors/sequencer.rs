@@ -364,8 +364,9 @@ fn a_repeat_from_before_the_replay_window_is_refused() {
     });
 }
 
-/// A lagging node applies many blocks during a slow disk write. The block with the transaction must still be
-/// in the replay window when the sequencer checks again after the write.
+/// A posted transaction is already in a block. While its disk write is slow, the node applies many more
+/// blocks. The sequencer checks for duplicates again after the write, so that block must still be in the
+/// replay window then.
 #[test]
 fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
     sim_run(1, || async {

@@ -319,8 +319,9 @@ fn key() -> FileKey {
     FileKey::from_seed(&seed)
 }
 
-/// The signature's log entry precedes the snapshot, and the member that served the block had not applied that
-/// entry yet.
+/// After a snapshot, a node fetches a block from another member and receives no signature, because that
+/// member has not applied the signature's log entry yet. The node never receives that entry, because its
+/// snapshot covers it.
 #[test]
 fn a_signature_missing_after_a_snapshot_is_fetched_and_verified() {
     sim_run(1, || async {

@@ -29,8 +29,8 @@ fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
     told.expect("the node is up");
 }
 
-/// Only the leader has free disk space. More blocks would fill the followers' disks, their stores could not
-/// be reopened, and the quorum would be lost.
+/// Only the leader has enough free disk space, so it must stop producing. More blocks would fill the
+/// followers' disks. Their stores could then not be reopened, and the quorum would be lost.
 #[test]
 fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     cluster_run(66, |seed| {
@@ -53,9 +53,9 @@ fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     });
 }
 
-/// The only eligible member leads, and the followers commit an entry before the leader's disk has it. The
-/// leader loses the entry in a power failure and restarts at once. It can win no vote, and its status
-/// messages must not count as a leader's (P6).
+/// The leader is the only eligible member. The followers commit an entry before the leader's disk has it. The
+/// leader loses the entry in a power failure and restarts at once. With its shorter log it cannot win an
+/// election. The followers must not mistake its status messages for those of a leader (P6).
 #[test]
 fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
     cluster_run(61, |seed| {
@@ -78,15 +78,16 @@ fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
         cluster.restart(leader);
         cluster.pass(HEARTBEAT);
         assert!(cluster.heights()[leader] < had, "it lost its tail");
-        // Another member must lead until the only eligible member has caught up, and then hand off.
+        // An ineligible member must lead until the old leader has caught up, and must then hand off to it.
         cluster.reach(had.0 + 10);
         assert_eq!(cluster.leader(), Some(leader));
         cluster.come_to_rest();
     });
 }
 
-/// A witness reaches two sites, and the link between the sites is cut. The leader becomes ineligible. It
-/// receives no status from the eligible member at the other site, so it has no hand-off target.
+/// The leader and another eligible member are at different sites. The link between the sites is cut, but a
+/// witness still reaches both. The leader then becomes ineligible. It receives no status from the other site,
+/// so it has no hand-off target.
 #[test]
 fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
     cluster_run(64, |seed| {
@@ -129,8 +130,8 @@ fn begin_change(cluster: &mut Cluster, index: usize, change: MemberChange) {
 }
 
 /// Regression test: a leader dies between the two steps of a membership change. The next leader is busy with
-/// an operator's request, and cannot complete the change at once. Without a retry, the change stayed
-/// unfinished for the whole term, and blocked all other changes and hand-offs.
+/// an operator's request, and cannot complete the change at once. It did not retry, so the change stayed
+/// unfinished for the whole term and blocked all other changes and hand-offs.
 #[test]
 fn a_busy_new_leader_completes_an_unfinished_membership_change() {
     cluster_run(62, |seed| {

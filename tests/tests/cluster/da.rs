@@ -53,7 +53,8 @@ fn a_leader_that_alone_loses_da_access_is_replaced() {
     });
 }
 
-/// No block is due while the leader cannot read the forced transactions.
+/// With forced inclusion, a leader without DA cannot read the forced transactions, so it stops producing
+/// blocks.
 #[test]
 fn a_leader_that_alone_cannot_read_what_is_forced_is_succeeded() {
     listed_seeds("a_leader_that_alone_cannot_read_what_is_forced_is_succeeded", 2, |seed| {

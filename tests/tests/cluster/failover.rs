@@ -192,8 +192,9 @@ fn a_node_that_is_not_heard_disturbs_nobody() {
     });
 }
 
-/// Hazard S6: votes and blocks both need a sync on two disks. If a sync takes longer than the election
-/// timeout, blocks still commit, but no election could succeed with the configured timeouts.
+/// Hazard S6: a vote, like a block, needs a sync on two disks. If a sync takes longer than the election
+/// timeout, blocks still commit, but every election with the configured timeouts would fail. The cluster must
+/// elect a leader anyway.
 #[test]
 fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     cluster_run(7, |seed| {

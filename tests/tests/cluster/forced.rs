@@ -96,8 +96,8 @@ fn wait_for_inclusion(cluster: &mut Cluster, users: &Users) {
     panic!("E7: {} of {} are in the chain, which is at {position:?}", places.len(), users.posted.len());
 }
 
-/// Checks the deadline as a full node does. A block posted after an epoch's grace period must not precede any
-/// forced transaction of that epoch.
+/// Checks the deadline as a full node does. Each epoch is followed by a grace period of one epoch. If a block
+/// reaches DA after that period, no later block may contain a transaction that was forced in the epoch.
 fn check_deadlines(machine: &Machine, reader: &Reader, users: &Users) {
     let mut places: BTreeMap<Tx, Height> = BTreeMap::new();
     for (tx, height) in users.posted.iter().zip(users.places(reader)) {
@@ -233,7 +233,7 @@ fn without_da_production_stops_before_forced_txs_are_overdue() {
         cluster.pass(Duration::from_secs(1));
         machine.ledger.set_away(true);
         users.post(&machine, 3);
-        // Wait for the estimated rest of the epoch, plus half an epoch.
+        // The leader can only estimate when the epoch ends. Wait until that time, plus half an epoch.
         cluster.pass(Duration::from_secs(7));
         let before = cluster.heights().into_iter().max();
         cluster.pass(Duration::from_secs(5));

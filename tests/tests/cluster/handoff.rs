@@ -146,8 +146,8 @@ fn a_failure_is_never_recorded_as_a_hand_off() {
             hand_off(&mut cluster, from, Some((from + 1) % 3)).expect("everybody is well");
             let height = highest_tip(&cluster).0;
             cluster.reach_everywhere(height + 3);
-            // A member does not learn the cause if the new leader's heartbeat arrives before its vote
-            // request.
+            // Require only two of the three members. A member learns the cause from the new leader's vote
+            // request, and misses it if a heartbeat arrives first.
             let known = causes(&mut cluster).into_iter().filter(|cause| *cause == "hand-off").count();
             assert!(known >= 2, "{moment}: {known}");
             // The next leader dies soon after its election: before its grant, before its first block, or

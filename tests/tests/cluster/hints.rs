@@ -17,8 +17,8 @@ fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     Cluster::start_with(3, seed, plan)
 }
 
-/// Returns how many blocks a member has verified from a hint, and built without a hint, as a follower since
-/// its start.
+/// Returns two counts of the blocks that a member has executed as a follower since its start: those verified
+/// from a hint, and those built without one.
 fn counted(cluster: &Cluster, index: usize) -> (u64, u64) {
     let engine = &cluster.metrics(index).engine;
     (engine.hints_used.get(), engine.hints_missing.get())

@@ -162,7 +162,8 @@ fn empty_nodes_never_form_a_cluster_beside_the_one_there_is() {
     });
 }
 
-/// Joining nodes first read the old membership, in which the leader has a different name.
+/// A standalone node gets a new name when it becomes a cluster. Joining nodes first read the old membership,
+/// in which the leader still has its old name.
 #[test]
 fn joining_nodes_follow_a_leader_that_was_renamed_while_growing() {
     cluster_run(18, |seed| {

@@ -46,9 +46,9 @@ fn l1_who_was_left_out_by_a_change_of_leader_asks_to_join_again() {
     nothing_breaks(&History { deeds: deeds.into(), ..History::calm(557) });
 }
 
-/// Seed 5404: during cluster formation, a node's store failed after its first vote, before the leader had
-/// sent the membership. After reopening the store, the node formed its own cluster, and the leader refused it
-/// permanently.
+/// Seed 5404: during cluster formation, a node's store failed after the node's first vote. The leader had not
+/// sent the membership yet. After reopening the store, the node formed its own cluster, and the leader
+/// refused it permanently.
 #[test]
 fn l1_who_has_only_voted_makes_no_cluster_of_its_own() {
     holds(include_str!("regressions/l1_who_has_only_voted.json"));
@@ -63,16 +63,16 @@ fn l1_a_silent_leader_speaks_again_when_nobody_can_succeed_it() {
 }
 
 /// Hazard A15: a leader crashed while making itself the only voter. Another leader completed the change and
-/// signed a block. The remaining voter's guard mistook that signature for its own, and concluded that it was
-/// an outdated copy.
+/// signed a block. The remaining voter took that signature for its own. Its guard had no record of the
+/// signature, so the voter concluded that the guard was an outdated copy.
 #[test]
 fn l1_who_becomes_the_only_voter_signs_on() {
     holds(include_str!("regressions/l1_the_only_voter_signs_on.json"));
 }
 
-/// Seed 46612, hazard E4: a new node knew its cluster, but lost the leader's vote in a disk failure. The
-/// disks of both other members failed at the same time. They appeared empty while reopening their stores, so
-/// the new node formed a new cluster.
+/// Seed 46612, hazard E4: a new node knew its cluster, but lost its stored vote for the leader in a disk
+/// failure. The disks of both other members failed at the same time. These members appeared empty while they
+/// reopened their stores, so the new node formed a new cluster.
 #[test]
 fn e4_who_is_opening_its_store_does_not_pass_for_an_empty_node() {
     let disk = |node, fault, for_ms| What::Disk { node: Who::Node(node), fault, for_ms };

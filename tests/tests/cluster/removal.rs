@@ -174,8 +174,9 @@ fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     });
 }
 
-/// Regression test: a node cannot know the membership while its Raft is down. The removed member mistook that
-/// node's reply for a confirmation of its membership.
+/// Regression test: a removed member queried a node that was reopening its store. That node's Raft was down,
+/// so it did not know the membership. The removed member mistook the reply for a confirmation that it was
+/// still a member.
 #[test]
 fn a_removed_member_stays_removed_while_others_reopen_stores() {
     cluster_run(76, |seed| {
@@ -194,7 +195,8 @@ fn a_removed_member_stays_removed_while_others_reopen_stores() {
     });
 }
 
-/// A forced removal skips the queue check, and so does the removal of a dead member.
+/// A removal normally requires that the member's queue is empty. The leader skips this check if the removal
+/// is forced or the member is dead.
 #[test]
 fn a_member_holding_txs_is_removed_if_forced_or_dead() {
     for by_force in [true, false] {

@@ -11,8 +11,8 @@ use sim::{Cluster, ClusterPlan, P2pNet, Sources, cluster_run, name};
 
 use super::highest_tip;
 
-/// Returns a plan with short logs, so that a new member receives the chain's head but no old blocks from
-/// Raft.
+/// Returns a plan with short logs. A new member then receives a Raft snapshot with the tip, instead of log
+/// entries with the old blocks.
 fn plan() -> ClusterPlan {
     ClusterPlan { snapshot_after: 20, keep_entries: 10, snapshots_every: Some(40), ..ClusterPlan::default() }
 }

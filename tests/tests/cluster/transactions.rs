@@ -63,8 +63,9 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
     });
 }
 
-/// Hazard B7: a follower's sequencer still addresses the previous leader. Only that leader has the follower's
-/// earlier transactions, so the new leader would commit this batch out of order.
+/// Hazard B7: a follower's sequencer forwards a batch that is addressed to the previous leader. The new
+/// leader must not receive it. The new leader lacks the follower's earlier transactions, so it would commit
+/// the batch out of order.
 #[test]
 fn what_is_for_a_leader_of_before_is_not_given_to_its_successor() {
     cluster_run(46, |seed| {

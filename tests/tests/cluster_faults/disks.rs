@@ -74,7 +74,8 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
     members.kill(lost).await;
     members.replace_disk(lost).await;
     members.start(lost, &[]);
-    // The name still belongs to the lost storage. Only an operator can confirm that loss.
+    // The member's name still belongs to the lost disk, so the wiped node cannot join. Only an operator can
+    // confirm that the disk is lost.
     sleep(SEVERAL_ELECTIONS).await;
     let voters = members.get(leader, "/raft/node").await.expect("it answers")["voters"].clone();
     assert_eq!(voters.as_array().map(Vec::len), Some(3), "a stranger votes: {voters}");
@@ -129,7 +130,7 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
 }
 
 /// Hazard A11: a disk is restored from a snapshot, and a service manager restarts the node repeatedly. Each
-/// start raises the boot number, which soon exceeds that of the original disk.
+/// start raises the boot number on the restored disk, so that number soon exceeds the original disk's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;

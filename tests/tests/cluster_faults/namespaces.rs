@@ -118,7 +118,8 @@ async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
         let mounted = mount.args(["-t", "tmpfs", "-o", "size=320m", "tmpfs"]).arg(&place).status();
         assert!(mounted.is_ok_and(|status| status.success()), "the mount namespace is the test's own");
         members.move_home(number, &place.join("home"));
-        // The limit is so high that releasing the disk reserve does not free enough space.
+        // On a full disk, a node deletes its reserve file. Set `disk.min_free` so high that the freed space
+        // is not enough.
         members.set_flags(number, &["--disk.min_free", "67108864"]);
     }
     members.start_all().await;

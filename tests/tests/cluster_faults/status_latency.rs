@@ -92,8 +92,8 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             .await;
     }
     println!("from knowing a leader to naming it, and what the machine stalled: {late:?}");
-    // A busy machine delays some samples. A status that is refreshed only periodically would delay most of
-    // them.
+    // Require only that most samples are fast, because a busy machine delays some. The test still catches a
+    // status that is refreshed only periodically, which would delay most samples.
     for late in late {
         let slow =
             late.iter().filter(|(late, stalled)| *late > MAX_DELAY + POLL_INTERVAL + *stalled * 4).count();

@@ -1,7 +1,8 @@
 //! Tests forced inclusion with ev-node as the proposer and as the full node.
 //!
-//! ev-node's aggregator halts at the first forced transaction unless it is catching up (`docs/interop.md`).
-//! The tests therefore force transactions while it is stopped.
+//! ev-node's aggregator (its sequencer) includes forced transactions only while it catches up. At any other
+//! time it halts at the first one (`docs/interop.md`). The tests therefore force transactions while the
+//! aggregator is stopped.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use sim::process::{EvNode, Follower, Site};
 use super::{TESTAPP, evnode, ours};
 
 const FORCED: [&str; 2] = ["--evnode.da.forced_inclusion_namespace", "forced"];
-/// DA heights per epoch in the genesis that these tests write. Blocks reach DA in far fewer heights.
+/// DA heights per epoch in the genesis that these tests write. An epoch is much longer than the time that a
+/// block needs to reach DA.
 const EPOCH: u64 = 100;
 
 /// Counts the occurrences of a transaction in these blocks.

@@ -15,10 +15,11 @@ use crate::cluster::full::{FULL, Full};
 use crate::cluster::host::Host;
 use crate::history::{EventKind, Situation};
 
-/// Minimum lag at startup, in blocks, for which a catch-up is recorded as a situation.
+/// Minimum lag at startup, in blocks. A catch-up from a smaller lag does not count as a situation.
 const MIN_CATCH_UP_BLOCKS: u64 = 10;
-/// Time within which a block of the full node must be observed as committed on a member. The delay is needed
-/// because a member can lose power while gossiping a block, before the checks have seen its commit.
+/// Time limit for seeing a member commit a block that the full node already has.
+///
+/// The commit is not always seen first: a member can gossip a block and lose power before the next check.
 const COMMIT_OBSERVED_MS: u64 = 5_000;
 
 /// The state of the full node at its last check.
@@ -129,7 +130,8 @@ impl FullNodeChecks {
             lost: self.lost || lost,
             behind: (ahead >= tip.0 + MIN_CATCH_UP_BLOCKS).then_some(behind),
             generation,
-            // Blocks may have arrived since the store was opened, and those are not durable yet.
+            // Use the durable tip, because blocks that arrived since the store was opened are not durable
+            // yet.
             floor: full.machine().disk.durable_tip(),
             stale: u64::try_from(node.metrics.engine.height.get()).ok(),
             // All blocks are checked again, because the disk may now hold different data.
@@ -164,10 +166,11 @@ impl FullNodeChecks {
             assert_eq!(block.is_none(), full.is_light(), "P1: a light node has no bodies, a full node all");
             let others = chain.hosts.iter().filter_map(|host| host.node());
             let theirs = others.filter_map(|node| node.reader().block(*height).ok().flatten()).next();
-            // The block may be unavailable, because members are down or have installed a snapshot.
+            // Skip the comparison if no member has the block. Members may be down, or may have skipped the
+            // block by installing a snapshot.
             if let (Some(theirs), Some(block)) = (theirs, block) {
-                // A node that joined from a snapshot and read early blocks from DA has built the data of
-                // empty blocks itself.
+                // The data of an empty block may differ if the full node joined from a snapshot. Such a node
+                // reads early blocks from DA, and builds the data of empty blocks itself.
                 let is_same = *theirs == *block
                     || (reader.pruned() > Height(0) && block.txs().is_empty() && theirs.txs().is_empty());
                 assert!(is_same, "P1: the full node has other data at height {height}");

@@ -21,8 +21,8 @@ pub(super) struct Logs {
     entries: BTreeMap<(u64, u64), (Bytes, Option<u64>)>,
     /// The committed entry at each index.
     decided: BTreeMap<u64, Entry>,
-    /// The index of the last committed membership entry, with each host's number of starts and running state
-    /// at that time.
+    /// The index of the last committed membership entry. It comes with each host's state at that commit: the
+    /// number of starts, and whether the host was running.
     changing: Option<(u64, Vec<(u64, bool)>)>,
     /// Members whose disks are lost.
     pub(super) lost: BTreeSet<MemberId>,
@@ -150,15 +150,16 @@ impl Logs {
         let held: Vec<(usize, usize)> =
             sets.iter().map(|voters| (voters.iter().filter(|id| holds(id)).count(), voters.len())).collect();
         let decided = |(held, of): &(usize, usize)| held * 2 > *of;
-        // I12: a joint membership needs quorums of both the old and the new voters. The new voters suffice
-        // once the final membership is in a log, which can happen before this member applies it.
+        // I12: a membership change has two log entries, a joint membership and a final one. The joint
+        // membership needs quorums of both the old and the new voters. The new voters suffice once the final
+        // entry is in any log, even if this member has not applied it yet.
         let since = membership.log_id().map_or(0, |log| log.index);
         let starts: Vec<(u64, bool)> = hosts.iter().map(|host| (host.starts(), host.is_up())).collect();
         if since == index {
             self.changing = Some((index, starts.clone()));
         }
-        // If a host has stopped or restarted since then, it may have lost a final membership that was only in
-        // memory.
+        // A host may have held the final entry only in memory, and lost it by stopping. If any host has
+        // stopped or restarted since the joint entry, assume that the change may be over.
         let is_known = self.changing.as_ref() == Some(&(since, starts));
         let may_be_over = index > since && (!is_known || Self::is_change_over(hosts, since));
         let enough = held.iter().all(decided) || (held.last().is_some_and(decided) && may_be_over);

@@ -16,7 +16,7 @@ use crate::cluster::host::Host;
 pub(super) struct States {
     /// The state after each log entry.
     after: BTreeMap<LogIndex, (usize, Replicated)>,
-    /// The head of each snapshot, by the last log index that the snapshot covers.
+    /// The contents of each Raft snapshot, by the last log index that the snapshot covers.
     heads: BTreeMap<u64, (usize, Head)>,
 }
 

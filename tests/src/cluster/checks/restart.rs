@@ -26,7 +26,8 @@ pub(super) struct Progress {
     count: usize,
     /// Height up to which all blocks are verified and durable.
     verified: Height,
-    /// The store's generation and number of gaps at the last check. A change triggers an immediate check.
+    /// Two counts at the last check: how often the store was reopened, and how many ranges of blocks it
+    /// lacked. A change triggers an immediate check.
     epoch: (u64, usize),
 }
 

@@ -30,7 +30,7 @@ pub(super) struct CheckedTransport {
     pub(super) inner: Arc<dyn Transport>,
     pub(super) index: usize,
     pub(super) disk: Disk,
-    /// Size limit of an append, if it is below the transport's own.
+    /// Size limit of an append request, if it is lower than the limit of the wrapped transport.
     pub(super) append_bytes: Option<usize>,
 }
 
@@ -119,7 +119,8 @@ pub(super) fn check_restarts(
             let last = reader.last_log().map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
             at_stop.set(last.map(|last| (last, disk.generation(), durable_term)));
         } else if let Some((last, generation, term)) = at_stop.take() {
-            // A reopened store has dropped its unsynced entries, and a later leader may have replaced them.
+            // The last entry may be missing for two valid reasons: reopening the store dropped the unsynced
+            // entries, or a later leader replaced them.
             let is_kept = is_durable(&disk, last) || generation != disk.generation() || durable_term > term;
             assert!(is_kept, "B13: n{index} restarted Raft while {last:?} was not durable");
         }

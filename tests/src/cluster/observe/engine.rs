@@ -42,7 +42,8 @@ struct State {
 
 impl State {
     fn move_to(&mut self, height: Height) {
-        // Blocks that are executed again displace older results from the sequencer's cache.
+        // The engine went back, so it will execute blocks again. Their results can displace older ones from
+        // the sequencer's cache, so stop expecting the older ones.
         if height < self.current {
             self.results.clear();
         }
@@ -76,15 +77,15 @@ impl Executions {
         self.state().finalized
     }
 
-    /// Records the DA progress in the store. A reopened store may report less, but a `SetFinal` request from before the
-    /// reopening is still valid.
+    /// Records the included height that the store reports. Only the highest value is kept: a reopened store
+    /// may report a lower height, but an earlier `SetFinal` request is still valid.
     pub(crate) fn record_included(&self, height: Height) {
         let mut state = self.state();
         state.included = state.included.max(height);
     }
 
-    /// Returns the reason why reporting this outcome as *executed* was wrong, or `None` if it was correct
-    /// (P3).
+    /// Checks an outcome that a client received as *executed* (P3). Returns the reason if the outcome is
+    /// wrong.
     pub(crate) fn refutes(&self, Outcome { place, result }: &Outcome) -> Option<String> {
         let state = self.state();
         if place.height > state.reached {
@@ -159,7 +160,8 @@ impl Observer {
         let [execute, position, rollback, set_final] = [(); 4].map(|()| self.clone());
         EnginePorts {
             execute: tap(ports.execute, move |ExecuteBlock { block }, reply| {
-                // A store that was reopened during the call may not have applied the block again yet.
+                // Skip the check if the block is above the tip. The store may have been reopened during the
+                // call, and may still have to apply the block again.
                 if block.height() <= execute.reader.tip().height {
                     execute.check_committed(block);
                 }

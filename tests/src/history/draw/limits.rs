@@ -15,8 +15,9 @@ use crate::history::{Deed, DiskFault, EngineFault, Form, Left, Limits, What, Who
 
 /// Percentage of histories that reach limits.
 const PERCENT: u64 = 16;
-/// The salt of the generator. Its value leaves two groups of seeds unchanged: the older seeds in
-/// `tests/seeds.txt`, and the seeds that find rarely reached planted bugs.
+/// The value that is mixed into the seed of this module's generator. It was chosen so that two groups of
+/// seeds keep their histories: the older seeds in `tests/seeds.txt`, and the seeds that find rarely reached
+/// planted bugs.
 const SALT: u64 = 0x006c_696d_6975_46a9;
 
 /// The settings and deeds that make a history reach limits.
@@ -69,7 +70,7 @@ fn away_for_longer(rng: &mut SeededRng, limits: &Limits) -> Vec<Deed> {
         _ => What::Crash { node, left: rng.pick(&[Left::All, Left::Nothing]), down_ms: for_ms },
     };
     let at_ms = rng.between(CALM_MS, SPAN_MS / 2);
-    // The returning member finds a new leader, and therefore forwards its queue at once.
+    // Change the leader during the absence. The returning member then forwards its whole queue at once.
     let hand_off = What::HandOff { to: Who::Follower(rng.index(2)) };
     vec![Deed { at_ms, what }, Deed { at_ms: at_ms + window_ms / 2, what: hand_off }]
 }

@@ -52,8 +52,8 @@ fn the_forced_position_skips_refused_txs_but_not_postponed_ones() {
     });
 }
 
-/// Later forced transactions must meet their deadline, even in lazy mode, which only builds blocks for
-/// transactions.
+/// In lazy mode, the executor normally builds a block only if it has transactions. It must still build one to
+/// move past refused forced transactions, so that later ones meet their deadline.
 #[test]
 fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
     sim_run(36, || async {

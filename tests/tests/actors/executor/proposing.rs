@@ -65,7 +65,8 @@ fn a_refused_proposal_makes_it_learn_the_tip() {
         let mut rig = Rig::new();
         let stage = rig.stage.clone();
         let first = Cell::new(true);
-        // Another leader's block is committed first. The syncer would execute that block.
+        // Another leader's block is committed first. In a real node the syncer would execute that block, so
+        // the fake engine follows the tip.
         let (propose, proposed) = probe(move |proposal: &ProposeBlock| {
             if first.replace(false) {
                 let other = stage.next_block(&root_of(Height(0)), &["other=1"]);

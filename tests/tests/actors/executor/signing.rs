@@ -167,8 +167,9 @@ fn a_double_signature_needs_a_person() {
     });
 }
 
-/// The next leader signs a block that this leader left unsigned, and the notary advances the guard from the
-/// log. This leader does not yet know that it was deposed, and requests a signature below the guard.
+/// The leader is deposed and does not know it yet. Its successor signs a block that was left unsigned. The
+/// notary finds that signature in the log, and advances the old leader's guard. The old leader then requests
+/// a signature below its guard, and the refusal must raise no alarm.
 #[test]
 fn what_another_leader_has_signed_meanwhile_needs_no_person() {
     sim_run(1, || async {

@@ -46,7 +46,7 @@ fn short_delays_are_made_up_for_and_long_ones_are_not() {
     });
 }
 
-/// The signature arrives at the same instant as the timeout for it.
+/// A signature arrives at the same instant at which the wait for it times out.
 #[test]
 fn two_events_at_once_begin_one_block() {
     sim_run(1, || async {

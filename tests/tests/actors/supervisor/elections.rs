@@ -39,8 +39,8 @@ fn a_caught_up_member_reports_at_once_to_a_waiting_leader() {
     });
 }
 
-/// openraft reports the node in the stored vote as leader, even if that node has restarted without its
-/// committed entries and no longer leads.
+/// A former leader has restarted without its committed entries, and no longer leads. openraft still reports
+/// it as leader, because the stored vote names it. This ineligible node must start an election anyway.
 #[test]
 fn a_returned_former_leader_does_not_prevent_a_caretaker() {
     sim_run(1, || async {

@@ -73,7 +73,8 @@ fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
         let other = Condition { config: Hash::of(b"old"), ..fit(3) };
         rig.advance(60, std::slice::from_ref(&other)).await;
         assert_eq!(rig.view().await.eligibility.reasons, [differs()]);
-        // The next leader is a witness, so there are no reference settings to differ from.
+        // The next leader is a witness. A witness has none of the shared settings, so this node's settings no
+        // longer count as different.
         rig.supervisor.do_send(follows(2, 2));
         let reasons = vec!["witness: it has no engine and no key".to_owned()];
         let witness = Condition { witness: true, reasons, config: Hash::of(b"none"), ..fit(2) };
@@ -82,8 +83,8 @@ fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
     });
 }
 
-/// A crash of this leader would let the chain continue. A half-finished rolling change of settings must
-/// therefore not block the transfer.
+/// A rolling change of settings is half finished, and the leader can no longer produce. It must transfer
+/// leadership anyway. If it crashed instead, a member with the new settings would continue the chain too.
 #[test]
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
