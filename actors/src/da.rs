@@ -34,7 +34,7 @@ pub mod json;
 mod rpc;
 mod socket;
 
-/// The operations that a sequencer needs from a data availability layer. Injected through `World`.
+/// The operations that a sequencer needs from a data availability layer. `World` provides the implementation.
 ///
 /// The blobs may have been stored even if [`DaLayer::submit`] returns an error (hazard D4).
 #[async_trait(?Send)]
@@ -203,7 +203,8 @@ impl Da {
         self.metrics.block_time.set(measured.as_secs_f64());
         let configured = self.config.block_time;
         let is_off = measured * 2 > configured * 3 || configured * 2 > measured * 3;
-        // The development server makes a block for each submission.
+        // Do not warn about a very short block time. It indicates the development server, which makes a block
+        // for each submission.
         let is_off = is_off && measured >= MIN_PUBLIC_BLOCK_TIME;
         if is_off && !configured.is_zero() && !std::mem::replace(&mut self.warned_block_time, true) {
             warn!(

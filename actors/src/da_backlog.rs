@@ -6,19 +6,22 @@ use std::collections::VecDeque;
 
 use baton_messages::types::Height;
 
-/// Returns the maximum backlog, in bytes of transactions, for a chain with forced inclusion. `epoch` is the
-/// epoch length in DA blocks, and `submission` the maximum size of a submission.
+/// Returns the maximum backlog, in bytes of transactions, for a chain with forced inclusion. Forced
+/// transactions are grouped into epochs of `epoch` DA blocks each. `submission` is the maximum size of a
+/// submission.
 ///
-/// Full nodes expect an epoch's forced transactions to be in the chain by the time they see a block that
-/// reached DA more than one epoch later. This also applies to blocks that were produced earlier and then
-/// delayed, so the backlog must drain within one epoch. In the worst case, a submission takes two DA blocks
-/// and is only half full. That gives `epoch / 4` full submissions per epoch.
+/// Full nodes check each block that reaches DA more than one epoch length after an epoch has ended. The chain
+/// up to that block must contain that epoch's forced transactions. The check also applies to a block that was
+/// produced earlier and then waited in the backlog. The backlog must therefore drain within one epoch.
+///
+/// In the worst case, a submission takes two DA blocks and is only half full. One epoch then carries the
+/// bytes of `epoch / 4` full submissions.
 #[must_use]
 pub fn bytes_in_time(epoch: u64, submission: usize) -> usize {
     usize::try_from(epoch / 4).unwrap_or(usize::MAX).max(1).saturating_mul(submission)
 }
 
-/// The sizes of a lane's pending blobs, cached so that each block is measured once.
+/// The sizes of the blobs that are not on DA yet, cached so that each block is measured once.
 #[derive(Clone, Debug, Default)]
 pub struct PendingSizes {
     counted: Height,
@@ -66,7 +69,7 @@ mod tests {
         pile.count(Height(7), Some(30));
         assert_eq!((pile.settle(Height(4)), pile.waiting()), (Height(8), (2, 40)));
         assert_eq!((pile.settle(Height(6)), pile.waiting()), (Height(8), (1, 30)));
-        // A search found blocks on DA beyond the last measured height.
+        // Blocks can reach DA without being measured, as when the submitter finds them there in a search.
         assert_eq!((pile.settle(Height(20)), pile.waiting()), (Height(21), (0, 0)));
     }
 }

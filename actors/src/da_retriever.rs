@@ -103,7 +103,7 @@ crate::metrics! {
             pub heights: Counter => "heights", "DA heights read";
             pub blobs: Family<Kind, Counter> => "blobs", "Blobs read, by kind";
             pub failures: Counter => "failures", "Failed attempts to read";
-            /// Reading restarts when the syncer has no room or DA lost blocks.
+            /// Reading restarts when the syncer has no room, or when DA has lost blocks.
             pub rereads: Counter => "rereads", "Times that reading restarted from an earlier DA height";
             pub hints: Counter => "hints", "DA heights read out of order, because a peer named them";
         }
@@ -137,8 +137,8 @@ enum Round {
     Head(DaHeight),
     /// The DA layer does not support announcements.
     NoAnnouncements,
-    /// Whether DA still has the newest header found there. `None` if DA has not reached that header's DA
-    /// height.
+    /// The result of checking that DA still has the newest header that the retriever found. `None` if the DA
+    /// head is below that header's DA height.
     Checked(Option<bool>),
 }
 
@@ -172,8 +172,8 @@ pub struct DaRetriever {
     first: DaHeight,
     /// The newest header found on DA.
     held: Option<Held>,
-    /// `Some` if the retriever must check that DA still has `held`, after a failure or a drop of the DA head.
-    /// Counts the checks that did not find the header.
+    /// `Some` if the retriever must check that DA still has the header in `held`. A failure or a decrease of
+    /// the DA head triggers this check. The value counts the checks that did not find the header.
     recheck: Option<u32>,
 }
 
@@ -290,7 +290,8 @@ impl DaRetriever {
                 self.clear_trouble();
                 match (reread, waits) {
                     (false, _) => self.begin_round(ctx),
-                    // The syncer has no room yet, so an immediate re-read would be refused too.
+                    // The syncer requested a re-read. It has no room yet, so pause before offering the blocks
+                    // again.
                     (true, false) => self.pause_for(MIN_BACKOFF, ctx),
                     (true, true) => {
                         // DA grows during the pause, so request its head again.
@@ -344,8 +345,9 @@ impl DaRetriever {
         self.update_gauges();
     }
 
-    /// Schedules a check of `held` if the DA head is below a height that was already read. The DA layer may
-    /// have been reset, or several DA nodes may share the address.
+    /// Schedules a check that DA still has the header in `held`, if the DA head is below a height that was
+    /// already read. Either the DA layer was reset, or the reply came from a lagging DA node behind the same
+    /// address.
     fn recheck_if_head_dropped(&mut self, head: DaHeight) {
         if head.0.saturating_add(1) < self.next.0 {
             self.recheck.get_or_insert(0);
@@ -419,8 +421,8 @@ impl DaRetriever {
         self.pause = Some(timer);
     }
 
-    /// Clears the failure state only if nothing is left to read. A successful head request does not prove
-    /// that blobs are readable.
+    /// Clears the failure state if nothing is left to read. Otherwise a read must succeed first, because a
+    /// successful head request does not prove that blobs are readable.
     fn clear_trouble_if_caught_up(&mut self, head: DaHeight) {
         if self.next > head {
             self.clear_trouble();
@@ -535,7 +537,8 @@ impl Reading {
         while let Some(answer) = all.next().await {
             let (height, blobs) = match answer {
                 Ok(answer) => answer,
-                // The head came from a different DA node, which is further ahead.
+                // This DA node does not have the height yet. The known head came from another DA node, which
+                // is further ahead.
                 Err(Error::Da(DaError::FromTheFuture(_))) => {
                     return Ok(Round::Short { next, decoder: self.decoder });
                 }

@@ -143,9 +143,10 @@ const MAX_BYTES_PER_PASS: usize = 4 << 20;
 /// Maximum number of submissions per lane and DA block time, unless the lane has a backlog.
 const SUBMISSIONS_PER_DA_BLOCK: u32 = 20;
 
-/// Upper bound of a blob's size in addition to its transactions, in bytes.
+/// Upper bound on the bytes that a blob needs in addition to its transactions.
 const BLOB_OVERHEAD: usize = 64 << 10;
-/// Lower bound of the block size limit that is derived from DA's refusals, in bytes.
+/// The submitter lowers the size limit of new blocks when DA refuses a blob as too large. This is the lowest
+/// such limit, in bytes.
 const MIN_BLOCK_LIMIT: usize = 16 << 10;
 /// Retry interval for a blob that DA refused as too large, in DA block times. The limit may have changed by
 /// then.
@@ -290,7 +291,7 @@ impl DaSubmitter {
                 Ok(true) => {}
                 Ok(false) => {
                     // Nothing is due, for example because a search found the blobs on DA. Earlier failures
-                    // are resolved.
+                    // therefore no longer matter.
                     self.lane(lane).failures = 0;
                     return self.clear_trouble();
                 }
@@ -345,7 +346,7 @@ impl DaSubmitter {
                 }
                 progress.due = false;
                 // Nothing is left to post, for example because a search found the blobs on DA. Earlier
-                // failures are resolved.
+                // failures therefore no longer matter.
                 progress.failures = 0;
                 self.clear_trouble();
             }
@@ -361,7 +362,8 @@ impl DaSubmitter {
                 if let Some(open) = progress.open.as_mut().filter(|_| missing) {
                     let longest = progress.copies.longest(head, block_time);
                     if !open.is_over(head, to, longest, block_time) {
-                        // Continue at once only if the search advanced. DA nodes behind one address may be at
+                        // Search again at once only if this search advanced and has not reached the DA head.
+                        // A search can stall below the head, because DA nodes behind one address may be at
                         // different heights.
                         let pause = if to < head && has_advanced { Duration::ZERO } else { block_time / 4 };
                         return self.resume_after(pause, lane, ctx);
@@ -460,8 +462,8 @@ impl DaSubmitter {
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
                 return self.end_too_big(lane, what, *sent, error.limit(), ctx);
             }
-            // DA reports an outright refusal, but that may be wrong (hazard D4). Search once, without waiting
-            // for the mempool.
+            // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). Search for
+            // them once, without waiting for a copy in DA's mempool to expire.
             (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {
                 Some(Unconfirmed::new(what, sent.since, 0))
             }
@@ -478,7 +480,7 @@ impl DaSubmitter {
         }
         let waiting = self.reader.tip().height.0.saturating_sub(self.reader.da_progress().included.0);
         self.outage.failed(error, waiting, pause);
-        // Other components report their own failures.
+        // Report only failures of the DA layer. Other components report their own.
         if is_of_da {
             self.set_trouble(Some(outage::reason(error)));
         }
@@ -504,7 +506,8 @@ impl DaSubmitter {
             self.lane(lane).repost_suspended = true;
             return self.resume_after(Duration::ZERO, lane, ctx);
         }
-        // DA's limit also covers the transaction that wraps the blob.
+        // DA's limit also covers the DA transaction that wraps the blob, so a refused blob may be slightly
+        // smaller than the limit.
         let limit = limit.filter(|limit| *limit < sent.bytes + BLOB_OVERHEAD);
         let room = limit.map_or(sent.bytes / 2, |limit| limit - limit / 16);
         let max_block = room.saturating_sub(BLOB_OVERHEAD).max(MIN_BLOCK_LIMIT);

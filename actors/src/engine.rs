@@ -130,9 +130,10 @@ pub trait Execution: 'static {
     /// If the imported root is correct, the staged families replace the engine's, and the `generation` of the
     /// engine's store changes.
     ///
-    /// The default writes the records unchanged, so the root can only be checked after the replacement,
-    /// through `position`. An engine that computes the root during the import never loses a good state to a
-    /// bad snapshot. Return `Corrupt` if the snapshot is invalid.
+    /// The default implementation writes the records unchanged and computes no root. The actor then checks
+    /// the root through `position`, after the old state has been replaced. An adapter that computes the root
+    /// during the import keeps its old state if the snapshot is bad. Return `Corrupt` if the snapshot is
+    /// invalid.
     async fn import_state(
         &mut self,
         store: &dyn Backend,
@@ -190,7 +191,8 @@ pub struct Engine {
     health: Health,
     /// Snapshot settings. `None` if this node has no snapshots.
     snapshots: Option<SnapshotPlan>,
-    /// The latest final height. `Some` only while a snapshot is being completed.
+    /// `Some` while a background task completes a written snapshot (see `exporting.rs`). Holds the latest
+    /// final height.
     completing: Option<Height>,
     /// The snapshot import in progress, if any.
     importing: Importing,
@@ -244,7 +246,8 @@ impl<T> Reply<T> {
 
     fn send(&self, answer: Answer<T>) {
         if let Some(sender) = self.0.borrow_mut().take() {
-            // The caller may have timed out. The effect is recorded, so a retry is safe.
+            // The caller may have timed out. The actor still records the call's effect, so the caller can
+            // safely retry.
             sender.send(answer).ok();
         }
     }
@@ -450,8 +453,8 @@ impl Engine {
         }
     }
 
-    /// Drops cached results above the engine's position. A restarted engine may have lost its last blocks,
-    /// and a cache hit would prevent their replay.
+    /// Drops cached results above the engine's position. A restarted engine may have lost its last blocks.
+    /// With their results still cached, those blocks would not be executed again.
     fn end_position(&mut self, answer: &Answer<EnginePosition>) {
         if let Ok(position) = answer {
             self.record.keep_to(position.height);

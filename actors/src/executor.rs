@@ -93,8 +93,8 @@ const BACKLOG_SCAN_LIMIT: (usize, usize) = (256, 8 << 20);
 
 /// Maximum time that a due block waits for its parent's signature. Proposing both together saves a log entry.
 const MAX_SIGNATURE_WAIT: Duration = Duration::from_millis(5);
-/// Maximum delay that later blocks compensate for. Timers fire up to 2 ms late, which would otherwise
-/// noticeably lengthen very short block times.
+/// Maximum lateness of a block that the executor makes up for by starting later blocks sooner. Timers fire up
+/// to 2 ms late, which would otherwise noticeably lengthen very short block times.
 const MAX_TIMER_SLIP: Duration = Duration::from_millis(5);
 /// Maximum number of unsigned blocks before production pauses.
 const MAX_UNSIGNED: usize = 4;
@@ -130,7 +130,8 @@ pub struct Links {
     pub check_guard: Recipient<CheckGuard>,
     /// Signs a committed header.
     pub sign: Recipient<SignHeader>,
-    /// Signs the parent of the guard's header again, if a crash lost its signature before it reached the log.
+    /// Signs a header again if a crash lost its signature before it reached the log. The header must be the
+    /// parent of the one in the guard.
     pub sign_again: Recipient<SignAgain>,
     /// Returns the header that the guard holds.
     pub signer_view: Recipient<GetSignerView>,
@@ -201,7 +202,8 @@ pub enum Error {
     ForcedInclusion(String),
 }
 
-/// A block and the forced inclusion position after it. A retry proposes both unchanged.
+/// A block, and the position in DA's sequence of forced transactions that the chain reaches with it. A retry
+/// proposes both unchanged.
 #[derive(Clone, Debug)]
 struct Proposal {
     block: Arc<Block>,
@@ -237,12 +239,13 @@ pub struct Executor {
     signing_since: Instant,
     /// Whether the guard has been compared with the chain under this grant.
     guard_checked: bool,
-    /// The guard's height at that check. Set only if several blocks were unsigned.
+    /// The guard's height when it was compared with the chain. Set only if several blocks were unsigned then.
     guarded: Option<Height>,
     /// Error from the last signing attempt.
     signing_error: Option<String>,
     recording: bool,
-    /// Time at which the next block is due. It advances by the block time, so the schedule does not drift.
+    /// The next block's *slot*: the time at which it is due. It advances by the block time, so the schedule
+    /// does not drift.
     slot: Instant,
     round_began: Instant,
     /// Tracing span of the current round, with the block's height and term.
@@ -252,7 +255,8 @@ pub struct Executor {
     failover: Span,
     last_block_at: Option<Instant>,
     pause: Option<String>,
-    /// Whether a block is due.
+    /// Whether a block is due, as reported to the supervisor. False during a pause that a different leader
+    /// could not end either.
     due: bool,
     /// Whether the executor is between rounds.
     between_rounds: bool,
@@ -530,15 +534,16 @@ impl Executor {
                 self.pause(None, false);
                 self.begin_waiting(ctx);
             }
-            // Usually the sequencer's notification is just in flight. After a restart, the sequencer may
-            // first have to read the whole replay window.
+            // The sequencer has not processed the tip yet. Usually its `Applied` message is still in flight,
+            // so retry soon. After a restart, the sequencer may first have to read the whole replay window.
             Err(error @ Error::SequencerBehind(_)) => {
                 if self.slot.elapsed() >= self.config.retry_after {
                     self.pause(Some(error.to_string()), true);
                 }
                 self.schedule_round(Duration::from_millis(1), ctx);
             }
-            // Report the block as not due, because another leader would read the same DA layer.
+            // Report the block as not due, because a hand-off would not help: another leader would read the
+            // same DA layer.
             Err(error @ Error::ForcedInclusion(_)) => {
                 self.pause(Some(error.to_string()), false);
                 self.wait(self.config.retry_after, ctx);
@@ -597,8 +602,8 @@ impl Executor {
             Ok(Err(error @ (ProposeError::NotLeader { .. } | ProposeError::NoQuorum))) => {
                 Error::Propose(error)
             }
-            // Report the block as not due, because another leader would find the same members out of disk
-            // space. Existing blocks are still posted to DA.
+            // Report the block as not due, because a hand-off would not help: another leader would find the
+            // same members out of disk space. Existing blocks are still posted to DA.
             Ok(Err(error @ ProposeError::NoRoom(_))) => {
                 self.pause(Some(error.to_string()), false);
                 return self.schedule_round(self.config.retry_after, ctx);
@@ -701,7 +706,7 @@ impl Executor {
         }
         self.pause(Some(reason), true);
         match error {
-            // Nothing was appended and a retry is cheap, so retry at the next event.
+            // Nothing was appended and a retry is cheap, so let `check_again` start the next round early.
             Error::EngineNotLevel { .. } | Error::Propose(ProposeError::NoQuorum) => {
                 self.wait(self.config.retry_after, ctx)
             }
@@ -774,8 +779,9 @@ impl Handler<StopProducing> for Executor {
 
     /// Stops production at a block boundary.
     ///
-    /// If the next block is due soon, it is produced first. The next leader then has half a block time or
-    /// `HAND_OFF_ALLOWANCE`, whichever is shorter, to take over without missing a slot (L4).
+    /// If the next block is due soon, it is produced first. This leaves the next leader time to take over
+    /// without missing a slot (hazard L4). That time is half a block time or `HAND_OFF_ALLOWANCE`, whichever
+    /// is shorter.
     fn handle(&mut self, message: StopProducing, _: &mut Context<Self>) -> Self::Result {
         debug!(reason = %message.reason, "finishing the last block");
         let (stopped, done) = oneshot::channel();

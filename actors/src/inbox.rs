@@ -1,12 +1,14 @@
 //! The inbox reads forced transactions from DA and provides them to the executor.
 //!
 //! Users post forced transactions directly to DA, where they are grouped into *epochs*: fixed ranges of DA
-//! heights. Each block's log entry records the position reached in this sequence. Every member reads ahead
-//! from that position, so a new leader continues exactly where the previous one stopped (hazards E7, I8).
+//! heights. Each block's log entry records a *position*: how far the chain has consumed these transactions.
+//! Every member reads ahead from that position, so a new leader continues exactly where the previous one
+//! stopped (hazards E7, I8).
 //!
-//! An unreadable DA height is retried, never skipped. Blocks may omit a completed epoch for half an epoch
-//! length. This leaves time for the including block to reach DA before full nodes consider the transactions
-//! missing. After that, blocks contain only forced transactions until the epoch has been read.
+//! An unreadable DA height is retried, never skipped. An epoch becomes *due* half an epoch length after its
+//! end. Until then, blocks may omit its transactions. This deadline leaves time for the block that contains
+//! them to reach DA before full nodes consider them missing. While a due epoch is unread, blocks contain only
+//! forced transactions.
 
 pub mod stream;
 
@@ -61,7 +63,7 @@ const IN_FLIGHT: usize = 4;
 const HEIGHTS_PER_ROUND: u64 = 32;
 /// Maximum age, in DA block times, at which a reported head is considered current.
 const MAX_HEAD_AGE_BLOCKS: u128 = 3;
-/// Maximum assumed lead of the local clock over the DA layer's clock.
+/// Maximum time by which the local clock is assumed to be ahead of the DA layer's clock.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(120);
 /// Initial backoff after a failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -116,7 +118,7 @@ struct Head {
     height: DaHeight,
     /// The block's timestamp, or zero if the DA layer does not report one.
     time: Timestamp,
-    /// Time of the latest report of this head. `since` is the time of the first report.
+    /// Time when DA last reported this head. `since` is the time when DA first reported it.
     at: Instant,
     since: Instant,
 }
@@ -134,7 +136,8 @@ pub struct Inbox {
     shown: ForcedPosition,
     head: Option<Head>,
     pace: Pace,
-    /// Upper bound on the local clock's lead over DA: the smallest age at which a head has been observed.
+    /// Upper bound on how far the local clock is ahead of the DA layer's clock. It is the smallest age that
+    /// any DA head had when it was received.
     clock_lead: Duration,
     /// Reply channels of requests that wait until all due epochs are read.
     waiting: Vec<oneshot::Sender<()>>,
@@ -240,7 +243,7 @@ impl Inbox {
                 let pause = if self.to_read().is_some() { Duration::ZERO } else { self.config.da_block_time };
                 self.pause_for(pause, ctx);
             }
-            // The head came from another DA node, and the current one has not reached it.
+            // The DA node that replied has not reached the known head, which came from another DA node.
             Some(Error::Da(DaError::FromTheFuture(_))) => {
                 let last = DaHeight(self.stream.next().0.saturating_sub(1));
                 self.head = self.head.map(|head| Head { height: last, ..head });
@@ -274,8 +277,8 @@ impl Inbox {
     /// Estimates the current DA height.
     ///
     /// A DA node that is cut off from its network keeps reporting its last block without an error. The
-    /// estimate therefore uses that block's age, and also the DA height of this chain's submissions, which
-    /// may still succeed.
+    /// estimate therefore adds the number of DA blocks that fit into that block's age. It also uses the DA
+    /// height that the log records for this chain's submissions, because those may still succeed.
     fn estimated(&self, head: Head) -> DaHeight {
         let age = match head.time {
             Timestamp(0) => head.at.elapsed(),
@@ -284,7 +287,8 @@ impl Inbox {
         let block_time = self.pace.block_time().unwrap_or(self.config.da_block_time);
         let passed = age.as_nanos() / block_time.as_nanos().max(1);
         let estimated = head.height.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
-        // Prefer a fresh head over the recorded height, which is too high after a reset of the DA layer.
+        // Ignore the DA height in the log while the head is fresh, because that height is too high after a
+        // reset of the DA layer.
         let is_fresh = passed <= MAX_HEAD_AGE_BLOCKS;
         DaHeight(if is_fresh { estimated } else { estimated.max(self.reader.da_progress().da_height.0) })
     }
@@ -332,7 +336,8 @@ impl Inbox {
         self.pause = Some(timer);
     }
 
-    /// Returns a description if an unread epoch may be due, based on the estimated DA height.
+    /// Checks whether an epoch that this node has not read may be due, based on the estimated DA height. If
+    /// so, returns a description of the problem.
     fn behind(&self) -> Option<String> {
         let detail = self.trouble.as_deref().map_or_else(String::new, |trouble| format!(" ({trouble})"));
         let Some(head) = self.head else {

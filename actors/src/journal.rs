@@ -249,7 +249,8 @@ impl Journal {
             events.push(Event::Block { height: tip.height, hash: tip.hash, term, index });
         }
         if !events.is_empty() && !self.record(events) {
-            // Restore the height, so that the next block backfills these blocks.
+            // The write failed. Reset `recorded`, so that these blocks are backfilled when the next block
+            // arrives.
             self.recorded = before;
         }
     }

@@ -75,7 +75,8 @@ fn branches(tree: &str) -> Vec<&str> {
     paths
 }
 
-/// Lists the paths in a file that lead into another actor. A glob import of the crate's root is one of them.
+/// Lists the paths in a file that refer to another actor's module. A glob import of the crate's root also
+/// counts as a violation.
 fn violations(source: &Source, actors: &BTreeSet<&str>) -> Vec<String> {
     let Source { module, code } = source;
     let mut found = vec![];

@@ -3,8 +3,9 @@
 //! A follower signs nothing, so its guard would fall behind. The notary periodically reads the newest signed
 //! header from the store and sends it to the signer, which verifies it and advances the guard.
 //!
-//! Blocks signed since this node became the only voter are skipped. The node signed them itself, so a guard
-//! that lags them is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
+//! The notary skips blocks that were signed since this node became the only voter. The node signed those
+//! blocks itself, so its guard has recorded them. A guard that lacks them is an old copy of the file and must
+//! not be advanced (`docs/adr/0007-double-sign-guard.md`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +43,8 @@ pub struct Links {
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// Number of blocks below the tip to search for a signature. The unsigned tail of the chain is never longer.
+/// Number of blocks below the tip to search for a signature. The chain never ends in more unsigned blocks
+/// than this.
 const SEARCH_DEPTH: u64 = 64;
 
 #[derive(Debug)]

@@ -145,8 +145,8 @@ impl Handler<ForkFound> for Observer {
 impl Handler<ForcedLeftOut> for Observer {
     type Result = ();
 
-    /// Records the violation. The node keeps serving its stored blocks but accepts no new blocks from the
-    /// proposer.
+    /// Records that the proposer omitted forced transactions. The node keeps serving its stored blocks but
+    /// accepts no new blocks from the proposer.
     fn handle(&mut self, message: ForcedLeftOut, _: &mut Context<Self>) {
         self.left_out.get_or_insert(message.reason);
     }

@@ -64,8 +64,8 @@ pub struct Config {
     pub seeds: Vec<(PeerId, String)>,
     /// Peers that are never allowed to connect.
     pub blocked: BTreeSet<PeerId>,
-    /// The signer of this chain's headers. If its public key is unknown, the key is empty until a valid
-    /// header supplies it.
+    /// The signer of this chain's headers. Its public key may be empty at first; the actor then takes the key
+    /// from a valid header.
     pub signer: Signer,
     /// Rate limits and ban settings.
     pub peers: peers::Config,
@@ -541,10 +541,11 @@ impl P2p {
         self.settle_blaming_publisher(token, from, key.0, verdict);
     }
 
-    /// Applies a verdict from a check that ev-node peers skip before they forward a message.
+    /// Applies the verdict of a check that ev-node peers skip, such as signature verification. An honest peer
+    /// may therefore forward a message that fails this check.
     ///
-    /// A rejection penalizes the publisher instead of the forwarder. Publisher identities are free to create,
-    /// so the forwarder is also rate-limited.
+    /// A rejection penalizes the publisher instead of the forwarder. An attacker can create publisher
+    /// identities for free, so the forwarder is also rate-limited.
     fn settle_blaming_publisher(&mut self, token: Token, from: &Sender, service: Service, verdict: Verdict) {
         let mut responsible = &from.forwarder;
         if verdict == Verdict::Reject {
@@ -592,7 +593,7 @@ impl P2p {
         self.settle_blaming_publisher(early.token, &early.from, early.key.0, verdict);
     }
 
-    /// Validates the held data selected by `which` again.
+    /// Repeats the validation of the held data items that `which` selects.
     fn judge_early(&mut self, which: impl Fn(&Early) -> bool) {
         let (again, still) = std::mem::take(&mut self.early).into_iter().partition(which);
         self.early = still;

@@ -154,7 +154,7 @@ impl Plan {
         self.requested = self.requested.max(last);
         self.last_range_empty = headers == 0;
         if headers == 0 {
-            // No peer has these blocks, so discard the announced height.
+            // No peer has these blocks, so stop assuming that the chain extends beyond the local tip.
             self.highest = self.tip;
         }
     }
@@ -332,8 +332,9 @@ impl RoundTask {
                 Ok(Payload::Wire | Payload::Custom) => {
                     good.push(Candidate { piece: Piece::Checked(signed), origin });
                 }
-                // Leave these headers to the syncer. A legacy header may have a second encoding (hazard H21),
-                // and a future timestamp may become valid later.
+                // Pass these headers to the syncer as unchecked. The signature of a legacy header may also
+                // fit a second encoding (hazard H21). A header with a future timestamp may become valid
+                // later.
                 Ok(Payload::Legacy) | Err(Invalid::FromTheFuture { .. }) => {
                     good.push(Candidate { piece: Piece::Header(signed), origin });
                 }
@@ -368,7 +369,8 @@ impl RoundTask {
         Ok((taken.judged, taken.highest))
     }
 
-    /// Forwards the highest DA height hint. The sequential DA read covers the lower heights.
+    /// Sends the highest DA height that the peers reported to the DA retriever. The retriever's in-order read
+    /// covers the lower heights.
     fn hint(&self, headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) {
         let Some(link) = &self.links.hint else { return };
         let hints = headers.iter().map(|given| given.item.da_height_hint);

@@ -310,8 +310,8 @@ pub fn is_local(url: &Url) -> bool {
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// Maps an HTTP status to an error. Lets 400 and 500 with a JSON body pass, because go-jsonrpc uses them for
-/// JSON-RPC errors.
+/// Maps an HTTP status to an error. Returns `Ok` for status 400 or 500 with a JSON body, because go-jsonrpc,
+/// the server's library, sends JSON-RPC errors that way.
 fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> Result<(), DaError> {
     match status.as_u16() {
         200..=299 => Ok(()),

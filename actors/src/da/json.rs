@@ -136,8 +136,8 @@ struct CommitJson {
 }
 
 impl HeaderJson {
-    /// Returns the height and the time. Prefers the values in the nested `header` unless they are missing or
-    /// zero. The time is zero if the header has none.
+    /// Returns the height and the time. Uses the values in the nested `header` if they are present and
+    /// nonzero. The returned time is zero if the header has none.
     #[must_use]
     pub fn head(&self) -> DaHead {
         let inner = self.header.clone().unwrap_or_default();
@@ -150,8 +150,8 @@ impl HeaderJson {
     }
 }
 
-/// Converts a time, or returns `None` unless it is after the Unix epoch. This excludes Go's zero time, which
-/// is in the year 1.
+/// Converts a time to a `Timestamp`. Returns `None` for a time at or before the Unix epoch, such as Go's zero
+/// time in the year 1.
 fn nanoseconds(time: jiff::Timestamp) -> Option<Timestamp> {
     i64::try_from(time.as_nanosecond())
         .ok()

@@ -83,8 +83,8 @@ pub fn classify(error: &RpcError) -> DaError {
     const KINDS: [(&str, Kind); 14] = [
         ("given height is from the future", DaError::FromTheFuture),
         ("blob: over size limit", DaError::TooBig),
-        // celestia-app's size limits: per transaction, for all its blobs (old and new wording), and in the
-        // mempool.
+        // celestia-app's size limits: for a transaction, for the sum of its blobs, and for the mempool. The
+        // error about the blobs has an old and a new wording.
         ("larger than the application's configured MaxTxSize", DaError::TooBig),
         ("total blob size too large", DaError::TooBig),
         ("blob(s) too large", DaError::TooBig),
@@ -192,7 +192,8 @@ mod tests {
             assert!(was_never_sent(text), "{text}");
         }
         assert!(!was_never_sent("eviction poll timeout: transaction 6F was evicted"));
-        // The consensus node may have restarted after it accepted the transaction.
+        // This error proves nothing: the DA network's consensus node may have accepted the transaction and
+        // then restarted.
         assert!(!was_never_sent(
             "rpc error: code = Unavailable desc = dial tcp: connect: connection refused"
         ));

@@ -153,8 +153,8 @@ impl Socket {
         if state.not_before.is_some_and(|instant| Instant::now() < instant) {
             return Err(NoAnswer::NotSent("not connected: waiting before the next attempt".to_owned()));
         }
-        // A successful dial also starts a short backoff, so that a server that accepts and then closes does
-        // not cause a busy loop.
+        // `pause` is the backoff after a failed dial. A successful dial starts a short backoff too. Otherwise
+        // a server that closes each new connection at once would cause a busy loop.
         let pause = MIN_BACKOFF.saturating_mul(1 << state.failures.min(9)).min(MAX_BACKOFF);
         match self.dial().await {
             Ok((stream, last_read)) => {

@@ -70,7 +70,8 @@ impl Decoder {
 
     /// Decodes a header. Returns `None` if the blob is not a header and may be data.
     fn header(&mut self, at: DaHeight, bytes: &[u8]) -> Option<Found> {
-        // Lower heights may be read again, and their headers predate envelopes.
+        // Require an envelope only above the first signed one. Older headers have no envelope, and their DA
+        // heights may be read again.
         let strict = self.strict_from.is_some_and(|from| at > from);
         let (signed, kind) = match DaHeaderEnvelope::decode(bytes) {
             Ok(envelope) => {

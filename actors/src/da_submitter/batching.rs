@@ -98,7 +98,7 @@ pub struct PendingBlocks {
     pub bytes: usize,
     /// Time since the lane last posted under this grant. `None` before its first post.
     pub since_last: Option<Duration>,
-    /// Whether the other lane is ahead, so that this lane delays inclusion.
+    /// Whether the other lane is ahead. This lane then delays inclusion, which needs both header and data.
     pub behind: bool,
     /// Whether an operator has paused production.
     pub paused: bool,
@@ -108,8 +108,9 @@ pub struct PendingBlocks {
 pub use self::PendingBlocks as Waiting;
 
 impl Batching {
-    /// Adapts the settings to a chain with forced inclusion, where full nodes may accuse the proposer if
-    /// blocks reach DA late. Caps the delay at `longest` and removes the minimum batch size.
+    /// Adapts the settings to a chain with forced inclusion. If blocks of such a chain reach DA late, full
+    /// nodes may conclude that the proposer omitted forced transactions. Caps the delay at `longest` and
+    /// removes the minimum batch size.
     #[must_use]
     pub fn in_time_for_forced(self, longest: Duration) -> Self {
         let strategy = match self.strategy {

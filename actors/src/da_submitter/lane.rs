@@ -115,9 +115,11 @@ pub(super) struct LossCheck {
     pub(super) went_back: bool,
 }
 
-/// Returns a check if the lane's last range is at a lower DA height than the range before it, which means
-/// that DA was reset or rolled back. The submitter that posted the range may have stopped before it could
-/// check for lost blobs.
+/// Detects from the recorded progress that DA was reset or rolled back, and returns the check to run in that
+/// case.
+///
+/// The sign of a reset is that the lane's last posted range of blocks has a lower DA height than the range
+/// before it. The submitter that posted the last range may have stopped before it could check for lost blobs.
 fn went_back(reader: &Reader, lane: Lane) -> Result<Option<LossCheck>, StoreError> {
     let progress = reader.da_progress();
     let done = if lane == Lane::Header { progress.headers } else { progress.data };
@@ -156,7 +158,8 @@ impl LossMonitor {
     }
 
     pub(super) fn check_completed(&mut self, block_time: Duration) {
-        // After a check of older blocks, check the newest ones at once.
+        // A check after a DA reset covers only the blocks from before the reset. Check the newest blocks
+        // right after it.
         let were_old = self.check.is_some_and(|check| check.went_back);
         let pause = if were_old { Duration::ZERO } else { block_time * CHECK_INTERVAL_BLOCKS };
         (self.check, self.next) = (None, Instant::now() + pause);
@@ -166,8 +169,9 @@ impl LossMonitor {
         self.next = Instant::now() + block_time * CHECK_RETRY_BLOCKS;
     }
 
-    /// Schedules an immediate check after DA included a range below `was`, the DA height of the previous
-    /// range. Returns `false` if this decrease was already handled.
+    /// Schedules an immediate check because the DA height has decreased: a new range of blocks was included
+    /// below `was`, the DA height of the previous range. Returns `false` if this decrease was already
+    /// handled.
     pub(super) fn went_back(&mut self, up_to: Height, was: DaHeight) -> bool {
         if self.below == Some(was) {
             return false;

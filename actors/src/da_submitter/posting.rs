@@ -131,8 +131,8 @@ pub enum Posted {
         commitments: Vec<Hash>,
         /// Whether a submission limit cut the range short. More blocks may be ready.
         full: bool,
-        /// The DA height of the previous range, if this range was included below it. DA was then reset or
-        /// rolled back.
+        /// The DA height of the previous range. Set only if this range has a lower DA height, which means
+        /// that DA was reset or rolled back.
         went_back: Option<DaHeight>,
     },
 }
@@ -227,8 +227,9 @@ impl Posting {
     /// Records the start of a submission and the current DA height in the log, so that the next leader waits
     /// for its outcome. Returns that DA height.
     ///
-    /// The note is attached to an already recorded height, so a lane's first submission has none. In that
-    /// case the next leader always waits.
+    /// The log entry must refer to a block that is already recorded as posted. No such block exists before a
+    /// lane's first submission, so its start is not recorded. The next leader then always assumes that a
+    /// submission is in flight.
     async fn announce(&self) -> Result<Option<DaHeight>, Error> {
         let done = self.done();
         if self.what == Target::Next && done < self.reader.initial_height() {

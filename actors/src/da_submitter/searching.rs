@@ -52,8 +52,8 @@ impl Posting {
         let mut answers = pin!(futures::stream::iter(heights).map(fetch).buffered(IN_FLIGHT));
         let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
         while let Some((da_height, blobs)) = answers.next().await {
-            // The head came from a DA node that is further ahead. A later search covers the remaining
-            // heights.
+            // This DA node does not have the block yet: the head came from another DA node that is further
+            // ahead. A later search covers the remaining heights.
             let Some(blobs) = blobs? else { break };
             to = da_height;
             for blob in blobs {

@@ -44,8 +44,8 @@ impl Unconfirmed {
         block_time: Duration,
     ) -> bool {
         let over_at = *self.over_at.get_or_insert(DaHeight(head.0.saturating_add(self.pool_blocks)));
-        // After a reset, DA may take years to reach the old height again. Heads below that height do not
-        // restart the timer.
+        // A head below `began` means that DA was reset, and it may take years to reach that height again. New
+        // heads below `began` therefore do not restart the timer, so that the wait still ends.
         let below = |at: DaHeight| self.began.is_some_and(|began| at < began);
         let since = match self.head {
             Some((known, since)) if known == head || (below(known) && below(head)) => since,
@@ -58,8 +58,8 @@ impl Unconfirmed {
     }
 }
 
-/// Initial wait, in DA block times, if the DA head does not advance. Some DA layers produce blocks only for
-/// submissions.
+/// Initial time to wait for a submission while the DA head does not advance, in DA block times. The wait
+/// needs a limit, because some DA layers produce blocks only for submissions.
 const STALL_WAIT_BLOCKS: u32 = 5;
 /// Maximum number of times that the wait doubles. With 6 s blocks, the longest wait is about half an hour.
 const MAX_DOUBLINGS: u32 = 6;

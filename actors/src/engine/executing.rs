@@ -16,7 +16,7 @@ use super::hints::{HintOutcome, Sharing};
 use super::result_cache::BlockId;
 use super::{Answer, Engine, Execution};
 
-/// State shared by the `lookup`, `call` and `end` steps of one execution.
+/// State shared by the `lookup`, `call` and `end` closures that one execution passes to `queue_call`.
 struct Call {
     began: Cell<Instant>,
     /// `None` if hints are disabled.

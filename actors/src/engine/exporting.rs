@@ -90,7 +90,7 @@ impl Engine {
         }
     }
 
-    /// Completes the pending snapshot if it is below the final height `height`.
+    /// Completes the pending snapshot if its height is below `height`, the latest final height.
     ///
     /// Runs in the background, because it syncs files and deletes an old snapshot, which may be large.
     pub(super) fn begin_completing(&mut self, height: Height, ctx: &mut Context<Self>) {

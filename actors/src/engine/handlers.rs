@@ -12,12 +12,12 @@ use futures::FutureExt;
 
 use super::{Answer, Engine, Execution};
 
-/// The `lookup` step of calls whose results are not cached.
+/// The `lookup` argument of `queue_call` for calls whose results are not cached.
 fn no_lookup<T>(_: &mut Engine) -> Option<Answer<T>> {
     None
 }
 
-/// The `end` step of calls that do not change the actor's state.
+/// The `end` argument of `queue_call` for calls that do not change the actor's state.
 fn unchanged<T>(_: &mut Engine, _: &mut Context<Engine>, _: &Answer<T>) {}
 
 impl Handler<InitChain> for Engine {

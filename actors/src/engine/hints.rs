@@ -1,9 +1,10 @@
 //! Tracks hints. A hint is a block as the leader's engine built it. Some engines verify such a block faster
 //! than they build it themselves.
 //!
-//! Hints are used only if `Config::hints` is set. A hint arrives shortly after the commit, so a follower
-//! delays execution for it, provided that the leader is known and has sent hints recently. The wait ends
-//! early if the leader changes or reports that it has no hint for the block. Otherwise a timeout ends it.
+//! Hints are used only if `Config::hints` is set. A block's hint arrives shortly after the block is
+//! committed. A follower waits for the hint before it executes the block, if the leader is known and has sent
+//! hints recently. The wait ends early if the leader changes or reports that it has no hint for the block.
+//! Otherwise a timeout ends it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,7 +21,8 @@ use super::result_cache::BlockId;
 
 /// Number of recent hints kept in memory, for an engine that lags slightly.
 const MAX_HINTS: usize = 64;
-/// Minimum timeout for a hint. Recent delays can be misleading, because a full block may follow empty ones.
+/// Minimum timeout for a hint. The timeout follows the delays of recent hints, but those are too short if a
+/// full block follows empty ones.
 const MIN_HINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum timeout for a hint. If the leader's hints take longer, the follower stops waiting for them.
 const MAX_HINT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -37,7 +39,8 @@ pub(super) struct Hints {
     expected: bool,
     /// Height and time of the last execution request.
     requested: Option<(Height, Instant)>,
-    /// Recent delay between a request and its hint: a maximum that halves with each new hint.
+    /// Estimated delay between an execution request and its hint. Each new hint sets it to that hint's delay
+    /// or to half the previous estimate, whichever is larger.
     delay: Duration,
     waiting: Vec<(Height, oneshot::Sender<()>)>,
 }
@@ -79,7 +82,7 @@ impl Hints {
         Some(((self.delay * 2).clamp(MIN_HINT_TIMEOUT, MAX_HINT_TIMEOUT), receiver))
     }
 
-    /// Records a timeout. Later requests do not wait until the leader sends a hint again.
+    /// Records a timeout. Later requests skip the wait, until the leader sends a hint again.
     pub(super) fn missed(&mut self, height: Height) {
         self.expected = false;
         self.waiting.retain(|(waiting, _)| *waiting != height);

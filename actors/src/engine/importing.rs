@@ -71,8 +71,8 @@ fn failed(error: StoreError) -> EngineError {
     }
 }
 
-/// Blames `Corrupt` on the snapshot rather than on the engine: an import does not read the engine's own
-/// state.
+/// Converts an engine error to an import error. `Corrupt` refers to the snapshot here, because an import does
+/// not read the engine's own state.
 fn refused(error: EngineError) -> ImportError {
     match error {
         EngineError::Corrupt(reason) => ImportError::Refused(reason),

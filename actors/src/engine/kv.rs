@@ -89,13 +89,13 @@ impl Default for Config {
 pub struct Kv {
     backend: Arc<dyn Backend>,
     config: Config,
-    /// `None` before `init_chain`.
+    /// The app's position, as stored in its `Head` record. `None` before `init_chain`.
     head: Option<Head>,
-    /// Set while memory may differ from the store, as after a failed write. The next call then reloads the
-    /// head.
+    /// Set while memory may differ from the store, as after a failed write. The next call then reloads
+    /// `head`.
     needs_reload: bool,
-    /// The store's generation when the head was loaded. It changes when the store is reopened or a snapshot
-    /// is imported.
+    /// The store's generation when `head` was loaded. The generation changes when the store is reopened or a
+    /// snapshot is imported.
     generation: u64,
     pool: Option<Pool>,
     /// The entries that make up the root. `Some` only with `Roots::Testapp`.
@@ -169,7 +169,7 @@ impl Kv {
         })
     }
 
-    /// Returns the current state root, given the hash stored in the head.
+    /// Returns the current state root. `root` is the hash stored in the `Head` record.
     fn state_root(&self, root: Hash) -> StateRoot {
         self.testapp.as_ref().map_or_else(|| StateRoot(root.to_bytes()), Testapp::root)
     }
@@ -338,8 +338,8 @@ impl Kv {
         Ok(Executed { height, hash, root: self.state_root(root), results: Arc::new(results) })
     }
 
-    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call. The
-    /// apparent damage may come from a stale head.
+    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call. The store
+    /// may be intact: an outdated `self.head` can look like damage.
     fn retry_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
@@ -432,9 +432,12 @@ impl Execution for Kv {
     /// Removes empty transactions and those too large for any block. Once a transaction does not fit,
     /// postpones all later ones too, to preserve the order.
     ///
-    /// Malformed transactions stay in the block, because they were accepted (P3); execution skips them.
-    /// Forced transactions were never accepted, so with `Roots::Testapp` the malformed ones are removed, as
-    /// testapp does. Otherwise this node would wrongly accuse an ev-node proposer of omitting them.
+    /// Malformed transactions from the queue stay in the block, because they were accepted (P3). Execution
+    /// skips them.
+    ///
+    /// Forced transactions come from DA and were never accepted. With `Roots::Testapp`, malformed forced
+    /// transactions are removed, as testapp does. Otherwise this node would wrongly accuse an ev-node
+    /// proposer of omitting them.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let mut left = Some(request.max_bytes);
         let strict = if self.testapp.is_some() { request.forced } else { 0 };

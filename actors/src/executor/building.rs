@@ -82,7 +82,8 @@ impl BlockBuilder {
         let mut max_bytes = self.max_bytes.max(bytes);
         let mut batch = self.next_queued(height, max_bytes - bytes).await?;
         if batch.txs.is_empty() && bytes == 0 && self.max_bytes < self.config.max_bytes {
-            // A transaction accepted under a larger limit gets its own block. Otherwise it would block the
+            // The size limit was lowered because DA refused a block, so the next queued transaction may no
+            // longer fit. Give it a block of its own under the configured limit. Otherwise it would block the
             // queue.
             max_bytes = self.config.max_bytes;
             batch = self.next_queued(height, max_bytes).await?;
@@ -132,8 +133,8 @@ impl BlockBuilder {
 
     /// Returns the next forced transactions.
     ///
-    /// Returns none, with an unchanged position, if this node has no inbox or if a voter's version does not
-    /// support forced inclusion.
+    /// The result is empty and keeps the current position in two cases: this node has no inbox, or a voter's
+    /// version does not support forced inclusion.
     async fn forced(&self) -> Result<Forced, Error> {
         let in_force = self.reader.command_version() >= FORCED_VERSION;
         let Some(inbox) = self.links.inbox.as_ref().filter(|_| in_force) else {
@@ -146,7 +147,8 @@ impl BlockBuilder {
     }
 }
 
-/// The contents of a block, and the forced inclusion position after it.
+/// The contents of a block, and the position in DA's sequence of forced transactions that the chain reaches
+/// with it.
 struct Batch {
     txs: Vec<Tx>,
     forced: ForcedPosition,

@@ -1,8 +1,8 @@
 //! The executor's behaviour while an operator has paused production.
 //!
 //! The grant remains valid. No blocks are built, but committed blocks are still signed, executed, published
-//! and posted to DA (P7). Each round reads the pause from the applied log, which is also the source of the
-//! operator's confirmation.
+//! and posted to DA (P7). Each round reads the pause state from the applied log. The confirmation that the
+//! operator receives is based on the same state.
 
 use std::sync::Arc;
 
@@ -30,7 +30,8 @@ impl Executor {
         }));
     }
 
-    /// Resolves an unknown outcome from the block stored at its height, once no proposal is in flight.
+    /// Resolves a proposal with an unknown outcome by reading the block stored at its height. Called once no
+    /// proposal is in flight.
     fn end_doubt(&mut self, block: &Arc<Block>, ctx: &mut Context<Self>) {
         match self.reader.hash(block.height()) {
             Ok(Some(hash)) if hash == block.hash() => return self.committed(block, ctx),

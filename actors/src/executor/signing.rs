@@ -46,7 +46,8 @@ impl Executor {
         let view = (self.unsigned.len() > 1).then(|| self.links.signer_view.clone());
         let checking = async move {
             if let Some(note) = note {
-                // If the refusal persists, `CheckGuard` below reports it with the reason.
+                // If the signer refuses `NoteSigned`, stop only for an error that requires manual
+                // intervention. Log any other error: if its cause persists, `CheckGuard` below reports it.
                 match note.timeout(within).await? {
                     Err(error) if needs_operator(&error) => return Ok(Err(error)),
                     Err(error) => warn!(%error, "cannot update the guard"),
@@ -123,7 +124,8 @@ impl Executor {
     pub(super) fn awaits_signature(&self) -> Option<Duration> {
         let is_signing = self.signing || (self.recording && !self.unsigned.is_empty());
         let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signing_since.elapsed());
-        // Wait only if the next block could otherwise not be signed as soon as it is committed.
+        // The next block can be signed right after its commit only if at most `max_unrecorded` signatures are
+        // missing from the log. Wait only if proposing now would exceed that limit.
         let is_needed = self.outstanding() + usize::from(self.unrecorded.is_empty()) > self.max_unrecorded();
         (is_signing && is_needed && self.signing_error.is_none() && !left.is_zero()).then_some(left)
     }
@@ -164,8 +166,8 @@ impl Executor {
 
     /// Requests the signature of the first unsigned block.
     ///
-    /// If the guard already holds the block's child, the child is signed first. The signed child then proves
-    /// to the signer that the parent may be signed again.
+    /// After a crash, the guard may already hold the header of that block's child. In that case the child is
+    /// signed first. The signed child then proves to the signer that the parent may be signed again.
     fn signature(
         &self,
         block: &Arc<Block>,
@@ -261,7 +263,8 @@ impl Executor {
     /// if it holds up the signing of another block.
     pub(super) fn begin_recording(&mut self, ctx: &mut Context<Self>) {
         if self.closed {
-            // Append nothing more, because the hand-off target must match the last log entry.
+            // The executor has stopped for a hand-off. Append nothing more, because the next leader must have
+            // the last log entry before it can take over.
             return;
         }
         self.forget_recorded();

@@ -1,8 +1,8 @@
 //! Buffer of forced transactions that have been read from DA but are not in a block yet.
 //!
 //! An epoch is a fixed range of DA heights. As in ev-node, its transactions become available once its last
-//! height exists. A position counts all transactions of an epoch, including skipped ones, so its meaning does
-//! not depend on a node's size limits.
+//! height exists. A position is an epoch and a number of transactions within it. That number includes
+//! transactions skipped as too large, so a position does not depend on a node's size limits.
 
 use std::collections::VecDeque;
 
@@ -131,8 +131,8 @@ impl Stream {
         let end = match (all, txs.last()) {
             (false, last) => last.map_or(self.base, |last| last.after),
             (true, _) if ended(self.reached()) => self.reached(),
-            // Never advance into an incomplete epoch. The stream may have read beyond `head` if that came
-            // from a lagging DA node.
+            // Never advance into an incomplete epoch. The stream may have read beyond `head`, because `head`
+            // may come from a lagging DA node.
             (true, _) => {
                 let open = self.epochs.at(DaHeight(head.0.saturating_add(1))).start;
                 let da_height = open.min(self.reached().da_height);

@@ -146,7 +146,7 @@ impl Recent {
     }
 
     fn led(&mut self, term: Term, leader: &str, cause: &str, since: Timestamp) {
-        // After a restart, the current leader is reported again.
+        // After a restart, the current leader is reported again. Ignore the repetition.
         if self.leads.as_ref().is_some_and(|leads| leads.term == term && leads.leader == leader) {
             return;
         }
@@ -188,7 +188,8 @@ impl Recent {
     pub(super) fn view(&self, seen: Option<u64>) -> RecentView {
         let leadership = self.leads.clone().map(|leads| {
             let takeover = self.takeover.filter(|takeover| takeover.term == leads.term);
-            // A member that was offline learns of the leader late, so the first block may be earlier.
+            // A member that was offline learns of a new leader late. Use the time of the term's first block
+            // if that is earlier.
             let since = takeover.map_or(leads.since, |takeover| takeover.time.min(leads.since));
             Leadership { takeover, since, ..leads }
         });

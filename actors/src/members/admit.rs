@@ -95,7 +95,7 @@ impl Denial {
     }
 
     /// Returns whether a member's error text denotes this denial. Denials are sent as text, which must be the
-    /// same in all versions.
+    /// same in all versions of Baton.
     #[must_use]
     pub fn matches_text(self, reason: &str) -> bool {
         reason.starts_with(&self.to_string())
@@ -171,7 +171,7 @@ pub fn admit(
         // Open to any node of the same chain. The handshake has already checked the chain.
         Request::Identify | Request::Join { .. } => Ok(()),
         Request::Condition(condition) if condition.member != caller => Err(Denial::Impostor),
-        // Open to all members, because a member could propose the same actions as leader.
+        // Open to all members. These requests give a member no power that it would not have as leader.
         Request::Condition(_)
         | Request::Forward { .. }
         | Request::Fetch { .. }
@@ -211,7 +211,8 @@ fn admit_raft(
         return Ok(());
     }
     match &call.call {
-        // The candidate's log may contain a newer membership than this node's. A removed member does not
+        // This node does not know the candidate as a voter. Admit it if its log extends beyond this node's
+        // membership entry, because that log may contain a newer membership. A removed member does not
         // qualify, because it has no entries after its removal.
         Call::Vote(ballot) | Call::PreVote(ballot) => {
             let newer = ballot.last.map(|last| (last.term, last.index))

@@ -39,8 +39,8 @@ async fn heads(shared: &ClusterState) -> BTreeMap<MemberId, DaHeight> {
         }
     });
     let mut heads: BTreeMap<MemberId, DaHeight> = join_all(pending).await.into_iter().flatten().collect();
-    // Query the local DA layer last. If a shared outage ends during the requests, the other members then do
-    // not appear to be ahead.
+    // Query this node's DA height last. An outage that affects all members may end during the requests. A
+    // height from before that moment would make this node seem to be behind the others.
     heads.extend(own(shared, answer_within(shared)).await.map(|head| (shared.id(), head)));
     heads
 }

@@ -5,9 +5,9 @@
 //! member's log ends before its watermark after a restart, its votes and replies are ignored until it has
 //! caught up.
 //!
-//! The watermark is a *committed* entry. It is recorded when the member's durable log ends in that entry's
-//! term, at or after its index. Such a log must contain the entry, and no leader ever removes a committed
-//! entry.
+//! The watermark is a *committed* entry that the member is known to have stored. An entry qualifies when the
+//! member's durable log ends in that entry's term, at or after its index. Such a log must contain the entry.
+//! No leader ever removes a committed entry, so a log that later lacks it has been rolled back.
 //!
 //! A *boot* is one run of a member's process. Boot numbers increase with each restart.
 
@@ -53,8 +53,8 @@ struct MemberState {
     acknowledged: Option<Acknowledged>,
 }
 
-/// An acknowledged log position. Entries cannot be truncated within the leader's term, so a later boot that
-/// lacks them in that term has lost them.
+/// A log position that a member acknowledged to this node as leader. A leader never truncates entries during
+/// its own term. If a later boot of the member lacks them in the same term, the member's disk has lost them.
 #[derive(Clone, Copy, Debug)]
 struct Acknowledged {
     boot: u64,

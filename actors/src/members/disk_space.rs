@@ -17,8 +17,8 @@ pub(crate) fn is_full(report: &Condition) -> bool {
     report.reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER))
 }
 
-/// Returns the names of the voters that are low on disk space, if the live voters have no quorum without
-/// them.
+/// Checks whether the live voters can form a quorum only with the help of voters that are low on disk space.
+/// If so, returns the names of the voters that are low on space.
 ///
 /// Block production must stop in that case. A store on a completely full disk cannot be reopened, so more
 /// blocks would eventually destroy the quorum.
@@ -48,7 +48,7 @@ mod tests {
 
     use super::*;
 
-    /// Runs the check on the first of three voters.
+    /// Runs the check as member 1 of a cluster with three voters.
     fn without(report: &[(u64, &str, u64)]) -> Option<String> {
         let member = |id: u64| (MemberId(id), Member { name: format!("n{id}"), ..Member::default() });
         let ids = (1..=3).map(MemberId).collect();

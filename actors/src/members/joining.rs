@@ -1,7 +1,7 @@
 //! Forms or joins a cluster on a node without a membership.
 //!
-//! Each round queries the listed nodes, chooses an action with the rules in `bootstrap`, and executes it.
-//! Rounds repeat with backoff until the node has a membership.
+//! Each round queries the configured peers, chooses an action with the rules in `raft::bootstrap`, and
+//! executes it. Rounds repeat with backoff until the node has a membership.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,8 +44,9 @@ async fn form_or_join(shared: Arc<ClusterState>, raft: Openraft, bootstrap: Boot
     while let Ok(led) = raft.is_initialized().await
         && shared.reader().has_belonged() == Ok(false)
     {
-        // A leader has contacted this node, so its log should arrive soon. However, that leader may lose
-        // leadership before this node's addition is committed. The node must then request to join again.
+        // If a leader has contacted this node, wait for that leader's log entries. The leader may lose
+        // leadership before this node's addition is committed. In that case the node must request to join
+        // again.
         if led {
             tokio::time::sleep(LONGEST_PAUSE).await;
             if shared.reader().has_belonged() != Ok(false) {
@@ -69,10 +70,10 @@ async fn form_or_join(shared: Arc<ClusterState>, raft: Openraft, bootstrap: Boot
     shared.set_waiting(None);
 }
 
-/// Queries all listed nodes once and executes the resulting action. An error describes what the node is
+/// Queries all configured peers once and executes the resulting action. An error describes what the node is
 /// waiting for.
 ///
-/// If `led` is true, a leader has already contacted this node, so it never forms a new cluster.
+/// If `led` is true, a leader has already contacted this node, so the node never forms a new cluster.
 async fn round(
     shared: &Arc<ClusterState>,
     raft: &Openraft,
@@ -143,8 +144,8 @@ async fn request_join(shared: &ClusterState, addresses: Vec<String>) -> Result<(
     let mut tried = vec![];
     let mut reason = "no other member is known".to_owned();
     while let Some(address) = next.pop() {
-        // A leader hint may point to this node's own address, if the leader ran here before the disk was
-        // replaced.
+        // Skip this node's own address. Another node may name it as the leader's address, if the leader ran
+        // on this machine before the disk was replaced.
         if tried.contains(&address) || address == shared.own.address {
             continue;
         }

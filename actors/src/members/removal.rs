@@ -4,8 +4,8 @@
 //! However, the node sends a status report every heartbeat interval, and the members now deny it as coming
 //! from a non-member.
 //!
-//! An active leader takes precedence over other members, which may not yet have received the entry that
-//! *added* this node.
+//! While a leader is active, only that leader's rejection counts. Other members may reject this node just
+//! because they have not yet received the entry that *added* it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,8 +39,8 @@ impl Removal {
     /// Returns the name of a member whose rejection is credible, if any.
     ///
     /// `led_by` is the last leader that contacted this node, and the time of that contact. A rejection must
-    /// be newer than that contact. It must also come from that leader, unless the contact is at least
-    /// `longest` old. If no leader has made contact, every rejection is credible.
+    /// be newer than that contact. For the duration `longest` after the contact, only that leader's rejection
+    /// is credible. If no leader has made contact, every rejection is credible.
     #[must_use]
     pub fn by(&self, led_by: Option<(MemberId, Instant)>, now: Instant, longest: Duration) -> Option<&str> {
         let is_credible = |(member, (_, received_at)): &(&MemberId, &(String, Instant))| match led_by {

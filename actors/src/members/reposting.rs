@@ -33,7 +33,8 @@ async fn note(
     let range = within(from, to, reader.initial_height(), on_da);
     let range = range.map_err(|error| ChangeError::Refused(error.to_string()))?;
     for lane in [Lane::Header, Lane::Data] {
-        // Extend to the start of the recorded range, because one entry covers all blocks of a range.
+        // The log records posted blocks in ranges, with one entry per range. Extend the lost blocks down to
+        // the start of the range that contains the first one.
         let begins = reader.range_begins(lane, range.0);
         let from = begins.map_err(|error| ChangeError::Refused(error.to_string()))?.unwrap_or(range.0);
         let command = Command::Submitted(Submitted::noting(lane, (from, range.1), DaNote::Lost));

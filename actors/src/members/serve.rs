@@ -90,7 +90,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
     let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
     admit::admit(&here, caller.id, caller_status, &request)?;
     let member = view.as_ref().and_then(|view| view.membership_config.membership().get_node(&caller.id));
-    // Ignore the recorded name of a formerly standalone node, which has no address. See `name_of`.
+    // Skip the name check for a membership entry without an address. A standalone node wrote that entry, and
+    // may have been renamed since. See `ClusterState::name_of`.
     let member = member.filter(|member| !member.address.is_empty());
     admit::admit_name(member.map(|member| &*member.name), &caller.name, &request)?;
     admit_disk(shared, caller, caller_status, &request, view.as_ref())?;
@@ -101,8 +102,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             validate::call(&call.call, &known).map_err(malformed)?;
             raft(shared, call, &known).await
         }
-        // The sender treats an accepted report as proof of its membership, which cannot be checked while Raft
-        // is stopped.
+        // The sender treats an accepted status report as proof that it is a member. This node cannot check
+        // that while Raft is stopped.
         Request::Condition(_) if view.is_none() => Err(Denial::Stopped.into()),
         // A node without a membership accepts reports from any node. It does not store them, because the
         // number of non-members is unbounded.
@@ -219,7 +220,8 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
                 shared.hands_over(Term(ballot.vote.term), ballot.vote.voted_for);
             }
             let mut request = VoteRequest::from(ballot);
-            // Ignore the lease of a leader whose process has ended.
+            // If the leader's process has ended, treat the request as a leadership transfer. openraft then
+            // votes without waiting for that leader's lease to expire.
             let leader = shared.view().and_then(|view| view.current_leader);
             request.leadership_transfer |= leader.is_some_and(|leader| shared.is_gone(leader));
             Ok(raft.vote(request).await?.into())
@@ -243,8 +245,9 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
             shared.reader().check_head(&head).map_err(malformed)?;
             let meta = head.meta().map_err(malformed)?;
             adopt(shared, call.cluster).await?;
-            // Skip a snapshot if the log already contains every entry that it covers. openraft would treat
-            // the end of the snapshot as the end of the log, which would move its write progress backwards.
+            // Skip a snapshot if the log already contains every entry that it covers. Otherwise openraft
+            // would treat the snapshot's last entry as the end of the log, and its count of written entries
+            // would move backwards.
             let log = shared.store.log();
             if let Some(covered) = head.log_id()
                 && log.vote().map(VoteRecord::from) == Some(vote)

@@ -77,7 +77,7 @@ const MAX_REPORTS_IN_FLIGHT: usize = 32;
 pub struct Times {
     /// Maximum election timeout.
     pub election_max: Duration,
-    /// Timeout for a request on the bulk class.
+    /// Timeout for a request in `Class::Bulk`.
     pub request_timeout: Duration,
 }
 
@@ -102,9 +102,9 @@ struct State {
 
 /// New addresses that members have announced, but that are not in the membership yet.
 ///
-/// Committing an address change may require the moved member's acknowledgement, so it must be reachable
-/// before the change. A moved member repeats its announcement. If it stops, the address in the membership
-/// applies again.
+/// Committing an address change may require the moved member's acknowledgement. That member must therefore be
+/// reachable at its new address before the change. A moved member repeats its announcement. If the
+/// announcements stop, the address in the membership applies again.
 #[derive(Debug, Default)]
 pub struct Moved(Mutex<BTreeMap<MemberId, MovedTo>>);
 
@@ -330,8 +330,9 @@ impl ClusterState {
 
     /// Returns the member name for a storage id. Uses the applied membership while Raft is stopped.
     ///
-    /// Returns `None` for an entry without an address, which a standalone node wrote. Such a node may be
-    /// renamed when it grows into a cluster, and joining nodes see the old entry first.
+    /// Returns `None` for a membership entry without an address. A standalone node wrote such an entry, and
+    /// may be renamed when it grows into a cluster. Joining nodes receive the old entry first, and must not
+    /// refuse the node because of its new name.
     pub(crate) fn name_of(&self, storage: Uuid) -> Option<String> {
         let id = MemberId::of(storage);
         let member = match self.view() {

@@ -74,7 +74,8 @@ impl Handler<FetchChunk> for Raft {
 
 async fn fetch(shared: &Arc<ClusterState>, message: FetchChunk) -> Result<Bytes, NoChunk> {
     let FetchChunk { height, index, hash, attempt } = message;
-    // Most chunks are about one megabyte, but a single value may be as large as a block.
+    // Allow more time with each attempt. Most chunks are about one megabyte, but a chunk with one large value
+    // may be as large as a block.
     let expected = (2_usize << 20).saturating_mul(4_usize.saturating_pow(attempt.min(3)));
     let within = shared.times.request_timeout + transfer_time(expected);
     for member in others(shared, attempt) {

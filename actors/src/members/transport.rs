@@ -12,8 +12,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use uuid::Uuid;
 
-/// The traffic class of a call. Each class has its own connection to each member, so a heartbeat never waits
-/// behind a new block, nor a new block behind old ones (hazard S15).
+/// The traffic class of a call. Each class has its own connection to each member. A heartbeat therefore never
+/// waits behind a new block, and a new block never waits behind old blocks (hazard S15).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
     /// Small, latency-sensitive calls: heartbeats, votes, leadership transfers and status reports.
@@ -79,8 +79,8 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Handshake error text for a storage that the remote node knows from a conflicting boot. This indicates
-    /// a copied or rolled-back disk.
+    /// Error text of a handshake in which this node's boot number conflicts with one that the remote node
+    /// recorded for the same storage. This indicates a copied or rolled-back disk.
     pub const OUTLIVED: &str = "it knows another life of this storage";
 
     /// Returns whether the handshake failed with `OUTLIVED`.
@@ -117,8 +117,8 @@ pub trait Transport: Send + Sync + 'static {
     /// Sets the handler for incoming calls. With `None`, no calls are served.
     fn serve(&self, serve: Option<Serve>);
 
-    /// Sets the name lookup. A node whose name differs from the member name for its storage is then refused,
-    /// because it runs on a copy of that member's disk.
+    /// Sets the lookup of member names. From then on, the transport refuses a node that presents a member's
+    /// storage UUID under a different name. Such a node runs on a copy of that member's disk.
     fn know(&self, _: Option<Names>) {}
 
     /// Sets the callback for nodes whose process ended. It is not invoked for a machine that vanishes without

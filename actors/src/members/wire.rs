@@ -25,7 +25,7 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// Maximum number of reasons in a status report.
+/// Maximum number of reasons that a status report gives for a member's problems.
 const MAX_REASONS: usize = 8;
 /// Maximum length of each reason, in bytes.
 const MAX_REASON: usize = 200;
@@ -41,7 +41,7 @@ pub enum Request {
     Forward {
         /// The transactions.
         txs: Vec<Tx>,
-        /// The height up to which no block contains any of these transactions.
+        /// A height up to which the chain is known to contain none of these transactions.
         checked: Height,
     },
     /// Requests blocks in descending order of height.
@@ -144,7 +144,7 @@ pub enum Call {
     PreVote(Ballot),
     /// Log entries or a heartbeat.
     Append(Append),
-    /// Installs a snapshot, sent as an encoded [`Head`].
+    /// Installs a Raft snapshot, sent as an encoded [`Head`].
     Snapshot {
         /// The leader's vote.
         vote: VoteRecord,
@@ -680,8 +680,8 @@ mod tests {
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
     }
 
-    /// A block that members cannot decode would never be committed, and any user can force a block of maximum
-    /// size.
+    /// Any user can cause a block of maximum size through forced inclusion. If members could not decode that
+    /// block, it would never be committed.
     #[test]
     fn the_largest_possible_block_is_decodable_by_every_member() {
         use baton_messages::chain::{Block, Data, Header};

@@ -220,8 +220,9 @@ impl Expected<'_> {
                 return Err(Wrong::Height { found: item.height(), expected });
             }
             if let Some(before) = items.last() {
-                // The timestamp has already passed the drift limit for blocks. Do not apply the tighter
-                // gossip limit, because peers store blocks that were accepted under the wider one.
+                // The timestamp is at most `MAX_DRIFT` ahead of the clock; that was checked above. Pass a
+                // later time to bypass the stricter limit for gossip, because peers store and serve blocks up
+                // to `MAX_DRIFT` ahead.
                 item.check_after(before, self.now.plus(MAX_DRIFT))?;
                 // Many small transactions take more space in memory than on the wire, so truncate the reply.
                 if weight + item.weight() > MAX_ANSWER {
@@ -404,7 +405,7 @@ mod tests {
     fn what_is_below_a_header_of_the_future_is_taken() {
         let mut chain = headers(5);
         let drift = u64::try_from(MAX_DRIFT.as_nanos()).expect("a minute");
-        // The third header is exactly at the drift limit for blocks, so peers have accepted it.
+        // The third header is exactly `MAX_DRIFT` ahead of the clock, which peers still accept.
         for (header, ahead) in chain.iter_mut().skip(2).zip([drift, drift + 1, drift + 2]) {
             header.signed.header.time = Timestamp(NOW.0 + ahead);
         }

@@ -258,7 +258,7 @@ mod tests {
     fn messages_that_go_nodes_accept_are_not_blamed_on_forwarders() {
         let mut intake = intake();
         let whole = header("chain", NOW, 0).encode();
-        // Append the hint field with the wrong wire type (bytes), which Go's decoder skips.
+        // Append the DA height hint field with the wrong wire type (bytes). Go's decoder skips such a field.
         let odd = [&whole[..], &[0x22, 2, 1, 1]].concat();
         let refused = intake.look(Service::Headers, &odd, NOW);
         assert!(matches!(refused, Err(Stopped::Forged(_))), "{refused:?}");

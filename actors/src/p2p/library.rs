@@ -43,8 +43,8 @@ pub use self::ServedBlocks as Library;
 
 /// Index from data hash to height for a range of recent blocks.
 ///
-/// Each body is read only once, and only a few are read per request. A request for an unknown hash therefore
-/// costs no more than a request for a known one.
+/// Requests by hash extend the index. Each block body is read only once, and only a few are read per request.
+/// A request for an unknown hash therefore costs no more than a request for a known one.
 #[derive(Debug, Default)]
 struct Hashes {
     heights: HashMap<Hash, Height>,
@@ -84,7 +84,7 @@ impl Hashes {
 }
 
 impl ServedBlocks {
-    /// Creates a library over a store. The signer's public key may still be unknown.
+    /// Creates the set of servable blocks for a store. The signer's public key may still be unknown.
     #[must_use]
     pub fn new(reader: Reader, signer: Signer) -> Self {
         Self { reader, signer, executed: Height(0), hashes: Hashes::default() }
@@ -131,8 +131,9 @@ impl ServedBlocks {
     /// Returns an error if the store cannot be read.
     pub fn newest(&self) -> Result<Option<Height>, StoreError> {
         let (tip, headers_only) = (self.reader.tip().height, self.reader.is_headers_only());
-        // A full or light node serves its tip, which the proposer has already published (P10). The requester
-        // may be a sequencer about to sign the next height, so it must learn the true height.
+        // A full or light node serves its tip even before executing it, because the proposer has already
+        // published that block (P10). The requester may be a sequencer about to sign the next height, so it
+        // must learn the true height.
         let given = if self.reader.follow().is_some() { tip } else { self.executed };
         let mut height = given.max(tip.previous()).min(tip);
         let lowest = Height(height.0.saturating_sub(UNSIGNED_TAIL)).max(self.reader.initial_height());
@@ -213,8 +214,8 @@ impl ServedBlocks {
 
     fn range(&self, service: Service, from: Height, last: Height) -> Result<Vec<HeaderResponse>, StoreError> {
         let (mut responses, mut bytes, mut height) = (vec![], 0, from);
-        // After a snapshot, a full node may hold data with a wrong link to the previous data. End the reply
-        // at such a link.
+        // Each block's data contains the hash of the previous block's data. On a full node that started from
+        // a snapshot, this hash may be wrong. End the reply before a block with a wrong hash.
         let checks_links = self.reader.pruned() > Height(0) && self.reader.follow().is_some();
         let mut before = None;
         while height <= last {

@@ -42,7 +42,7 @@ pub struct Overloaded;
 /// A command from the actor to the network adapter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Gossips these encoded messages in order. Each must be within the size limit of peers.
+    /// Gossips these encoded messages in order. No message may exceed the size that peers accept.
     Publish(Vec<(Service, Bytes)>),
     /// Subscribes to the chain's gossip, or unsubscribes. Every node starts subscribed.
     Subscribe(bool),

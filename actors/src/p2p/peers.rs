@@ -28,7 +28,9 @@ pub struct Config {
     pub messages_per_second: u32,
     /// Gossip messages allowed per peer in a burst.
     pub burst: u32,
-    /// Forged messages that a peer may forward per second. Above this rate, all its gossip is ignored.
+    /// Forged messages that a peer may forward per second. A message is forged if it fails a check that
+    /// ev-node peers skip, such as signature verification. Above this rate, all of the peer's gossip is
+    /// ignored.
     pub forged_per_second: u32,
     /// Forged messages that a peer may forward in a burst.
     pub forged_burst: u32,
@@ -238,8 +240,8 @@ impl Peers {
         known.is_some_and(|peer| peer.messages.take(messages_per_second, burst, now))
     }
 
-    /// Returns whether a peer is within its limit of forwarded forged messages, so that its gossip should be
-    /// validated.
+    /// Returns whether a peer's gossip should still be validated. That is the case while the peer stays
+    /// within its rate limit for forged messages.
     ///
     /// Forwarding a forged message does not lower the score, because ev-node peers cannot detect the forgery.
     pub fn is_worth_a_look(&mut self, peer: &PeerId, now: Instant) -> bool {
@@ -263,8 +265,8 @@ impl Peers {
         known.is_some_and(|peer| peer.questions.take(per_second, per_second, now))
     }
 
-    /// Charges a reply to the peer's rate limit. Each MiB counts as one more request, because it takes about
-    /// as long to read.
+    /// Charges a reply to the peer's rate limit. Each MiB counts as one more request, because reading a MiB
+    /// takes about as long as serving a request.
     pub fn was_answered(&mut self, peer: &PeerId, bytes: usize) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.questions.left -= (bytes >> 20) as f64;

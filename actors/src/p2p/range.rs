@@ -194,8 +194,8 @@ impl<T> Range<T> {
         None
     }
 
-    /// Estimates from the average item size whether the result can reach this piece within `max_bytes`. Items
-    /// beyond that limit would use up the memory needed for earlier items.
+    /// Estimates whether all items up to this piece fit into `max_bytes`, based on the average item size.
+    /// Fetching a piece beyond that limit would use up the memory needed for earlier items.
     fn may_fit(&self, piece: usize) -> bool {
         let items: usize = self.pieces.iter().map(|piece| piece.items.len()).sum();
         let before =

@@ -85,8 +85,8 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 /// Without this wait, the node would start to execute old blocks before any peer could offer a snapshot.
 const FIRST_PEER_WAIT: Duration = Duration::from_secs(10);
 
-/// Token bucket for served bytes. It can go negative, because a reply's size is known only after the disk
-/// read.
+/// Token bucket for served bytes. Its balance can become negative, because a reply's size is known only after
+/// the disk read.
 #[derive(Clone, Copy, Debug)]
 struct Budget {
     left: f64,

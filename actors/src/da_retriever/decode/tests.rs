@@ -78,15 +78,15 @@ fn plain_headers_are_accepted_only_before_the_first_envelope() {
         }
     };
     assert!(is_taken(&mut decoder, 30));
-    // An envelope from another signer does not enable strict mode.
+    // An envelope from another signer does not make envelopes mandatory.
     assert_eq!(decoder.read(AT, &blob(envelope(2).encode())), Found::Foreign("proposer"));
     assert_eq!(decoder.strict_from(), None);
     assert!(matches!(decoder.read(DaHeight(20), &blob(envelope(1).encode())), Found::Piece(_)));
     assert_eq!(decoder.strict_from(), Some(DaHeight(20)));
     assert!(!is_taken(&mut decoder, 21));
     assert!(is_taken(&mut decoder, 19), "what lies below may be read again");
-    // A later envelope does not change the start height. An earlier one lowers it, which happens if a hint
-    // led to a later envelope first.
+    // A later envelope does not change `strict_from`, but an earlier one lowers it. Envelopes can arrive out
+    // of order, because the retriever reads the DA heights that peers report first.
     for (at, from) in [(40, 20), (15, 15)] {
         assert!(matches!(decoder.read(DaHeight(at), &blob(envelope(1).encode())), Found::Piece(_)));
         assert_eq!(decoder.strict_from(), Some(DaHeight(from)));

@@ -19,7 +19,8 @@ use crate::engine::kv::{self, Kv};
 use crate::engine::{Config, Links};
 use crate::test_chain::TestChain;
 
-/// Snapshot files that block the write of the completing file until the gate's sender is dropped.
+/// Snapshot files that stall the completion of a snapshot. Writing the file `next` blocks until the sender of
+/// `gate` is dropped.
 struct Gated {
     files: MemoryFiles,
     gate: Mutex<mpsc::Receiver<()>>,

@@ -185,9 +185,9 @@ mod tests {
         assert_eq!(pool.submit(vec![tx("b=1")]), Ok(vec![Receipt::Queued(tx("b=1").hash())]));
     }
 
-    /// After a restart, only the sequencer knows which transactions are in the chain, and only within its
-    /// replay window. If the pool kept listing a transaction beyond that window, it would be executed twice
-    /// (P3).
+    /// After a restart, the pool does not know which transactions are in the chain. The sequencer knows, but
+    /// only within its replay window. A transaction that the pool still listed after that window would be
+    /// executed twice (P3).
     #[test]
     fn what_the_sequencer_found_in_the_chain_is_listed_no_more() {
         let mut pool = pool();

@@ -30,8 +30,8 @@ fn refused(reason: impl Into<String>) -> EngineError {
 }
 
 impl Kv {
-    /// Selects the state for a snapshot. Resets the node-specific fields of the head, so that all nodes
-    /// export the same bytes.
+    /// Selects the state for a snapshot. Resets the node-specific fields of the `Head` record, so that all
+    /// nodes export the same bytes.
     pub(super) fn exported(&mut self) -> Result<StateExport, EngineError> {
         let head = self.head()?;
         let (final_height, oldest) = (head.mark.height, head.mark.height);
@@ -75,7 +75,7 @@ impl Kv {
                     batch.put(Family::KvTree, unsorted, Hash::of(&value).to_bytes());
                 }
                 Family::KvState => {}
-                // The state root does not cover the head.
+                // The `Head` record adds no leaf, because the state root does not cover it.
                 Family::KvMeta if &key[..] == HEAD => {}
                 Family::KvTree if self.config.roots == Roots::Testapp && Testapp::is_entry(&key) => {}
                 _ => {

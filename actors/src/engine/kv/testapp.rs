@@ -144,7 +144,8 @@ impl Testapp {
         StateRoot(root.freeze())
     }
 
-    /// Returns the hash of the root. The head stores this hash instead of the full text.
+    /// Returns the hash of the root. The app's `Head` record stores this hash instead of the root's full
+    /// text.
     pub(super) fn hash(&self) -> Hash {
         Hash::of(&self.root().0)
     }

@@ -269,8 +269,8 @@ fn only_so_many_blocks_can_be_taken_back() {
     assert_eq!(now(kv.rollback(Height(9))).unwrap().height, Height(9));
 }
 
-/// A block of a few hundred bytes can overwrite gigabytes. No member must need to hold all the old values in
-/// memory (P10).
+/// A block of a few hundred bytes can overwrite gigabytes of old values. Members must be able to execute it
+/// without holding them all in memory (P10).
 #[test]
 fn a_block_over_the_undo_limit_executes_but_cannot_roll_back() {
     let (rig, mut kv) = kv();
@@ -355,7 +355,8 @@ fn testapp_roots_exclude_forced_txs_that_are_not_assignments() {
     assert_eq!(filter(Roots::Tree), [Ok; 5]);
 }
 
-/// A single start with the wrong kind would sign roots that no other node can reproduce.
+/// If a node started even once with the wrong `Roots` setting, it would sign roots that no other node can
+/// reproduce.
 #[test]
 fn a_state_with_roots_of_the_other_kind_is_refused() {
     let config = |roots| Config { roots, ..Config::default() };
@@ -393,7 +394,8 @@ fn nodes_read_together_from_rocksdb_give_the_root_of_the_map() {
     let directory = tempfile::tempdir().unwrap();
     let rocks: Arc<dyn Backend> = Arc::new(Rocks::open(directory.path()).unwrap());
     let mut map = BTreeMap::new();
-    // After each reopening, the small block caches only some of the nodes that the large block needs.
+    // Each pass reopens the app and executes a small block, then a large one. The large block therefore finds
+    // only some of its tree nodes in the cache.
     for heights in [[1, 2], [3, 4]] {
         let mut kv = Kv::open(rocks.clone(), Config::default()).unwrap();
         now(kv.init_chain(genesis())).unwrap();

@@ -9,8 +9,9 @@ const MAX_BYTES: usize = 4 << 20;
 /// Memory overhead of an entry, in addition to its key and value.
 const ENTRY_BYTES: usize = 160;
 
-/// Cached values, tagged with the block after which they are valid. Only that block's child uses them, so
-/// rollbacks, snapshot imports and failed writes need no explicit invalidation.
+/// Cached values, tagged with the hash of the last executed block. A lookup must name that hash, so only the
+/// block's child can use the values. Rollbacks, snapshot imports and failed writes therefore need no explicit
+/// invalidation.
 #[derive(Debug, Default)]
 pub(super) struct WriteCache {
     after: Option<Hash>,
