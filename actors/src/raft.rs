@@ -116,7 +116,8 @@ pub struct Links {
     pub told: Recipient<ConditionReceived>,
     /// Notified of membership changes.
     pub members: Vec<Recipient<MembersChanged>>,
-    /// Receive every applied block for their records. A dropped message leaves a gap.
+    /// Recipients that keep a record of applied blocks, such as the journal. A busy recipient misses the
+    /// message, which leaves a gap in its record.
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// Receives the transactions that other members forward to this leader.
     pub forwarded: Recipient<ForwardedTxs>,
@@ -192,7 +193,8 @@ pub struct Raft {
     removal: removal::Removal,
     /// The last `MembershipDenialChanged` notification.
     notified_denial: MembershipDenialChanged,
-    /// Names of the voters that are low on disk space, if no quorum is possible without them.
+    /// Names of the voters that are low on disk space. Set only if the remaining voters are too few for a
+    /// quorum.
     full: Option<String>,
     /// Hash of the last proposed block.
     appended: Option<Hash>,

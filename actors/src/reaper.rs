@@ -1,8 +1,9 @@
 //! The reaper moves transactions from the engine's own pool to the sequencer.
 //!
 //! It runs on the leader only. Transactions stay in the pool, so each round submits them again and the
-//! sequencer ignores duplicates. If the sequencer finds a transaction in the chain, the next round reports it
-//! to the pool. The pool can then drop the transaction before it leaves the replay window.
+//! sequencer ignores duplicates. If the sequencer finds a transaction in the chain, the next round reports
+//! that to the pool. The pool can then drop the transaction while the replay window still recognises it as a
+//! duplicate.
 
 use std::time::Duration;
 

@@ -6,8 +6,9 @@
 //! transactions in recent blocks. A follower forwards its queue to the leader, and again to each new leader
 //! (E23).
 //!
-//! The sequencer scans committed blocks in order and waits for any missing body. No queued transaction is in
-//! a scanned block. The scanned height is stored with the queue and sent with each forwarded batch.
+//! The sequencer *scans* committed blocks in order: it removes their transactions from the queue and adds
+//! them to the replay window. If a block's body is missing, the scan waits for it. The height of the last
+//! scanned block is stored with the queue and sent with each forwarded batch.
 
 pub mod forward;
 mod handlers;
@@ -114,8 +115,7 @@ pub struct Sequencer {
     queue: Queue,
     window: Window,
     waiters: Waiters,
-    /// Highest block scanned into the queue and the replay window. No queued transaction is in a block up to
-    /// this height.
+    /// Height of the last scanned block. No queued transaction is in a block up to this height.
     scanned: Height,
     /// The scanned height that is stored on disk.
     scanned_on_disk: Height,
@@ -124,7 +124,7 @@ pub struct Sequencer {
     incoming_txs: usize,
     incoming_bytes: usize,
     appending: bool,
-    /// The scanned height when the oldest submission of the current append arrived.
+    /// The value of `scanned` when the oldest submission that is now being written to disk arrived.
     appending_since: Option<Height>,
     refusals: Refusals,
     idle: Vec<oneshot::Sender<()>>,
@@ -196,10 +196,12 @@ impl Sequencer {
 
     /// Loads the queue at startup and after the store is reopened. Returns whether it loaded.
     ///
-    /// After a reopen, the disk may contain a failed append or lack a removal. Without a reload, such a
-    /// transaction would reappear at the next restart, possibly after it has left the replay window.
+    /// After a reopen, the queue on disk may differ from the queue in memory: an append that reported failure
+    /// may have been stored, and a removal may have been lost. Without a reload, the extra transaction would
+    /// reappear at the next restart. By then, the replay window might no longer recognise it as a duplicate.
     ///
-    /// Scanning restarts from the height stored with the queue, even if that is older than the window.
+    /// Scanning restarts from the height stored with the queue, even if that height is below the replay
+    /// window.
     fn load(&mut self) -> Result<bool, StoreError> {
         let generation = self.store.generation();
         if self.generation == Some(generation) {
@@ -213,8 +215,8 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
-        // Skip blocks that the window would evict again, because reading a thousand full blocks takes many
-        // seconds.
+        // Start at the stored beginning of the replay window, if there is one. The window would evict earlier
+        // blocks anyway, and reading a thousand full blocks takes many seconds.
         let begin = self.window_start().max(self.store.window_begin()?.unwrap_or_default().previous());
         self.scanned = match checked {
             Some(checked) if !queue.is_empty() => {
@@ -293,8 +295,9 @@ impl Sequencer {
             self.store.remove(&done);
             self.scanned = self.scanned.next();
         }
-        // Do not store the height during an append, because its transactions may be in a block that was just
-        // scanned.
+        // The stored height promises that no transaction in the queue on disk is in a block up to that
+        // height. Do not store it during an append, because an appended transaction may be in a block that
+        // was just scanned.
         if self.scanned > self.scanned_on_disk && !self.queue.is_empty() && !self.appending {
             self.store.note_checked(self.scanned);
             self.scanned_on_disk = self.scanned;

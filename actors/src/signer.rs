@@ -199,8 +199,8 @@ impl Signer {
             return Err(SignError::Invalid(format!("the header of block {hash} has another hash")));
         }
         if self.refusal.is_some() && height > self.progress.last_block {
-            // After a crash, the store may have lagged its log during the last check. This block is
-            // committed, so the store has now reached its height.
+            // The last guard check may have failed only because the store lagged its log after a crash. This
+            // block is committed, so the store has now reached its height. Check again with that height.
             self.check(&Progress { last_block: height, ..self.progress })?;
         }
         let mut late = None;
@@ -245,8 +245,9 @@ impl Signer {
         let (height, hash) = (signed.header.height, signed.header.hash());
         self.expect_own_signature(signed)?;
         if self.refusal.is_some() && self.recoverable {
-            // The chain reaches at least this header. Another member may have signed it, so a lagging guard
-            // does not indicate an old copy.
+            // Repeat the failed guard check, now that the chain is known to reach at least this header. Pass
+            // no `last_signed`: another member may have signed the header, so a guard below it need not be an
+            // old copy.
             let last_block = self.progress.last_block.max(height).max(last_block);
             self.check(&Progress { last_block, last_signed: None })?;
         }
@@ -257,10 +258,10 @@ impl Signer {
         Ok(())
     }
 
-    /// Signs a header below the guard again, given its signed child.
+    /// Signs a header below the guarded height again. `child` is the signed header that follows it.
     ///
-    /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, and it
-    /// names exactly one parent.
+    /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, and its
+    /// parent hash matches exactly one header.
     fn sign_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Bytes, SignError> {
         let (height, hash) = (header.height, header.hash());
         self.expect_own(header)?;
@@ -327,9 +328,11 @@ impl Signer {
 
     /// Checks that a header is not above the guard and does not conflict with the guarded header.
     ///
-    /// The guard stores no hashes for lower heights, so the callers rely on other evidence. An envelope
-    /// contains this key's signature of its header. Data is submitted only for committed headers, and must
-    /// match its header.
+    /// The guard stores no hashes for lower heights, so the callers need other evidence that a lower header
+    /// is in the chain:
+    ///
+    /// - An envelope (the DA blob of a header) already contains this key's signature of the header.
+    /// - Block data is submitted only for committed headers, and must match its header.
     fn expect_guarded(&mut self, height: Height, hash: Hash) -> Result<(), SignError> {
         let guard = self.guard()?.record();
         if height > guard.height {
@@ -349,8 +352,9 @@ impl Signer {
         Ok(signature)
     }
 
-    /// Verifies a signature as other nodes will, and also rejects a weak nonce point. A signature with a
-    /// faulty nonce would leak the private key.
+    /// Verifies a signature as other nodes will. Also rejects the signature if its first half, the curve
+    /// point derived from the nonce, has small order. A signature with a faulty nonce would leak the private
+    /// key.
     fn verifies(&self, payload: &[u8], signature: &[u8]) -> bool {
         signature.first_chunk().is_some_and(is_sound)
             && self.verifier.as_ref().is_some_and(|key| key.verify(payload, signature).is_ok())

@@ -221,8 +221,8 @@ pub struct Supervisor {
     hand_overs: u64,
     /// Reply channel for the operator's hand-off request.
     hand_off_reply: Option<oneshot::Sender<Result<HandedOff, HandOffError>>>,
-    /// Progress of the last block before a hand-off: `Some(None)` while the producers work on it, then
-    /// whether they finished in time.
+    /// Progress of the last block before a hand-off. `Some(None)` while the producers work on the block.
+    /// `Some(Some(finished))` afterwards, where `finished` is true if they completed it in time.
     finishing: Option<Option<bool>>,
     /// Time since which this node has been leader without being eligible.
     unfit_since: Option<Moment>,
@@ -262,7 +262,8 @@ struct StatusSummary {
     producing: bool,
     closing: bool,
     silent: bool,
-    /// Whether the leader has stopped producing. It may be waiting for this node to catch up for a hand-off.
+    /// Whether the leader has stopped producing. The leader may then be waiting for this node to catch up, in
+    /// order to hand off to it.
     leader_stopped: bool,
     /// This node's last log index, set only if the leader has stopped producing and the tip is executed here.
     caught_up_at: Option<LogIndex>,
@@ -488,7 +489,7 @@ impl Supervisor {
         if self.leads().is_some() {
             self.timeline.sign(now);
         }
-        // An installed snapshot may have changed the pause.
+        // A newly installed Raft snapshot may have set or cleared the operator's pause.
         self.follow_pause();
         if self.plan.pause().is_some() && self.timeline.expects_no_block() {
             // End the failover now. Waiting for the first block would count the pause as failover time.
@@ -558,7 +559,8 @@ impl Supervisor {
     fn condition(&self) -> Condition {
         let (term, _) = self.plan.role();
         let position = self.position();
-        // Other members remember the reported log end, so report only entries that survive a power loss.
+        // Report only log entries that survive a power loss. Other members remember the reported end of the
+        // log, and would take a shorter log later for a disk rollback.
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
         let mut reasons = self.plan.reasons();
         reasons.truncate(MAX_REASONS);
@@ -651,7 +653,8 @@ fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<T
         return Some(Takeover::Missing { after: height, tip });
     }
     match reader.hash(height) {
-        // Backfilled blocks are hash-linked to the tip. Missing bodies are reported separately.
+        // The block is below the tip but has not been fetched yet. It will be verified through the parent
+        // hashes from the tip down. Missing bodies are reported separately.
         Ok(None) => None,
         Ok(Some(stored)) => {
             (stored != hash).then_some(Takeover::Different { height, expected: hash, stored })

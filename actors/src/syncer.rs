@@ -2,15 +2,15 @@
 //!
 //! At startup it replays the blocks that the engine is missing, or rolls back an engine that is ahead. It
 //! then executes every applied block and finalizes included blocks. Before it executes a block, it compares
-//! the engine's state root with the root in that block's header (P5). On a leader, the executor requests the
-//! same executions, and the engine replies to both.
+//! the engine's state root with the root in that block's header (P5). On a leader, both the executor and the
+//! syncer request the execution of each block, and the engine replies to both.
 //!
 //! The inputs are `Applied` and `TermApplied`. The outputs are engine calls, `ExecutionFollowed` and
-//! `ExecutionTrouble`. Only one step runs at a time: locate the engine, recheck its position, execute a
-//! block, finalize, or import part of a snapshot.
+//! `ExecutionTrouble`. Only one step runs at a time. A step locates the engine (finds its position on the
+//! stored chain), rechecks that position, executes a block, finalizes, or imports part of a snapshot.
 //!
-//! After a snapshot, the syncer fetches missing block bodies from other members (`backfill`). A witness has
-//! no engine, so backfill is its only task.
+//! A member that resumes from a snapshot lacks earlier block bodies. The syncer fetches them from other
+//! members (`backfill`). A witness has no engine, so backfill is its only task.
 //!
 //! On a node outside a cluster, the syncer owns the store's `Writer` and stores the blocks found on DA and
 //! received from peers (`follow`). A light node has no engine and stores only headers.
@@ -247,7 +247,7 @@ pub struct Syncer {
     throttle: LogThrottle,
     /// State of the backfill of missing block bodies.
     fill: backfill::State,
-    /// State of the search for signatures that a snapshot skipped.
+    /// State of the search for header signatures that this member missed when it resumed from a snapshot.
     signature_repair: signatures::SignatureRepair,
     /// State of the snapshot import.
     snapshot: snapshots::State,
@@ -369,7 +369,8 @@ impl Syncer {
             Ok(Step::Rechecked) => {}
             Ok(Step::Snapshot(taken)) => {
                 let Some(position) = self.end_snapshot_step(taken, ctx) else {
-                    // Keep any reported error: its cause remains until the import completes.
+                    // The import is not complete. Do not clear a reported execution error yet, because only
+                    // the complete import removes its cause.
                     return if self.retry.is_none() {
                         self.begin_step(ctx)
                     };
@@ -402,7 +403,8 @@ impl Syncer {
     /// The engine may have restarted and lost its last executions, or it may have recovered from a failure.
     /// Without this check, an idle node would notice neither.
     fn recheck_idle_engine(&mut self, ctx: &mut Context<Self>) {
-        // A snapshot may have left gaps in the store without a notification.
+        // Also look for missing block bodies. Installing a Raft snapshot may leave gaps in the store without
+        // notifying the syncer.
         self.begin_fill(ctx);
         if std::mem::replace(&mut self.idle, true) && !self.in_trouble {
             self.begin_recheck(ctx);
@@ -574,7 +576,8 @@ impl Engine {
         self.links.init_chain.send(init).timeout(self.reply_within).await??;
         let mut position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
         if let Some(writer) = &self.writer {
-            // Stop expecting the base block of a snapshot that never reached the engine.
+            // A snapshot import records the snapshot's block in the store before it replaces the engine's
+            // state. Clear that record if the state was never replaced.
             writer.settle_base(position.height).await?;
         }
         let base = self.reader.expected_base();

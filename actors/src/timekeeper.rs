@@ -1,8 +1,8 @@
 //! The timekeeper compares block timestamps with this node's clock (hazard A19).
 //!
 //! It runs on every node and warns the operator about clock skew. It also passes the chain's estimated time
-//! to `World`, so that a node which started with a fast clock does not push block times ahead when it becomes
-//! leader. It never affects how blocks are applied, which depends only on the log.
+//! to `World`. A node whose clock was already fast at startup can then hold back its block timestamps when it
+//! becomes leader. The timekeeper never affects how blocks are applied, which depends only on the log.
 
 mod alarm;
 mod chain_clock;
@@ -27,7 +27,7 @@ crate::metrics! {
     /// Timekeeper metrics.
     pub struct Metrics {
         prefix "clock" {
-            /// An estimate. Zero at other times.
+            /// An estimate. Zero while no new blocks arrive, or while old blocks are replayed.
             pub chain_offset: Gauge<f64, AtomicU64> => "chain_offset" in Seconds,
                 "Latest block time minus this node's time, while blocks arrive live";
             pub held_back: Gauge<f64, AtomicU64> => "held_back" in Seconds,
@@ -66,7 +66,8 @@ impl Timekeeper {
         self.metrics.held_back.set(held_back.as_secs_f64());
         let offset = ahead.unwrap_or_default().as_secs_f64() - behind.unwrap_or_default().as_secs_f64();
         self.metrics.chain_offset.set(offset);
-        // A leader that holds back block times also sees the chain as behind. Report only the cause.
+        // If this leader holds back its block times, the chain also appears to be behind its clock. Report
+        // only `HeldBack`, which is the cause.
         let off = if held_back > Duration::ZERO {
             Some(Skew::HeldBack(held_back + self.world.limit()))
         } else if ahead > behind {

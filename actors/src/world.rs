@@ -90,7 +90,8 @@ impl World {
         self.with_pace(Pace::held_back)
     }
 
-    /// Adjusts the clock bound using the chain's current time, as estimated from live blocks.
+    /// Adjusts the limit on forward clock jumps, using the chain's current time as estimated from newly
+    /// produced blocks.
     pub fn follow(&self, chain: Timestamp) {
         self.with_pace(|pace, wall, elapsed| pace.follow(chain, wall, elapsed));
     }

@@ -247,8 +247,9 @@ fn replaces_another(view: &View, own: MemberId) -> bool {
 /// Completes an interrupted membership change, after waiting for any running change. If no change was
 /// interrupted, updates this leader's own membership entry instead.
 ///
-/// A joint configuration remains if an earlier leader failed between the two steps, or if this leader's lease
-/// expired before the second step. It blocks all other changes and all hand-offs.
+/// A change of voters has two steps: it enters a joint configuration, then leaves it. The joint configuration
+/// remains if an earlier leader failed between the steps, or if this leader's lease expired before the second
+/// step. While it remains, it blocks all other changes and all hand-offs.
 ///
 /// A replaced voter leaves the cluster. Any other outgoing voter stays as a learner, because the interrupted
 /// change may have been a demotion.
@@ -268,8 +269,10 @@ pub(crate) async fn finish(shared: Arc<ClusterState>) {
     }
 }
 
-/// Updates this leader's membership entry if its configured name or address has changed. Otherwise no node
-/// could join a sole voter that was first started without an address.
+/// Updates this leader's membership entry if its configured name or address has changed.
+///
+/// A sole voter may have been started without an address at first. No node can join it until its entry has an
+/// address.
 async fn update_own_entry(shared: &ClusterState, raft: &Openraft, view: &View) {
     let (own, id) = (shared.own.clone(), shared.id());
     let known = view.membership_config.membership().get_node(&id);

@@ -64,7 +64,8 @@ impl Handler<Heartbeats> for Raft {
             debug!(enabled = message.enabled, "switched heartbeats");
         }
         self.heartbeats = message.enabled;
-        // Also pause or resume log entries, because they reset the followers' election timers too.
+        // `check_lease` pauses or resumes the sending of log entries as well. Like heartbeats, log entries
+        // reset the followers' election timers.
         self.check_lease();
         if let Some(raft) = &self.raft {
             raft.runtime_config().heartbeat(message.enabled);
@@ -115,8 +116,8 @@ async fn forward(shared: &ClusterState, message: ForwardTxs) -> Result<Vec<Recei
     if hint.id == shared.id() {
         return no_leader("this node is the leader".to_owned());
     }
-    // The sequencer addressed an earlier leader. The new leader lacks the preceding transactions, so
-    // forwarding these would reorder them (B7).
+    // The sequencer addressed this batch to an earlier leader. The new leader has not received the preceding
+    // batches, so this batch would overtake them (B7).
     if hint.id != meant {
         return no_leader(format!("{} is the leader now", hint.name));
     }
@@ -152,9 +153,9 @@ async fn fetch(shared: &Arc<ClusterState>, message: FetchBlocks) -> Result<Vec<F
     for member in sources(shared, &message) {
         let name = member.name.clone();
         let request = Request::Fetch { from, hash, max_bytes, down_to };
-        // A reply contains at least one block, however large. A timeout sized for the largest possible block
-        // would be slow to detect a lost reply. The timeout therefore grows with failed attempts and with the
-        // largest block fetched so far.
+        // A reply contains at least one block, which may be very large. But with a timeout sized for the
+        // largest possible block, a lost reply would be detected late. The timeout therefore starts short,
+        // and grows with failed attempts and with the largest block fetched so far.
         let known = shared.largest_fetched.load(Ordering::Relaxed).saturating_mul(2);
         let expected = (1_usize << 20).max(known).saturating_mul(4usize.saturating_pow(attempt));
         let within = shared.times.request_timeout + transfer_time(expected.min(MAX_BLOCK_BYTES));

@@ -200,8 +200,9 @@ impl Raft {
     /// Requests an address update from the leader if this node's address differs from its membership entry
     /// (hazard S17). A leader updates its own entry directly.
     ///
-    /// The request is a join request, so it would also re-add a node that was removed while it was down. The
-    /// node therefore waits until another member has accepted it as a member.
+    /// The update is sent as a join request, which would also re-add a node that was removed while it was
+    /// down. The node therefore waits until another member has accepted one of its status reports, which
+    /// shows that it is still a member.
     fn begin_announcing(&mut self, view: &View, ctx: &mut Context<Self>) {
         let is_member = self.maintenance.is_accepted && self.notified_denial.stranger_to.is_none();
         if view.state == ServerState::Leader
@@ -295,7 +296,8 @@ impl Raft {
         let is_recent = |(_, received_at): &&(String, Instant)| received_at.elapsed() < max_age;
         let by = by.or(self.maintenance.reverted.values().find(is_recent).map(|(reason, _)| reason.as_str()));
         let denial = MembershipDenialChanged { stranger_to: by.filter(|_| !leads).map(str::to_owned) };
-        // Notify only if the rejection starts or ends, not if another member is now its source.
+        // Notify only when this node starts or stops being rejected. It does not matter which member rejects
+        // it.
         if denial.stranger_to.is_some() != self.notified_denial.stranger_to.is_some() {
             self.notified_denial = denial.clone();
             for link in &self.links.standing {

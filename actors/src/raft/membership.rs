@@ -215,8 +215,8 @@ impl Situation {
     }
 
     fn remove(&self, name: &str, force: bool) -> Result<Option<Change>, Refusal> {
-        // An unknown name may be a retry after a lost reply. The CLI command reports if the member never
-        // existed.
+        // Succeed if the name is unknown: the request may be a retry, sent because the reply to a successful
+        // removal was lost. The CLI command itself detects a name that never belonged to a member.
         let Ok(id) = self.id(name) else { return Ok(None) };
         self.check_queue_empty(name, force)?;
         // Even a learner can be the leader, if it was elected while its removal was in progress.
@@ -227,8 +227,8 @@ impl Situation {
         }
         let without = |voters: &mut BTreeSet<MemberId>| voters.retain(|voter| *voter != id);
         self.keeps_quorum(without, force)?;
-        // Check the bodies only if the member is reachable, because only then can others still fetch its
-        // blocks.
+        // If this member has all block bodies, it must stay until enough other voters have fetched them. An
+        // unreachable member cannot serve its blocks, so there is no reason to keep it.
         if self.reachable.contains(&id) && self.has_all_bodies(id) {
             self.keeps_bodies(without)?;
         }

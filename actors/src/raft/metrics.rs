@@ -78,7 +78,7 @@ crate::metrics! {
             pub forwarded_here: Counter
                 => "txs_forwarded_here", "Transactions accepted from other members while leading";
             pub blocks_served: Counter => "blocks_served", "Blocks served to other members";
-            /// Also counts reports for which the recipient was too busy.
+            /// Also counts status reports that were dropped because the receiving actor was busy.
             pub conditions_dropped: Counter
                 => "conditions_dropped", "State reports dropped because the previous one was still in flight";
             pub commit: Histogram = latency() => "commit" in Seconds,

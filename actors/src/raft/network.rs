@@ -130,7 +130,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub struct MemberClient {
     network: Arc<Network>,
     member: Member,
-    /// Transport class for appends. Heartbeats and log entries use separate clients.
+    /// Transport class for this client's appends. openraft uses one client for heartbeats and another for log
+    /// entries.
     append: Class,
     /// Current limit on the entries per request.
     batch_limit: usize,
@@ -237,7 +238,8 @@ impl MemberClient {
         call: Call,
         option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        // The double-vote check below skips pre-votes: a pre-vote reply promises nothing, and carries the old
+        // `may_vote` below discards a vote if an earlier boot of the member may already have voted in this
+        // term. Pre-votes skip that check, because a pre-vote reply promises nothing and carries the old
         // term.
         let is_vote = matches!(call, Call::Vote(_));
         self.is_alive().map_err(|error| self.failed(RPCTypes::Vote, error))?;
@@ -329,7 +331,8 @@ impl MemberClient {
             (Answer::Append(Appended::HigherVote(vote)), _) => {
                 Ok(AppendEntriesResponse::HigherVote(self.plausible(vote)?.into()))
             }
-            // Only the sender splits a request, so a partial reply violates the protocol.
+            // A receiver must accept all entries of a request or none, so a partial reply violates the
+            // protocol.
             (Answer::Append(Appended::Partial(_)), _) => {
                 Err(CallError::Denied("the member accepted only some of the entries".to_owned()))
             }

@@ -121,7 +121,8 @@ impl Raft {
 
     /// Reports changes of the leader's lease, and pauses or resumes appends while the quorum is lost.
     ///
-    /// openraft itself refuses proposals once the lease has expired. The notification gives the reason.
+    /// openraft itself refuses proposals once the lease has expired. `LeaseChanged` lets the supervisor
+    /// report why production has paused.
     pub(crate) fn check_lease(&mut self) {
         let Some(raft) = &self.raft else { return };
         let longest = self.config.election_timeout_max;
@@ -166,10 +167,13 @@ impl Raft {
 
 /// Returns whether a leader should withhold appends, given the time since a quorum last acknowledged it.
 ///
-/// In a one-way partition, the followers still receive heartbeats and would never elect a new leader (hazard
-/// S9). A leader without a quorum therefore alternates between pausing and sending, in phases of equal
-/// length. The first pause outlasts the followers' wait of up to two maximum election timeouts. The phases
-/// then double, because the followers may have extended their timeouts (see `election_backoff`).
+/// In a one-way partition, the leader receives no replies, but the followers still receive its heartbeats.
+/// They would never elect a new leader (hazard S9). A leader without a quorum therefore alternates between
+/// pausing and sending, in phases of equal length.
+///
+/// Followers wait up to two maximum election timeouts before they start an election, and the first pause is
+/// longer than that. The phases then double, because the followers may have extended their timeouts (see
+/// `election_backoff`).
 ///
 /// openraft's `quorum_loss_probe_interval` is not enough, because it pauses only heartbeats. Retried log
 /// entries also reset the followers' election timers.

@@ -19,7 +19,7 @@ use crate::members::shared::ClusterState;
 /// Waits until the previous instance's state machine has been dropped. It may still be applying entries,
 /// which a second state machine would apply again.
 pub(crate) async fn released(machine: &Arc<()>) {
-    // Two references remain: the caller's and the actor's.
+    // Once the state machine has dropped its reference, only two remain: the caller's and the actor's.
     while Arc::strong_count(machine) > 2 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -41,7 +41,8 @@ pub(crate) async fn open(
     let settings = settings(&config).map_err(|error| Error::Start(error.to_string()))?;
     let log = shared.store.log();
     let state_machine = shared.store.state_machine(Box::new(move |event| {
-        // The closure owns the token, so the token is dropped with the state machine.
+        // Capture the `machine` token in this closure, which the state machine owns. `released` then sees
+        // when the state machine is dropped.
         let _alive = &machine;
         for link in &applied {
             link.do_send(Applied { tip: event.tip });
@@ -55,8 +56,8 @@ pub(crate) async fn open(
     let start = |error: Fatal<TypeConfig>| Error::Start(error.to_string());
     let raft = Openraft::new(id, settings, network, log, state_machine).await.map_err(start)?;
     let initialised = raft.is_initialized().await.map_err(start)?;
-    // A store that predates cluster ids has a membership but no cluster id. A node that has only voted has
-    // neither, and receives both from its leader.
+    // A store that predates cluster ids has a membership but no cluster id, and gets an id below. A node that
+    // has only voted also has no cluster id, but no membership either. It receives both from its leader.
     let legacy = shared.reader().is_sole_voter() && shared.store.cluster().is_none();
     // A node that was already added to a cluster waits for its leader. `joining` reports the wait.
     let given = shared.store.was_given().map_err(|error| Error::Start(error.to_string()))?;

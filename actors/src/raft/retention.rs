@@ -1,9 +1,11 @@
 //! Rules for how much of the log to retain. This module does no I/O.
 //!
-//! Purging keeps the bodies of committed blocks in the store, but removes the fastest way to catch up.
-//! Entries that a responsive member still needs are therefore retained, up to a limit. Nothing is purged
-//! until a majority of voters has all the block bodies, so that history stored by only a minority stays
-//! available from the log.
+//! A purge removes log entries, but leaves the bodies of committed blocks in the store. Replicating the log
+//! is the fastest way for a member to catch up. Entries that a responsive member still needs are therefore
+//! retained, up to a limit.
+//!
+//! Nothing is purged until a majority of voters has the bodies of the blocks in the log. Blocks that only a
+//! minority stores thus stay available from the log.
 
 use baton_messages::types::Height;
 
@@ -85,8 +87,8 @@ fn is_complete_on_a_majority(now: &Situation) -> bool {
     good > all / 2
 }
 
-/// Number of blocks that a voter may lag the tip and still count as complete. Its missing blocks are at the
-/// end of the log, far from the purged entries.
+/// Number of blocks that a voter may lag the tip and still count as having all block bodies. The blocks that
+/// it lacks are at the end of the log, far from the purged entries.
 const MAX_TIP_LAG: u64 = 64;
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use crate::members::shared::{ClusterState, View};
 use crate::members::transport::{Class, Gone};
 use crate::members::wire::{Answer, Ballot, Call, RaftCall, Request};
 
-/// Offset between the start times of the voters, which avoids split votes.
+/// Delay between one voter's start of an early election and the next voter's. It avoids split votes.
 const STAGGER: Duration = Duration::from_millis(10);
 /// Time allowed for a vote to be synced by the candidate and the voter, before another election may start.
 const VOTE_WAIT: Duration = Duration::from_millis(20);
@@ -49,8 +49,10 @@ pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
     })
 }
 
-/// Returns whether this voter grants a pre-vote. Overrides openraft's `answer` if it refused only because of
-/// the lease of a leader whose process has ended.
+/// Returns whether this voter grants a pre-vote.
+///
+/// openraft refuses pre-votes while the leader's lease lasts. This function overrides openraft's `answer` if
+/// the lease was the only reason for the refusal and the leader's process has ended.
 pub(crate) fn grants(
     ballot: &Ballot,
     answer: &VoteResponse<TypeConfig>,
@@ -145,7 +147,7 @@ impl Succession {
     async fn wins_pre_vote(&self, view: &View, highest: &mut u64) -> bool {
         let own = self.shared.id();
         let vote = VoteRecord { term: *highest + 1, voted_for: own, committed: false };
-        // A local pre-vote returns this node's last log id.
+        // Send a pre-vote to this node's own openraft instance, because the reply contains the last log id.
         let pending = self.raft.pre_vote(VoteRequest::new(vote.into(), None)).await;
         let (Ok(here), Some(cluster)) = (pending, self.shared.store.cluster()) else { return false };
         let ballot = Ballot { vote, last: here.last_log_id.map(Into::into), transfer: false };

@@ -133,7 +133,7 @@ impl Raft {
         self.notify_no_leader();
         let store = self.store.clone();
         // Sync the store before the restart (hazard B13). The next instance assumes that the existing log is
-        // durable, and acknowledges those entries if the leader resends them.
+        // durable. If a leader resends entries of that log, the instance acknowledges them as durable.
         let ended = async move {
             drop(raft.shutdown().await);
             store.sync().await

@@ -166,7 +166,7 @@ impl Forwarder {
         let has_taken = queue.first_order().is_some_and(|first| first < self.taken);
         if has_taken && self.resend_at.is_some_and(|at| at <= now) {
             let batch = self.batch(leader, queue, self.resend_from, self.taken);
-            // Wrap around at the end of the accepted range.
+            // After the last transaction that the leader has accepted, resend from the front of the queue.
             if let Some(batch) = batch.or_else(|| self.batch(leader, queue, 0, self.taken)) {
                 self.in_flight = true;
                 return Next::Send(Batch { repeated: true, ..batch });
@@ -236,7 +236,8 @@ impl Forwarder {
     fn advance(&mut self, batch: &Batch, now: Instant, learned: bool) {
         if batch.repeated {
             self.resend_from = batch.last + 1;
-            // After a rejection, resend the next batch immediately, because it may contain more.
+            // If the receipts reported a rejected transaction, resend the next batch immediately. That batch
+            // may contain more rejected transactions.
             self.resend_at = Some(if learned { now } else { now + self.config.again_after });
         } else {
             self.taken = batch.last + 1;

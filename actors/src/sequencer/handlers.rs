@@ -47,8 +47,8 @@ impl Handler<PostEach> for Sequencer {
 impl Handler<ForwardedTxs> for Sequencer {
     type Result = ResponseFuture<Result<Vec<Receipt>, ForwardError>>;
 
-    /// Accepts transactions from another member. Raft checks leadership: if this node no longer leads, it
-    /// forwards them in turn.
+    /// Accepts transactions from another member. The Raft actor has already checked that this node leads. If
+    /// it has lost leadership since, it forwards the transactions to the new leader.
     fn handle(&mut self, message: ForwardedTxs, ctx: &mut Context<Self>) -> Self::Result {
         let ForwardedTxs { from, txs, checked } = message;
         self.reload_if_reopened(ctx);
@@ -241,7 +241,8 @@ impl Handler<BlockExecuted> for Sequencer {
 impl Handler<ExecutionFollowed> for Sequencer {
     type Result = ();
 
-    /// Completes requests for blocks that were executed before a restart, which produce no `BlockExecuted`.
+    /// Replies to clients that wait for a block which was executed before a restart. No `BlockExecuted`
+    /// arrives for such a block.
     fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
         self.waiters.followed(message.height);
         self.review_leaving();
@@ -257,7 +258,7 @@ impl Handler<AwaitTx> for Sequencer {
         if self.leaving.as_ref().is_some_and(Vec::is_empty) {
             return refuse(AwaitError::Stopping);
         }
-        // The limit does not apply to requests that can be answered immediately.
+        // `max_waiting` does not apply to requests that can be answered immediately.
         let has_room = self.waiters.len() < self.config.max_waiting;
         let (reply, outcome) = oneshot::channel();
         match (self.window.place(&message.hash), message.level) {
@@ -338,8 +339,8 @@ impl Actor for Sequencer {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // The protocol bounds the mailbox: queue limits, one notification per block, and the RPC connection
-        // limit.
+        // The number of pending messages is bounded elsewhere: by the queue's limits, by the RPC connection
+        // limit, and because each block causes only one notification.
         ctx.set_mailbox_capacity(1024);
         self.catch_up_or_report(ctx);
         debug!(txs = self.queue.len(), height = self.scanned.0, "loaded the queue and the replay window");

@@ -31,7 +31,7 @@ pub(super) struct Submission {
     posts: Vec<Result<usize, SubmitError>>,
     /// Transactions found in the chain on arrival. The replay window may evict them before the reply is sent.
     found: Found,
-    /// The scanned height on arrival.
+    /// Height of the last block that the sequencer had scanned when the posts arrived.
     checked: Height,
     reply: oneshot::Sender<Results>,
 }
@@ -138,7 +138,8 @@ impl Sequencer {
         Ok(())
     }
 
-    /// Runs the checks that avoid hashing every transaction, so that a flood of requests is cheap to refuse.
+    /// Runs the cheap checks, which do not need the hash of every transaction. They refuse a flood of
+    /// requests at little cost.
     fn check(&self, txs: &[Tx], since: Option<Height>) -> Result<(), SubmitError> {
         for tx in txs {
             if tx.0.is_empty() {
@@ -213,8 +214,9 @@ impl Sequencer {
 
     /// Returns the highest block that may be scanned while submissions are pending.
     ///
-    /// A submission is checked against the replay window again once it is on disk. Until then, blocks scanned
-    /// after its arrival must not be evicted.
+    /// A submission is checked against the replay window again once it is on disk. That check needs every
+    /// block that was scanned since the submission arrived, so the scan must not push those blocks out of the
+    /// window.
     pub(super) fn scan_limit(&self) -> Height {
         let since = self.appending_since.or_else(|| self.incoming.first().map(|first| first.checked));
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);

@@ -26,8 +26,9 @@ struct Refusal {
 impl Refusals {
     /// Creates a cache with room for two full queues of `queue` transactions.
     ///
-    /// A member resends its whole queue before it repeats a transaction. If a rejection were evicted within
-    /// that cycle, the member would never drop the transaction.
+    /// A follower learns of a rejection when it resends the transaction to the leader. It resends its queue
+    /// in a cycle, so the rejection must stay cached for a whole cycle. Otherwise the follower would never
+    /// drop the transaction.
     #[must_use]
     pub fn new(queue: usize) -> Self {
         let capacity = NonZeroUsize::new(queue.saturating_mul(2))
@@ -50,8 +51,8 @@ impl Refusals {
 
     /// Returns the rejection reason for a forwarded transaction, but only once.
     ///
-    /// If the transaction is forwarded again, it is either a new attempt or the reply was lost. The engine
-    /// then evaluates it again.
+    /// If the transaction is forwarded again, either a client has resubmitted it or the first reply was lost.
+    /// In both cases, the engine evaluates the transaction again.
     pub fn tell(&mut self, hash: &Hash) -> Option<String> {
         let refusal = self.by_hash.get_mut(hash)?;
         (!std::mem::replace(&mut refusal.reported, true)).then(|| refusal.reason.clone())

@@ -44,8 +44,8 @@ impl Slot {
     }
 }
 
-/// Repeats the tag in both halves of a `u64`, because the table uses both the high and the low bits of a
-/// hash.
+/// Builds a hash for the table by repeating `tag` in both halves of a `u64`. The table uses both the high and
+/// the low bits of a hash.
 const fn spread(tag: u32) -> u64 {
     (tag as u64) << 32 | tag as u64
 }

@@ -158,8 +158,8 @@ fn check_private(path: &Path, file: &File) -> Result<(), FileError> {
     match access::judge(&facts, &process) {
         Verdict::Private => Ok(()),
         Verdict::Narrow => {
-            // Continue even if the mode cannot be changed. The platform then enforces this mode, and this
-            // process belongs to the group.
+            // Continue even if the mode cannot be changed. In that case the platform has imposed the mode,
+            // and this process belongs to the file's group.
             let done = access::narrow(file, &facts);
             info!(path = %path.display(), mode = format!("{:04o}", facts.mode), done, "removing the group's access to a secret");
             Ok(())

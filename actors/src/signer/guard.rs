@@ -317,8 +317,9 @@ impl Guard {
 
     /// Caches the signature of the guarded header, so that a repeated request returns the same bytes.
     ///
-    /// The signature is not written to disk, because an extra unsynced write could leave both slots torn
-    /// after a crash. Signing is deterministic, so the key can produce it again.
+    /// The signature is not written to disk. That would add an unsynced write, and a crash during the next
+    /// guard write could then leave both slots torn. Signing is deterministic, so the key can produce the
+    /// signature again.
     pub fn signed(&mut self, signature: Bytes) {
         self.record.signature = Some(signature);
     }

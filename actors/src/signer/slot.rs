@@ -1,8 +1,8 @@
 //! On-disk format of the guard: two slots, of which the newest valid one is current.
 //!
-//! Each write goes to the slot that is not current, so a crash can tear only that slot. Nothing was signed on
-//! the basis of a torn write. If one slot is damaged, the other is therefore safe to use. If both are
-//! damaged, manual intervention is required.
+//! Each write goes to the slot that is not current, so a crash can tear only that slot. A header is signed
+//! only after its write has completed, so nothing was signed for a torn write. If one slot is damaged, the
+//! other is therefore safe to use. If both are damaged, manual intervention is required.
 
 use baton_messages::types::{Hash, Height, Term};
 use bytes::Bytes;
@@ -304,7 +304,8 @@ pub(super) mod tests {
         #[test]
         fn a_slot_torn_anywhere_leaves_the_rule_to_the_other(cut in 0..SLOT_BYTES, zeroed: bool) {
             let (older, ruling) = (record(5, 8), record(6, 9));
-            // Simulate a torn write to slot 1: a prefix of the new bytes replaces the old bytes or zeroes.
+            // Simulate a torn write to slot 1. Only the first `cut` bytes are new, and the rest is either the
+            // old record or zero.
             let next = record(7, 10).encode();
             let mut torn = if zeroed { vec![0; SLOT_BYTES] } else { older.encode() };
             torn[..cut].copy_from_slice(&next[..cut]);

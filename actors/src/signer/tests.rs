@@ -125,8 +125,8 @@ impl Bench {
             else {
                 panic!("block {} was not refused", block.height());
             };
-            // Compare with the current refusal, because the message for a missing guard names the growing
-            // last block.
+            // Compare with the signer's current refusal instead of `expected`. The message for a missing
+            // guard contains the height of the last block, which rises in this loop.
             assert_eq!(Some(refusal), signer.view().refusal);
         }
     }
@@ -211,7 +211,8 @@ fn a_term_that_is_over_signs_nothing() {
     let mut signer = bench.open(&NO_BLOCKS);
     signer.sign_header(grant(4), &chain[0]).unwrap();
     assert_eq!(signer.sign_header(grant(3), &chain[1]), Err(SignError::StaleGrant { asked: 3, seen: 4 }));
-    // A newer term fences older ones even if it only requested an existing signature.
+    // A request from a newer term makes the signer refuse older terms, even if that request was for a header
+    // that is already signed.
     signer.sign_header(grant(6), &chain[0]).unwrap();
     assert!(matches!(signer.sign_header(grant(5), &chain[1]), Err(SignError::StaleGrant { .. })));
     signer.sign_header(grant(6), &chain[1]).unwrap();
@@ -482,7 +483,8 @@ fn a_signer_refusing_for_a_lagging_guard_recovers_from_the_log() {
     bench.sign(&chain[..2]);
     let mut signer = bench.at(9);
     let elsewhere = signed_header(&chain[6], key().sign(&chain[6].header().encode()).unwrap());
-    // The guard could not be written for a while, so the check finds that it lags.
+    // Simulate a guard that could not be written for a while. It is below this node's last signature, so the
+    // check fails.
     let progress = Progress { last_block: Height(9), last_signed: Some((Height(7), chain[6].hash())) };
     assert!(signer.check(&progress).is_err());
     assert_eq!(signer.note_signed(&elsewhere, Height(0)), Ok(()));
@@ -504,8 +506,9 @@ fn signing_resumes_when_the_log_catches_up_with_the_guard() {
 }
 
 /// Regression test for simulation seed 51097. A leader signed the last block and failed before the signature
-/// reached the log. After its store was wiped and it had caught up, only this node could produce the next
-/// block. However, its guard was permanently considered ahead of the chain.
+/// reached the log. Its store was wiped, and it caught up again. Only this node could then produce the next
+/// block. However, its guard was above the last signature in the log, so the signer treated the guard as
+/// ahead of the chain and refused forever.
 #[test]
 fn l1_a_guard_at_the_tip_is_not_ahead_without_a_log_signature() {
     let (bench, chain) = (Bench::default(), blocks(5));

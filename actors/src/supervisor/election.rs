@@ -78,9 +78,9 @@ impl Gate {
 
     /// Records activity of the current leader.
     ///
-    /// Call this only if Raft also receives messages from that member as leader. A status report alone is not
-    /// enough: openraft takes the leader from the stored vote, even if that member has restarted and no
-    /// longer leads.
+    /// Call this only if Raft also receives that member's messages as leader. A status report from the member
+    /// is not enough, because the member may have restarted and lost its leadership. openraft would still
+    /// name it as the leader, based on the stored vote.
     pub fn on_leader_activity(&mut self, leader: MemberId, now: Moment) {
         if self.leader == Some(leader) {
             self.led_at = self.led_at.max(now);
@@ -92,7 +92,7 @@ impl Gate {
         self.on_leader_activity(leader, now);
     }
 
-    /// Makes the next update resend the campaign setting, which Raft loses when it restarts.
+    /// Makes the next update send `Action::Campaign` again. Raft loses that setting when it restarts.
     pub fn forget(&mut self) {
         self.campaign_allowed = None;
     }

@@ -101,7 +101,7 @@ impl Handler<LeadershipChanged> for Supervisor {
         self.metrics.term.set(i64::try_from(message.term.0).unwrap_or(i64::MAX));
         self.follow_failover(&message);
         self.leader = message.leader;
-        // The leader's settings are the reference, so they cannot differ.
+        // Members compare their settings with the leader's, so a leader has no settings mismatch.
         if message.role == Role::Leader && self.plan.trouble(Part::Settings).is_some() {
             self.health(Part::Settings, None, ctx);
         }
@@ -190,7 +190,7 @@ impl Handler<RaftHealthChanged> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, message: RaftHealthChanged, ctx: &mut Context<Self>) {
-        // A restarted openraft instance has lost the campaign setting.
+        // A restarted openraft instance has lost the last `Campaign` setting, so it must be sent again.
         self.gate.forget();
         self.health(Part::Raft, message.trouble, ctx);
     }
@@ -228,7 +228,8 @@ impl Handler<DaStateChanged> for Supervisor {
 
     fn handle(&mut self, message: DaStateChanged, _: &mut Context<Self>) {
         self.da_trouble = message.trouble;
-        // A new submitter has not discovered a size limit yet, so keep the limit that an earlier one found.
+        // A newly started DA submitter has not discovered DA's size limit yet and reports `None`. Keep the
+        // limit that an earlier submitter found.
         if message.max_block_bytes.is_some() && message.max_block_bytes != self.max_block_bytes {
             self.max_block_bytes = message.max_block_bytes;
             self.notify_producers();
@@ -350,7 +351,8 @@ impl Handler<MembershipDenialChanged> for Supervisor {
     fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             _ if self.closing => {}
-            // After a disk rollback, the text also contains the reason.
+            // Normally `by` is only the name of the rejecting member. After a disk rollback, it also contains
+            // the reason.
             Some(by) if by.contains(": ") => warn!("{NOT_A_VOTER}: stop it. {by}"),
             Some(by) => warn!(according_to = by, "removed from the cluster: stop this node"),
             None => info!("this node is a member of the cluster again"),

@@ -109,10 +109,10 @@ impl Supervisor {
         (!self.config.witness).then_some(self.config.settings)
     }
 
-    /// Returns whether a member with different settings is an acceptable last resort.
+    /// Returns whether a member with different settings is an acceptable hand-off target as a last resort.
     ///
-    /// At shutdown, that member would be elected anyway. If this leader produces no blocks, keeping
-    /// leadership would halt the chain.
+    /// It is acceptable at shutdown, because that member would be elected anyway. It is also acceptable if
+    /// this leader produces no blocks, because keeping leadership would halt the chain.
     fn takes_other_settings(&self, why: Why) -> bool {
         match why {
             Why::Shutdown => true,
@@ -247,7 +247,8 @@ impl Supervisor {
         let by = ByOutcome { why: hand_over.why.name(), outcome };
         self.metrics.hand_overs.get_or_create(&by).inc();
         if end.is_err() {
-            // A target that was only not ready yet gets a short cooldown.
+            // Avoid the target for a while. The cooldown is short if the hand-off ended while it was still
+            // waiting for the target to catch up.
             let turns = if hand_over.was_tried() { ABDICATION_PAUSE } else { 1 };
             self.peers.failed(hand_over.to, self.now() + self.config.times.election_max * turns);
         }
@@ -257,7 +258,8 @@ impl Supervisor {
             Ok(_) | Err(HandOffError::Failed(_)) => self.plan.handed_over(),
             Err(_) => {
                 if closing && !self.running.is_empty() {
-                    // These producers will build no further block, so replace them immediately.
+                    // These producers were already instructed to finish and will build no further block.
+                    // Replace them immediately.
                     self.plan.producers_stopping();
                     self.begin_stop("restarting the producers after an aborted hand-off", ctx);
                 }

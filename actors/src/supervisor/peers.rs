@@ -131,7 +131,8 @@ impl Peers {
         if before.is_some_and(|report| report.condition.boot > condition.boot) {
             return;
         }
-        // A restart is not a hand-off, so forget grants from earlier boots.
+        // Forget grants from the member's earlier boots. Otherwise a restarted leader would look like one
+        // that has stopped producing for a hand-off.
         let before = before.filter(|report| report.condition.boot == condition.boot);
         let granted_in = match condition.producing {
             true => Some(condition.term),
@@ -277,7 +278,7 @@ impl Peers {
         Err(condition.reasons.first().cloned().map_or(Unfit::Witness, Unfit::Reported))
     }
 
-    /// Returns another voter's status report if only its settings can make it ineligible.
+    /// Returns another voter's status report if that voter is eligible apart from its settings.
     ///
     /// A leader that is shutting down or producing no blocks may hand off to such a voter, which would win
     /// the next election anyway (hazard D11).

@@ -137,7 +137,7 @@ impl Timeline {
             let took = now.saturating_sub(self.sign);
             ended.push(Ended { stage: Stage::Detected, term, cause, took });
         } else if self.cause == Some(Cause::HandOff) {
-            // The hand-off target may have failed in the meantime, which changes the cause.
+            // Update the cause. The change began as a hand-off, but the target may have failed since.
             self.cause = Some(cause);
         }
         if let Some(leader) = leader {

@@ -72,7 +72,7 @@ impl StorageWatch {
         Some(None)
     }
 
-    /// Ends the stall as soon as the disk responds, without hysteresis.
+    /// Ends the stall as soon as the disk responds, without waiting for it to stay responsive.
     ///
     /// Used when no other member can take over. Waiting would then only halt the chain, possibly forever if
     /// clients keep a slow disk busy.
@@ -187,7 +187,8 @@ pub struct Scene {
     pub transfer_is_vain: bool,
     /// Whether the other voters can elect a better leader on their own.
     pub others_can: bool,
-    /// Whether this node holds no grant and cannot reach a non-witness voter that other members might reach.
+    /// Whether this node holds no grant, and cannot reach some non-witness voter. Other members may still be
+    /// able to reach that voter.
     pub misses_somebody: bool,
     /// This node's tip.
     pub tip: Height,
@@ -195,20 +196,22 @@ pub struct Scene {
 
 /// Decides when a leader pauses its heartbeats so that the other voters elect a new leader.
 ///
-/// Replication stops during the pause. The other voters may need an entry from this leader before they can
-/// elect, such as the one that ends a joint membership. Therefore, if no leader is elected, heartbeats resume
-/// for as long as the pause lasted.
+/// Replication stops during the pause. But the other voters may need an entry from this leader before they
+/// can elect a new one, such as the entry that ends a joint configuration. If no leader is elected,
+/// heartbeats therefore resume for as long as the pause lasted.
 ///
-/// A leader that produces no blocks also pauses occasionally if a non-witness voter is unreachable. Only the
-/// link between the two may be down, for example between two sites that can both reach a witness. The voter
-/// may also be dead, so the wait between these pauses doubles until a block is produced (hazard S5).
+/// A leader that produces no blocks also pauses occasionally if it cannot reach a non-witness voter. That
+/// voter may be healthy and able to win an election: for example, two sites may have lost their link while
+/// both still reach a witness. The voter may also be dead, so the wait between these pauses doubles until a
+/// block is produced (hazard S5).
 #[derive(Debug)]
 pub struct HeartbeatPause {
     longest: Duration,
     on: bool,
     /// Time since which a voter has been unreachable.
     missing: Option<Moment>,
-    /// Number of pauses for an unreachable voter, and the tip at which counting started.
+    /// Number of pauses made because of an unreachable voter, and the tip at which counting started. A new
+    /// block resets the count.
     probes: (u32, Height),
     /// Time at which the last pause began or ended.
     since: Option<Moment>,

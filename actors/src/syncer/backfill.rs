@@ -347,7 +347,8 @@ mod tests {
         assert_eq!(linked(&[], wanted, Height(1), None), 0);
     }
 
-    /// No header commits to `last_data_hash`, so a forged body can have the correct block hash.
+    /// No header commits to a body's `last_data_hash` field. A block in which that field is forged therefore
+    /// still has the correct block hash.
     #[test]
     fn a_fetched_body_must_match_the_data_hash_in_the_next_block() {
         let blocks = chain(3..=7);

@@ -4,11 +4,12 @@
 //! The buffer is bounded. A piece that is too far ahead or does not fit is dropped. If it came from DA, its
 //! DA height is recorded so that it can be read again when it is needed.
 //!
-//! Headers are validated before they are buffered. Data is selected by the header's commitment, so invalid
-//! data cannot block a height.
+//! Headers are validated before they are buffered. Several data items may wait at one height, and the
+//! header's commitment selects the right one. Invalid data therefore cannot block a height.
 //!
-//! A header with legacy fields can have a *twin*: a second encoding with the same signature but a different
-//! hash (hazard H21).
+//! A header in ev-node's legacy format can have a *twin*: a second encoding with the same signature but a
+//! different hash (hazard H21). The parent hash in the next header determines which encoding belongs to the
+//! chain.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,7 +100,7 @@ pub struct Ready {
     pub data_da: Option<DaHeight>,
 }
 
-/// Lower bounds of the pieces that were read from DA and dropped.
+/// Position of the pieces that were read from DA and dropped, so that they can be read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Dropped {
     /// The lowest block height.
@@ -108,7 +109,7 @@ struct Dropped {
     da: DaHeight,
 }
 
-/// Lower bounds of the pieces that were read from DA with a timestamp in the future.
+/// Position of the pieces that were read from DA too early, with a timestamp in the future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Early {
     /// The lowest block height.
@@ -462,9 +463,11 @@ impl Candidates {
 
     /// Returns the DA height from which to reread pieces that arrived too early, if a reread is due.
     ///
-    /// A reread is due when the earliest timestamp has been reached. It is also due when such a piece is
-    /// needed for the next block and `nothing_above` is set, which means that no stored block waits for later
-    /// DA heights.
+    /// A reread is due in two cases:
+    ///
+    /// - The earliest of their timestamps has been reached.
+    /// - The next block needs one of these pieces, and `nothing_above` is set. That flag means that no stored
+    ///   block waits for a piece at a later DA height.
     pub fn reread_early(&mut self, tip: Height, nothing_above: bool, now: Timestamp) -> Option<DaHeight> {
         let is_due = |early: &mut Early| early.time <= now || (nothing_above && early.height <= tip.next());
         self.early.take_if(is_due).map(|early| early.da)
@@ -474,7 +477,8 @@ impl Candidates {
     pub fn reread(&mut self, tip: Height) -> Option<DaHeight> {
         let next = tip.next();
         let header = self.headers.get(&next);
-        // The missing piece may be the child header, which selects the encoding of the next header.
+        // If the next header may have a twin, its child is needed too. The child's parent hash selects the
+        // encoding.
         let unsettled = header.is_some_and(|header| header.may_have_a_twin);
         let lacks_above = unsettled && !self.headers.contains_key(&next.next());
         let lacks = header.is_none() || self.lacks_data(next);

@@ -6,8 +6,8 @@
 //!
 //! The inputs are `Offer` and `GetSyncView`. The outputs are `Applied`, `ForkFound` and `ReportPeer`.
 //!
-//! A piece passes through `offers` (receipt), `validation` and `storing`, or `headers` on a light
-//! node. The buffer is held in memory only, so `cursor` tracks the DA height from which a restarted node
+//! A piece is received in `offers`, checked in `validation`, and stored in `storing` (in `headers` on a light
+//! node). The buffer is held in memory only, so `cursor` tracks the DA height from which a restarted node
 //! reads the buffered pieces again. `forks` handles conflicting headers, and `progress` reports the sync
 //! state.
 
@@ -120,12 +120,14 @@ pub struct Following {
     reopening: bool,
     /// The forced inclusion check. `None` if it is not configured.
     pub(super) check: Option<forced::Check>,
-    /// Whether signed data on DA has confirmed the data hash links since the last snapshot.
+    /// Whether signed data on DA has just confirmed the data stored since the last snapshot. Each block's
+    /// data contains the hash of the previous data, and that hash is unverified after a snapshot. The next
+    /// progress tick records the confirmation in the store.
     links_proven: bool,
     /// The DA cursor, saved just before a snapshot import completes.
     ///
-    /// From then on, blocks below the snapshot are skipped on DA. If the snapshot is rejected, DA is read
-    /// again from this height.
+    /// After that point, the node ignores the blocks on DA that are below the snapshot. If the snapshot is
+    /// rejected, those blocks are needed after all, so DA is read again from this height.
     held: Option<DaHeight>,
 }
 

@@ -56,8 +56,8 @@ const FULL: u64 = 4_194_304;
 const MAX_GRACE_EPOCHS: u64 = 4;
 /// Number of DA heights read concurrently.
 const IN_FLIGHT: usize = 16;
-/// Number of consecutive blocks posted before the epoch that end the backward search. Blocks are only roughly
-/// in order on DA, so the search cannot stop at the first one.
+/// Number of consecutive blocks posted to DA before an epoch after which `scan_chain` ends its backward
+/// search. Blocks are only roughly in order on DA, so the search cannot stop at the first such block.
 const OUT_OF_ORDER: u32 = 256;
 /// Number of blocks scanned before yielding to other tasks on the thread.
 const YIELD_INTERVAL: u32 = 64;
@@ -87,7 +87,7 @@ struct Progress {
     extended: Option<(DaHeight, DaHeight)>,
     /// The highest block that may become final.
     admitted: Height,
-    /// DA heights of the admitted blocks that are not yet recorded as included.
+    /// DA heights of the blocks up to `admitted` that are not yet recorded as included.
     recent: BTreeMap<Height, DaHeight>,
     wanted: Option<PendingCheck>,
 }
@@ -99,8 +99,8 @@ impl Progress {
         let longest = epochs.size().saturating_mul(MAX_GRACE_EPOCHS);
         let judged = at.and_then(|at| at.0.checked_sub(longest)).and_then(|over| {
             let epoch = epochs.at(DaHeight(over));
-            // The epoch containing this height may still be in its grace period. Use the previous epoch, if
-            // there is one.
+            // The epoch that contains `over` may still be in its grace period. Count only the epochs before
+            // it as checked.
             (epoch.number > 1).then(|| DaHeight(epoch.start.0 - 1))
         });
         Self { epochs, judged, extended: None, admitted: included, recent: BTreeMap::new(), wanted: None }
@@ -268,8 +268,9 @@ impl EpochCheck {
         Ok(valid.map(|(tx, _)| tx.hash()).collect())
     }
 
-    /// Removes from `missing` the transactions found in the chain, scanning backwards from the waiting block
-    /// to the start of the epoch. Returns the transaction bytes of the blocks posted to DA during the epoch.
+    /// Removes from `missing` the transactions found in the chain. Scans backwards, from the block that waits
+    /// for this check to the start of the epoch. Returns the transaction bytes of the blocks posted to DA
+    /// during the epoch.
     async fn scan_chain(&self, missing: &mut BTreeSet<Hash>) -> Result<u64, Error> {
         let PendingCheck { epoch, height: from, da } = self.wanted;
         let (mut height, mut below, mut bytes, mut turn) = (from, 0, 0_u64, 0);

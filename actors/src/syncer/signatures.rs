@@ -1,8 +1,9 @@
-//! Repair of header signatures that a snapshot skipped.
+//! Repair of header signatures that a member missed because it resumed from a snapshot.
 //!
 //! A signature is replicated through the Raft log, either in the entry of a later block or as a separate
-//! record. A member that resumes from a snapshot receives earlier signatures with the blocks that it
-//! backfills. If the serving member had not applied a signature yet, that signature arrives by neither route.
+//! record. A member that resumes from a snapshot skips the earlier log entries. It receives their signatures
+//! with the blocks that it fetches from another member. If that other member had not applied a signature yet,
+//! the signature arrives neither through the log nor with the block.
 //!
 //! Without the signature, this member could never post the block to DA (P7), and its peers could not sync
 //! past the block (L1). The syncer therefore requests the signature from other members. If no member has it,

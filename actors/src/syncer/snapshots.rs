@@ -185,8 +185,11 @@ impl State {
         self.download.is_some()
     }
 
-    /// Returns the height up to which the stored blocks count as history worth keeping. Blocks stored during
-    /// `NEW_NODE_PERIOD` do not count, because a new node may read DA before it finds its peers.
+    /// Returns the height up to which the stored blocks count as history worth keeping. A node with enough
+    /// history imports no snapshot.
+    ///
+    /// Blocks stored during `NEW_NODE_PERIOD` do not count. A new node may read some blocks from DA before it
+    /// finds a peer that offers a snapshot.
     fn history(&mut self, tip: Height) -> Height {
         let now = Instant::now();
         let (since, began) = *self.began.get_or_insert((now, tip));
@@ -328,8 +331,8 @@ impl Step {
             return Err(ImportError::Refused(reason).into());
         }
         if let Some(writer) = self.writer.as_ref().filter(|_| !download.expected) {
-            // Record the base block before the engine's state is replaced. Otherwise a crash could leave the
-            // engine ahead of the chain.
+            // Record the snapshot's block in the store before the engine's state is replaced. Otherwise a
+            // crash could leave the engine ahead of the chain.
             writer.expect_base(Base { height: manifest.height, hash: manifest.hash }).await?;
             download.expected = true;
         }
@@ -401,8 +404,8 @@ impl Syncer {
             None => (None, tip),
         };
         let (own_tip, pruned) = (self.reader.tip().height, self.reader.pruned());
-        // Blocks below a snapshot count as pruned. A full node that has a complete history therefore skips
-        // the import.
+        // After an import, all blocks below the snapshot count as pruned. A full node that keeps every block
+        // would lose its history, so it skips the import.
         let history = self.snapshot.history(own_tip);
         let has_history =
             history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();

@@ -11,10 +11,10 @@ const MAX_SAMPLES: usize = 16;
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum time that the samples must span for an estimate.
 const MIN_SAMPLE_SPAN: Duration = Duration::from_secs(3);
-/// Maximum ratio of block time to real time for live blocks. A higher ratio means that old blocks are being
-/// replayed.
+/// Maximum speed of block timestamps, relative to real time, at which blocks count as live (newly produced).
+/// A higher ratio means that old blocks are being replayed.
 ///
-/// A leader that is catching up with a clock jump reaches a ratio of 2.
+/// After a leader's clock has jumped ahead, its block timestamps advance at a ratio of up to 2.
 const MAX_LIVE_RATIO: u32 = 3;
 
 /// Recent samples, each a block's timestamp and its arrival time.

@@ -57,7 +57,8 @@ impl Pace {
     pub fn follow(&mut self, chain: Timestamp, wall: Timestamp, elapsed: Duration) {
         self.advance(wall, elapsed);
         if chain.plus(self.limit) < wall {
-            // Never raise the trusted time here, because this node's own blocks run ahead of it.
+            // Never raise the trusted time here. The estimate may come from this node's own blocks, whose
+            // timestamps run up to `limit` ahead of the trusted time.
             self.trusted = self.trusted.min(chain);
         } else if chain.plus(self.limit / 2) >= wall {
             self.trusted = wall;
@@ -67,7 +68,8 @@ impl Pace {
     fn advance(&mut self, wall: Timestamp, elapsed: Duration) {
         let passed = elapsed.saturating_sub(self.at);
         self.at = self.at.max(elapsed);
-        // Cap the catch-up at `limit`, so that a long gap between calls cannot hide a jump.
+        // Advance at twice the real rate, but gain at most `limit` per call. Otherwise a jump would be
+        // trusted at once after a long gap between calls.
         let faster = passed.saturating_add(passed.min(self.limit));
         self.trusted = wall.min(self.trusted.plus(faster));
     }

@@ -1,7 +1,8 @@
 //! Maintains the DA cursor, and stores it together with the DA inclusion progress.
 //!
-//! The cursor is the DA height at which a restarted node resumes reading. It never passes a piece that is
-//! held only in memory. If a dropped piece is needed later, the DA read is rewound to it.
+//! The cursor is the DA height at which a restarted node resumes reading. It never passes a piece (a header
+//! or block data) that is held only in memory. If a dropped piece is needed later, the DA read is rewound to
+//! it.
 
 use actix::Context;
 use baton_messages::command::Command;
@@ -21,7 +22,8 @@ impl Following {
         self.record.cursor
     }
 
-    /// Returns the DA height at which the proposer began to sign header envelopes, if known.
+    /// Returns the DA height of the proposer's first signed header envelope, if one has been seen. Above that
+    /// height, headers without an envelope are rejected.
     #[must_use]
     pub const fn strict_from(&self) -> Option<DaHeight> {
         self.record.strict_from
@@ -72,7 +74,8 @@ impl Following {
         let before = self.record.clone();
         let record = self.update_record();
         if commands.is_empty() && record == before {
-            // Report a failure caused by another write too, so that the store is reopened.
+            // There is nothing to write. If another write has failed, still return its error, so that the
+            // store is reopened.
             return self.store.trouble().map_or(Ok(()), Err);
         }
         self.writer.follow(&commands, &record).map(|_| ())
@@ -82,8 +85,8 @@ impl Following {
     /// heights.
     ///
     /// If the next block's timestamp is in the future, the DA read normally stays at that block until its
-    /// time arrives. The exception is when stored blocks still wait for pieces at later DA heights. Stopping
-    /// there would keep those blocks from becoming final (hazard H22).
+    /// time arrives. But the read continues if stored blocks still wait for pieces at later DA heights.
+    /// Otherwise those blocks could not become final (hazard H22).
     pub(super) fn schedule_reread(&mut self) {
         let (tip, now) = (self.floor(), self.world.wall());
         let reader = self.store.reader();
@@ -91,8 +94,8 @@ impl Following {
         let nothing_above = self.is_headers_only() || included >= tip;
         let early = self.candidates.reread_early(tip, nothing_above, now.plus(MAX_DRIFT));
         let wanted = self.candidates.reread(tip).into_iter().chain(early).chain(self.inclusion.reread());
-        // Hints can deliver pieces from DA heights that the sequential read has not reached. Never jump
-        // forward to such a height, because that would skip the heights before it.
+        // A peer's hint makes the node fetch a single DA height, possibly ahead of the sequential read. Never
+        // start a reread at such a height, because that would skip the heights before it.
         let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
         self.restart = wanted.filter(behind).chain(self.restart).min();
         // Rewind the read position now, so that a crash before the reread does not skip these heights.
@@ -112,7 +115,8 @@ impl Following {
 
 impl Syncer {
     pub(in crate::syncer) fn write_progress(&mut self, ctx: &mut Context<Self>) {
-        // Write nothing after shutdown, because the store may already belong to a cluster.
+        // Write nothing after shutdown. The node may be turning into a cluster member, whose Raft then owns
+        // the store.
         if self.closing.is_some() {
             return;
         }

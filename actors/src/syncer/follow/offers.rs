@@ -1,7 +1,8 @@
-//! Handles `Offer`, which delivers pieces from DA and from peers.
+//! Handles `Offer`, which delivers pieces (headers and block data) from DA and from peers.
 //!
-//! The reply is delayed while the buffer is full, which applies backpressure to the sender. The reply to the
-//! sequential DA read may request a reread.
+//! The reply is delayed while the piece buffer is full, which applies backpressure to the sender. If the
+//! offer comes from the sequential read of DA, the reply may request that DA be read again from an earlier
+//! height.
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::follow::{Offer, Taken};
@@ -34,14 +35,16 @@ impl Following {
             self.schedule_reread();
         }
         for waiting in reading {
-            // The receiver may be gone or may ignore the reply, so `restart` stays set.
+            // Request the reread, but do not clear `restart` yet. The DA reader may be gone or may ignore the
+            // reply.
             let _ = waiting.reply.send(self.restart);
         }
     }
 }
 
 impl Syncer {
-    /// Replies to delayed offers if the buffer has room, or if no running step would free any.
+    /// Replies to delayed offers if the buffer has room. Also replies if the syncer is idle or has failed,
+    /// because waiting would then free no room.
     pub(in crate::syncer) fn make_room(&mut self) {
         let busy = self.busy && !self.in_trouble;
         let Some(follow) = &mut self.follow else { return };

@@ -109,7 +109,8 @@ impl Syncer {
             let recorded = async move { writer.prove_links().await };
             ctx.spawn(recorded.into_actor(self).map(|recorded, _, _| {
                 if let Err(error) = recorded {
-                    // The next data on DA confirms the links again, which repeats this write.
+                    // No retry is needed. The next signed data on DA verifies the stored blocks again, which
+                    // repeats this write.
                     warn!(%error, "failed to record that the blocks since the last snapshot are verified");
                 }
             }));

@@ -91,8 +91,9 @@ impl Following {
         if self.knows_links() {
             return Ok(ready);
         }
-        // The data of a snapshot's base block cannot be derived locally, even if it is empty, because it
-        // contains the hash of the previous data. Prefer received data for that block.
+        // After a snapshot, the hash of the previous data is unknown or unconfirmed, so also accept data that
+        // does not reference it. For the snapshot's own block (the base), prefer such received data even if
+        // the block is empty. Locally derived empty data would lack the correct hash of the previous data.
         let (unlinked, is_base) =
             (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
         Ok(if is_base { unlinked.or(ready) } else { ready.or(unlinked) })
@@ -263,7 +264,8 @@ impl Syncer {
             match follow.enter(&root) {
                 Ok(Some(tip)) => {
                     follow.entered(tip, follow.should_notify(tip.height));
-                    // Continue after a snapshot's base block, because the engine's state already covers it.
+                    // If the stored block was an imported snapshot's block, the engine's state already covers
+                    // it, so the loop continues. Any later block must be executed first.
                     if tip.height > at {
                         return true;
                     }

@@ -73,7 +73,8 @@ impl Following {
         };
         let payload = match payload {
             Ok(payload) => payload,
-            // A conflicting header cannot become valid later, so treat it as a fork now.
+            // The header's timestamp is in the future, but another header is already stored at its height.
+            // Waiting cannot make it valid, so treat it as a fork now.
             Err(wrong) if wrong.may_pass() && stored_hash.is_some() => Payload::Wire,
             Err(wrong) if wrong.may_pass() => {
                 self.metrics.refuse("future");
@@ -199,7 +200,8 @@ impl Following {
         {
             self.metrics.refuse("foreign");
             return Ok(match data.txs.is_empty() {
-                // Honest ev-node peers derive empty data from the header, without the correct link.
+                // Do not penalize the peer for empty data. Honest ev-node peers derive it from the header,
+                // without the correct hash of the previous data.
                 true => PieceStatus::Ignored,
                 false => PieceStatus::Invalid(UNLINKED.to_owned()),
             });
