@@ -41,7 +41,7 @@ pub fn admit(shared: &EvmHandle, backend: &dyn Backend, raw: &Tx) -> Result<Pend
     let account = state::account(backend, sent.signer())?.unwrap_or(Account::EMPTY);
     if account.code_hash != Account::EMPTY.code_hash {
         let code = state::code(backend, account.code_hash)?.unwrap_or_default();
-        // An account with code can send only if that code is an EIP-7702 delegation.
+        // An account with code may send transactions only if that code is an EIP-7702 delegation.
         if !code.starts_with(&hex!("ef0100")) {
             return Err(Refusal::Contract { sender: sent.signer(), code: account.code_hash }.into());
         }

@@ -140,8 +140,8 @@ fn refusal(error: &BlockExecutionError) -> Refusal {
 pub(crate) fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
     let mut changes = BTreeMap::new();
     for (address, account) in bundle.state {
-        // Since Cancun, only an account created in the same transaction can self-destruct, so there is no
-        // older storage to clear.
+        // No older storage needs clearing. Since Cancun, an account can be destroyed only by the transaction
+        // that created it.
         let slots: BTreeMap<U256, U256> = account
             .storage
             .iter()

@@ -98,7 +98,8 @@ impl Chain {
             return refuse("number", "it must be 0, the number of the genesis block");
         }
         if let Some((address, _)) = genesis.alloc.iter().find(|(_, account)| is_only_storage(account)) {
-            // `revm` would allow creating a contract at this address, but EIP-7610 forbids it.
+            // EIP-7610 forbids creating a contract at an address that has storage. `revm` would allow it if
+            // the account has no code and no nonce, so reject such accounts.
             return refuse(
                 "alloc",
                 &format!("account {address} has storage, but no code and no nonce: set its nonce to 0x1"),
@@ -252,7 +253,8 @@ impl Chain {
 
     /// Returns the EVM environment for the block after `parent`.
     ///
-    /// The attributes match ev-node's, so an execution client driven by ev-node builds the same block.
+    /// The block attributes are the same as in ev-node. An execution client driven by ev-node therefore
+    /// builds the same block.
     #[must_use]
     pub fn next(&self, parent: &Header, time: u64) -> EvmEnv {
         let attributes = NextEvmEnvAttributes {

@@ -1,8 +1,8 @@
 //! Validates events of Ethereum's deposit contract (EIP-6110).
 //!
 //! Since Prague, a header commits to the block's deposits, and a malformed deposit event makes the block
-//! invalid. A genesis can name any contract as the deposit contract, so such events are possible. The engine
-//! skips the transaction that emits one, because the chain would otherwise halt.
+//! invalid. Malformed events are possible here, because a genesis can name any contract as the deposit
+//! contract. The engine skips a transaction that emits a malformed event. Otherwise the chain would halt.
 
 use alloy_evm::eth::eip6110::{DepositEvent, MAINNET_DEPOSIT_CONTRACT_ADDRESS};
 use alloy_evm::eth::spec::EthExecutorSpec;

@@ -1,8 +1,9 @@
 //! The built-in EVM engine: executes committed blocks and returns their state roots.
 //!
-//! All results of a block (state, tries, receipts, undo log and the engine's position) are written in one
-//! unsynced batch. That batch follows the block in the store's write-ahead log. After a crash, the engine can
-//! therefore be behind the stored blocks but never ahead of them (P4), and the missing blocks are replayed.
+//! All results of a block are written in one unsynced batch: state, tries, receipts, undo log and the
+//! engine's position (how far it has executed). In the store's write-ahead log, that batch comes after the
+//! block itself. After a crash, the engine can therefore be behind the stored blocks but never ahead of them
+//! (P4). The missing blocks are then executed again.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -36,7 +37,8 @@ use crate::tx::{Refusal, Senders, Sent};
 /// Key of the engine's position in `Family::KvMeta`.
 pub(crate) const HEAD: &[u8] = b"evm";
 
-/// Key of the number of the oldest retained block after the genesis. If absent, that number is 1.
+/// Key that stores the number of the oldest retained block, not counting block 0. If the key is absent, that
+/// number is 1.
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
 
 /// Key of the key-value app's position. Its presence shows that the store belongs to that app.
@@ -105,9 +107,10 @@ pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
     config: Config,
     pub(crate) shared: EvmHandle,
-    /// `None` before `init_chain`.
+    /// The engine's in-memory state. `None` before `init_chain`.
     at: Option<LoadedState>,
-    /// Whether `at` may differ from the store after a failed write, and must be reloaded before use.
+    /// Whether `at` must be reloaded before use, because a failed write may have left it different from the
+    /// store.
     needs_reload: bool,
     /// The store generation from which `at` was loaded. The generation changes when the store is reopened.
     generation: u64,
@@ -175,8 +178,8 @@ pub fn receipts(backend: &dyn Backend, number: u64) -> Result<Option<Vec<Receipt
     bytes.map(|bytes| tables::decode("receipts", &bytes)).transpose()
 }
 
-/// Returns the number of the oldest retained block after the genesis. Older blocks were pruned or skipped by
-/// a snapshot.
+/// Returns the number of the oldest retained block, not counting block 0. Older blocks were pruned, or
+/// skipped by a snapshot import.
 ///
 /// # Errors
 ///
@@ -350,7 +353,8 @@ impl Evm {
         Ok((ran, batch, head, record))
     }
 
-    /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
+    /// Removes a block's transactions from the pool. Also removes their senders' transactions with lower
+    /// nonces.
     fn remove_from_pool(&self, txs: &[Result<Sent, Refusal>]) {
         for tx in txs.iter().flatten() {
             self.shared.pool.forget(tx.tx_hash());
@@ -426,10 +430,10 @@ impl Evm {
     }
 }
 
-/// Prunes the states of blocks below `below`, but keeps all states from the last final block onwards for
-/// rollbacks.
+/// Prunes the states of the blocks before block `below`. Always keeps the states from the last final block
+/// onwards, because a rollback may need them.
 ///
-/// Prunes at most 16 states per call, because it delays the block being executed.
+/// Prunes at most 16 states per call, because pruning delays the block being executed.
 fn prune_states(
     backend: &dyn Backend,
     batch: &mut Batch,

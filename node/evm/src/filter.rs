@@ -66,8 +66,8 @@ impl Filter<'_> {
                 Err(_) => statuses[index] = FilterStatus::Remove,
             }
         }
-        // A forced transaction may use the nonce of a queued one, so the queued transactions of its sender
-        // wait for the next block.
+        // A forced transaction may use the same nonce as a queued one. If a sender has a forced transaction,
+        // its queued transactions therefore wait for the next block.
         let forced: Vec<Address> = forced
             .iter()
             .zip(&statuses)
@@ -81,7 +81,7 @@ impl Filter<'_> {
                 true => vec![],
                 false => self.select_for_sender(candidates, &account, &mut statuses),
             };
-            // A sender's transactions fill the same queue positions as before, but in nonce order.
+            // Sort the sender's transactions by nonce, within the queue positions that they already occupy.
             let mut sorted = runs.clone();
             sorted.sort_unstable();
             places.extend(runs.into_iter().zip(sorted));
@@ -174,7 +174,8 @@ impl Filter<'_> {
             if tx.nonce() < next {
                 statuses[candidate.index] = FilterStatus::Remove;
             } else if tx.nonce() > next || tx.max_fee_per_gas() < base_fee {
-                // Hold the transaction until it expires. The sender's later nonces are held too.
+                // The transaction must wait for an earlier nonce or a lower base fee. Hold it unless it has
+                // expired. The sender's later nonces are held too.
                 if is_old {
                     statuses[candidate.index] = FilterStatus::Remove;
                 }

@@ -22,8 +22,8 @@ const PRICE_BUMP: u128 = 10;
 /// Maximum number of transactions per sender that wait behind a nonce gap.
 const MAX_GAPPED: usize = 1024;
 
-/// Pool size, in transactions and in bytes, at which transactions with a nonce gap are rejected. A gap that
-/// is never filled would occupy the pool for hours.
+/// Pool size, in transactions and in bytes, from which new transactions behind a nonce gap are rejected. If
+/// the gap is never filled, they would occupy the pool for hours.
 const BUSY_TXS: usize = 25_000;
 const BUSY_BYTES: usize = 16 << 20;
 
@@ -237,7 +237,8 @@ impl Inner {
         self.bytes += waiting.bytes();
         if let Some(old) = self.by_sender.entry(sender).or_default().insert(nonce, waiting) {
             self.bytes -= old.bytes();
-            // A transaction can be inserted twice. Its index entries must then stay.
+            // The same transaction can be inserted twice. In that case, the index entries of `old` are the
+            // ones just written, so keep them.
             if *old.tx.tx_hash() != hash {
                 self.by_hash.remove(old.tx.tx_hash());
                 self.by_id.remove(&old.id);

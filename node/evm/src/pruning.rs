@@ -39,8 +39,8 @@ impl Evm {
         let mut head = self.at()?.head.clone();
         let mut batch = Batch::default();
         let mut add = |head: &mut Head| -> Result<(), StoreError> {
-            // A rollback needs the record of its target block, so the first retained block becomes the oldest
-            // possible target.
+            // A rollback needs the record of its target block, so it cannot go below the first retained
+            // block. Delete the undo logs up to and including that block.
             for number in head.oldest.max(first - 1) + 1..=last + 1 {
                 state::forget(&mut batch, number, &state::undo(backend.as_ref(), number)?);
                 head.oldest = number;

@@ -100,8 +100,8 @@ pub struct Config {
     pub within: Duration,
     /// Maximum total size of a block's transactions, including forced ones.
     pub block_bytes: usize,
-    /// Whether another sequencer still drives the client, as during an import of its chain. The node then
-    /// only compares blocks and never modifies the client.
+    /// Whether another sequencer still drives the client, for example while this node imports that
+    /// sequencer's chain. The node then only compares blocks and never modifies the client.
     pub follows: bool,
     /// The wall clock in seconds, for JWT timestamps.
     pub clock: Seconds,

@@ -106,7 +106,7 @@ enum Needs {
     Nothing,
     /// A blocking thread, to read the store or run the EVM.
     BlockingThread,
-    /// A reply from the sequencer or a member, or a future block.
+    /// A reply from the sequencer or from a member, or a block that does not exist yet.
     AsyncReply,
 }
 

@@ -1,8 +1,9 @@
 //! The Ethereum state: accounts, storage and code, with their history and tries.
 //!
-//! Values are stored flat, so the EVM reads each with one lookup. A block's state changes go into the same
-//! write batch as its other results. Each overwritten value is saved under the block's number. These saved
-//! values form the undo log, which serves rollbacks and historical queries.
+//! Values are stored directly under their keys, outside the tries, so the EVM reads each with one lookup. A
+//! block's state changes go into the same write batch as its other results. Each overwritten value is saved
+//! under the block's number. These saved values form the undo log, which serves rollbacks and historical
+//! queries.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -58,8 +59,11 @@ pub fn code(backend: &dyn Backend, hash: B256) -> Result<Option<Bytes>, StoreErr
 
 /// Reads a value as it was after block `number`.
 ///
-/// This is the value saved by the first later change, or the current value if there was no such change. The
-/// current value is read first, so the history scan sees any block executed between the two reads.
+/// If later blocks changed the value, the first of them saved the old value in its undo log. Otherwise the
+/// current value applies.
+///
+/// The current value is read before the undo log. If a block changes the value between the two reads, the
+/// second read finds the old value that this block saved.
 fn at(
     backend: &dyn Backend,
     now: &Key,

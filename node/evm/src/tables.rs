@@ -129,7 +129,7 @@ impl Account {
         TrieAccount::new(self.nonce, self.balance, self.storage_root, self.code_hash)
     }
 
-    /// Decodes the output of `bytes`. Returns `None` for empty input.
+    /// Decodes an account that was encoded by `Account::bytes`. Returns `None` for empty input.
     ///
     /// # Errors
     ///

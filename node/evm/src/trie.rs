@@ -202,8 +202,8 @@ impl Trie {
         (root.as_hash().unwrap_or_else(|| keccak256(&root)), changes)
     }
 
-    /// Evicts the nodes below `depth` that were accessed since the last call. All changes must have been
-    /// committed.
+    /// Evicts the nodes deeper than `depth` from memory. Visits only subtrees that were accessed since the
+    /// last call. All changes must have been committed.
     pub fn forget_below(&mut self, depth: usize) {
         forget_below(&mut self.root, depth);
     }
@@ -400,8 +400,8 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
 }
 
 fn forget_below(link: &mut Link, depth: usize) {
-    // A subtree that was not accessed has already been trimmed. Skipping it keeps the cost proportional to
-    // the changes rather than the trie size.
+    // If a subtree was not accessed since the last call, its deep nodes are already evicted. Skipping it
+    // keeps the cost proportional to the changes rather than the trie size.
     if link.reference.is_none() || !std::mem::take(&mut link.used) {
         return;
     }

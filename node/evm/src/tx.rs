@@ -176,7 +176,8 @@ pub fn decode(raw: &[u8]) -> Result<TxEnvelope, Refusal> {
     Ok(tx)
 }
 
-/// Minimum number of signatures per thread. Fewer are recovered faster than a thread starts.
+/// Minimum number of signatures per thread. With fewer, starting the thread takes longer than recovering the
+/// senders.
 const MIN_TXS_PER_THREAD: usize = 32;
 
 /// Cache of recovered senders, shared by the engine, the filter and the JSON-RPC server.
@@ -193,8 +194,8 @@ impl Default for Senders {
 }
 
 impl Senders {
-    /// Sets the number of threads that `read_all` uses. Recovering a sender takes longer than executing a
-    /// transfer.
+    /// Sets the number of threads that `read_all` uses. Threads help because recovering a sender takes longer
+    /// than executing a transfer.
     #[must_use]
     pub const fn on_threads(mut self, threads: usize) -> Self {
         self.threads = threads;

@@ -87,7 +87,7 @@ pub struct Identity {
     pub cluster: Option<Uuid>,
     /// The node's name (`raft.node_id`). With TLS, the node's certificate must contain this name.
     pub name: String,
-    /// The UUID of the node's storage.
+    /// The UUID of the node's storage (its database on disk).
     pub storage: Uuid,
     /// The boot number: how many times the storage has been opened.
     pub boot: u64,
@@ -109,11 +109,12 @@ pub struct Config {
 /// The transport's injected dependencies.
 #[derive(Clone)]
 pub struct Parts {
-    /// The clock for certificate validation, and the randomness for the run id and for backoff jitter.
+    /// The clock and the source of randomness. The clock validates certificates. Randomness provides this
+    /// process's id and the backoff jitter.
     pub world: World,
     /// Persistent record of the latest boot of each peer's storage.
     pub lives: Arc<dyn BootStore>,
-    /// The initial lookup from storage UUID to member name. `know` replaces it.
+    /// The initial lookup from storage UUID to member name. `Transport::know` replaces it.
     pub names: Option<Names>,
     /// The callback for refused handshakes.
     pub audit: Option<Audit>,
@@ -212,8 +213,8 @@ impl<N: Net> TransportState<N> {
     }
 }
 
-/// The key of a link: the member's address, storage UUID and name, and the class. A new storage at the same
-/// address gets a new link.
+/// The key of a link, which carries the calls of one class to one member: the member's address, storage UUID
+/// and name, and the class. A new storage at the same address gets a new link.
 type LinkKey = (String, Uuid, String, Class);
 
 /// The cluster transport of this node.

@@ -28,8 +28,8 @@ pub use routes::router;
 
 /// An app's extension of the explorer. Without an extension, transactions are shown as raw bytes.
 pub trait Explorer: Send + Sync + 'static {
-    /// Describes a block and its transactions, starting at index `from`. `None` selects the default
-    /// rendering.
+    /// Describes a block and its transactions, starting at transaction index `from`. Returning `None` selects
+    /// the default rendering.
     fn block<'a>(&'a self, block: &'a Block, from: usize) -> BoxFuture<'a, Option<Part>> {
         let _ = (block, from);
         ready(None).boxed()
@@ -195,7 +195,7 @@ pub fn short(text: &str) -> String {
 pub fn shown(bytes: &[u8], most: usize) -> Cell {
     let begin = &bytes[..bytes.len().min(most * 4)];
     let valid = begin.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    // Tolerate up to three trailing bytes, because the truncation may have split a character.
+    // Tolerate up to three invalid bytes at the end, because the truncation may have split a character.
     let is_text = begin.len() - valid.len() < 4 && !valid.chars().any(char::is_control) && !valid.is_empty();
     if !is_text {
         let hex = hex::encode(&bytes[..bytes.len().min(most / 2)]);

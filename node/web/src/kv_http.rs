@@ -6,8 +6,11 @@
 //!
 //! `POST /tx?wait=accepted|committed|executed[&timeout=5s]` waits for the given stage and reports the
 //! transaction's progress as JSON. Followers accept transactions too. If a node cannot report a definite
-//! outcome, its response identifies the leader. A client that retries passes `since=HEIGHT` from the earlier
-//! response, so that the node can rule out a duplicate.
+//! outcome, its response identifies the leader.
+//!
+//! A response can include a height, `since`, up to which no block contains the transaction. A client that
+//! retries passes it back as `since=HEIGHT`. The node can then rule out a duplicate by checking only the
+//! later blocks.
 
 use std::fmt;
 use std::ops::Deref;
@@ -143,9 +146,8 @@ pub struct KvHttp {
     pub gather: Option<Arc<PostBatcher>>,
     /// Reports when a transaction is committed or executed.
     pub await_tx: Recipient<AwaitTx>,
-    /// Interval at which the reaper polls the engine's in-memory pool, if new transactions go there first.
-    /// The sequencer does not know a pooled transaction before the next poll. `None` if transactions go
-    /// directly to the sequencer.
+    /// Interval at which the reaper moves transactions from the engine's in-memory pool to the sequencer.
+    /// Until then, the sequencer does not know them. `None` if new transactions go directly to the sequencer.
     pub pooled: Option<Duration>,
     /// Reports the current leader. `None` if no other node can be the leader.
     pub cluster: Option<Recipient<GetCluster>>,
@@ -163,7 +165,7 @@ impl fmt::Debug for KvHttp {
     }
 }
 
-/// Number of `GET /store` requests that may wait per running one.
+/// Number of `GET /store` requests that may wait, for each one that may run.
 const WAITERS_PER_LISTING: usize = 4;
 
 /// State shared by the request handlers.
@@ -386,7 +388,8 @@ impl KvHttp {
 impl KvHttp {
     /// Waits until a transaction reaches `level`.
     ///
-    /// A pooled transaction is unknown to the sequencer at first, so the query is retried in that case.
+    /// If new transactions go to the engine's pool, the sequencer does not know them until the reaper's next
+    /// poll. In that case, the query is repeated while the transaction is unknown.
     async fn await_outcome(
         &self,
         hash: Hash,
@@ -475,12 +478,14 @@ async fn post_tx(
     };
     let receipt = receipts.into_iter().next().unwrap_or_else(|| Receipt::Queued(tx.hash()));
     let (Receipt::Queued(hash) | Receipt::InChain(hash, _) | Receipt::Dropped(hash, _)) = receipt;
-    // The transaction now counts against the queue's limit, so release its share of the body budget.
+    // The transaction now counts against the queue's limit, so it no longer needs to count against
+    // `max_body_bytes`.
     drop((tx, held));
     debug!(%hash, "accepted a transaction");
     match wait {
         None => accepted(since),
-        // Boxing keeps this large future out of the state of requests that do not wait.
+        // This future is large. Without the box, it would also enlarge the future of every request that does
+        // not wait.
         Some(wait) => Box::pin(api.wait_and_respond(hash, wait, timeout, receipt, since)).await,
     }
 }

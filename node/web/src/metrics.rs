@@ -66,8 +66,8 @@ impl Builder {
         Metrics { registry: Arc::new(self.registry), snapshot, condition }
     }
 
-    /// Encodes the registry without a running node, for the metrics reference. The text includes every
-    /// metric of the status and the store, with placeholder values.
+    /// Encodes the registry without a running node, to generate the documentation of the metrics. The text
+    /// includes every metric of the node's status and of the store, with placeholder values.
     #[must_use]
     pub fn describe(mut self) -> String {
         self.add_collectors(node::Node::placeholder(), storage::Storage(None));

@@ -350,8 +350,10 @@ struct StatusQuery {
     recent: Option<u64>,
 }
 
-/// Handles `/status`. Events and DA submissions are omitted if `?recent=` shows that the client already has
-/// their current version.
+/// Handles `/status`.
+///
+/// The body's `recent` field is the version of the event and DA submission lists. A client can pass it back
+/// as `?recent=`. The two lists are omitted if that version is still current.
 async fn status(
     State(plain): State<StatusState>,
     seen: Result<Query<StatusQuery>, QueryRejection>,

@@ -22,7 +22,7 @@ use futures::future::{LocalBoxFuture, Shared};
 use tokio::time::Instant;
 use tracing::debug;
 
-/// Time during which requests share the result of one query, measured from the start of the query.
+/// Lifetime of a cached status, measured from the start of the query that produces it.
 const CACHE_TTL: Duration = Duration::from_millis(25);
 
 /// Configuration of the status board.

@@ -20,16 +20,17 @@ const SENDERS: u64 = 12;
 /// Maximum fee per gas, in wei.
 const FEE: u128 = 50_000_000_000;
 
-/// A contract that calls the address in its first input word with the remaining input.
+/// A contract that calls another address. The first word of its input is that address, and the rest is the
+/// calldata.
 ///
-/// It stores a hash of the result in the slot named by that address, and logs the result. It reverts on empty
-/// input.
+/// The contract stores a hash of the result, with the address as the storage key, and logs the result. It
+/// reverts on empty input.
 pub const CALLER: &[u8] = &hex!(
     "36600957" "60006000fd" "5b" "60203603" "8060206000" "37" "60006000" "82" "6000" "600035" "5afa"
     "3d60006000" "3e" "3d600020" "01" "60003555" "600035" "3d6000a1" "5000"
 );
 
-/// A contract that writes the number of storage slots given in its input.
+/// A contract that writes storage slots. Its input is the number of slots to write.
 pub const WRITER: &[u8] = &hex!("600035" "5b" "80156015" "57" "80430181" "55" "60019003" "600356" "5b00");
 
 /// Returns init code that deploys `code`.

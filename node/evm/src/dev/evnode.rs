@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-/// Hash of block 0, which those setups pass to ev-node as `--evm.genesis-hash`.
+/// Hash of block 0. The example setups pass it to ev-node as `--evm.genesis-hash`.
 pub const GENESIS_HASH: &str = "0x2b8bbb1ea1e04f9c9809b4b278a8687806edc061a356c7dbc491930d8e922503";
 
 /// Returns a genesis file with the values of ev-node's `apps/evm/chain/genesis.json`.

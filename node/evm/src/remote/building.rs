@@ -71,8 +71,9 @@ impl Remote {
                 Dialect::Evolve => self.build_leniently(wanted, txs, finalized).await?,
                 Dialect::Testing => self.build_strictly(&position.at, wanted, txs).await?,
             };
-            // A hint omits the transactions, and followers can only filter out the malformed ones. So share
-            // it only if no other transaction was skipped.
+            // A hint omits the transactions, so followers take them from the committed block and drop the
+            // malformed ones. Followers cannot identify any other skipped transaction. Share the hint only if
+            // all skipped transactions are malformed.
             if sharing.is_wanted() && skipped == self.malformed(txs) {
                 match hint::write(&payload) {
                     Ok(hint) => sharing.share(hint),
@@ -149,8 +150,8 @@ impl Remote {
             Err(BuildError::Fault(fault)) => return Err(fault.into()),
             Err(error @ BuildError::Refused(_)) => return Err(unavailable(error)),
         };
-        // While ev-reth is still building an earlier payload with the same timestamp, it returns that
-        // payload.
+        // The payload may belong to an earlier request. If ev-reth is still building a payload with the same
+        // timestamp, it returns that one instead.
         let Some(taken) = taken(&all, &payload.txs) else {
             return Err(unavailable("the engine returned the payload of another list of transactions"));
         };
@@ -169,7 +170,8 @@ impl Remote {
             let list: Vec<Raw> = list.iter().map(|index| Raw(txs[*index].0.clone())).collect();
             match self.driver.build(wanted, &list, B256::ZERO).await {
                 Ok(payload) if payload.txs == list => Ok(Ok(payload)),
-                // reth can omit valid transactions too, so treat an incomplete payload as a rejection.
+                // reth may omit transactions instead of rejecting the list, and may omit valid ones too.
+                // Treat an incomplete payload as a rejection.
                 Ok(_) => Ok(Err(LEFT_OUT.to_owned())),
                 Err(BuildError::Refused(reason)) => Ok(Err(reason)),
                 Err(BuildError::Fault(fault)) => Err(SearchError(fault.into())),

@@ -92,7 +92,8 @@ impl CallError {
 }
 
 impl From<CallError> for EngineError {
-    /// Treats every error as temporary, because clients' error messages are too unstable to classify.
+    /// Treats every error as temporary. The error messages of execution clients change too often to be
+    /// classified.
     fn from(error: CallError) -> Self {
         Self::Unavailable(error.to_string())
     }

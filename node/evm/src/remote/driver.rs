@@ -177,7 +177,7 @@ impl Driver {
     /// that raises it.
     pub async fn check_request_size(&self, block_bytes: usize) -> Result<(), CallError> {
         if self.dialect != Dialect::Testing {
-            // This dialect sends blocks through the Engine API, which accepts large requests.
+            // ev-reth receives the transactions through the Engine API, which accepts large requests.
             return Ok(());
         }
         let mut body = br#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}"#.to_vec();

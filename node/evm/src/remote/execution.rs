@@ -1,9 +1,11 @@
 //! The engine that executes committed blocks on an external client and returns their state roots.
 //!
-//! Each block is built, validated and recorded before it becomes the client's head. After a crash of the node
-//! or the client, the client can therefore be behind the records. It can be ahead only if the crash lost the
-//! latest records. In that case, the engine adopts the client's blocks if they were built from the same
-//! transactions.
+//! For each block, the client builds and validates a payload. The engine then writes a *record*, which maps
+//! the Baton block to the client's block. Only then does that block become the client's head.
+//!
+//! After a crash of the node or the client, the client can therefore be behind the records. It can be ahead
+//! only if the crash lost the latest records. In that case, the engine adopts the client's blocks if they
+//! were built from the same transactions.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -157,7 +159,8 @@ impl Remote {
         Ok(Executed { height, hash, root: root(outcome.root), results })
     }
 
-    /// Removes a block's transactions from the pool, along with lower nonces of the same senders.
+    /// Removes a block's transactions from the pool. Also removes their senders' transactions with lower
+    /// nonces.
     fn forget(&self, txs: &[Tx]) {
         let pool = &self.shared.pool;
         for waiting in txs.iter().filter_map(|tx| pool.by_id(&tx.hash())) {
@@ -306,7 +309,8 @@ impl Execution for Remote {
     }
 
     async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        // Keep all records. They are needed to locate a client restored from a backup of any age.
+        // Keep all records. The client may be restored from a backup of any age, and the engine then needs
+        // the old records to find the client's position.
         Ok(())
     }
 }

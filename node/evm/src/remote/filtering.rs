@@ -17,8 +17,8 @@ use crate::tx::{self, Refusal};
 /// The EIP-2718 type of blob transactions, which rollups do not accept.
 const BLOBS: u8 = 3;
 
-/// Number of transactions to examine, as a multiple of the number that fit into a block. The limit exists
-/// because each sender's account must be fetched from the client.
+/// Maximum number of queued transactions to examine, measured in full blocks. The limit exists because each
+/// sender's account must be fetched from the client.
 const LOOKAHEAD_BLOCKS: usize = 3;
 
 /// Gas of a plain transfer, the minimum for any transaction.

@@ -30,8 +30,8 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 /// Interval between comparisons of the pool with the queue.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
-/// are not checked.
+/// Minimum age of a pooled transaction before it is looked up in the queue, in seconds. A younger one may not
+/// have reached the queue yet.
 const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Maximum number of transaction ids per query to the queue.
@@ -234,8 +234,8 @@ impl Gateway {
             Ok(_) => true,
             Err(error) if is_ignorable(&error.message) => false,
             Err(error) if error.message == NO_ENGINE => {
-                // The queue works without the client. Accept any well-formed transaction and leave the state
-                // checks to the leader.
+                // The client is unreachable, but the queue works without it. Accept any well-formed
+                // transaction and leave the state checks to the leader.
                 self.shared.senders.read(&raw)?;
                 false
             }
@@ -291,10 +291,11 @@ impl Gateway {
         })
     }
 
-    /// Sends the transactions queued before the restart to the client's pool.
+    /// Refills the client's pool after a restart, then keeps the node's own pool consistent with the queue.
     ///
-    /// If there is a queue, then runs until the node stops, removing transactions that have left the queue
-    /// from the node's pool.
+    /// `queued` holds the transactions that were queued before the restart. If `queue` is `None`, the
+    /// function returns once it has sent them to the client. Otherwise it runs until the node stops, and
+    /// periodically drops pooled transactions that are no longer queued.
     pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
         for tx in queued {
             // A rejection by the client does not affect the queue, so only log it.

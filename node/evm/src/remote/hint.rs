@@ -16,7 +16,8 @@ use super::payload::{BlockAttributes, Payload};
 /// The payload field that a hint omits.
 const TXS: &str = "transactions";
 
-/// A payload without its transactions. Fields are kept as raw JSON to preserve those of future forks.
+/// A payload without its transactions. The payload is kept as raw JSON, so that fields added by future forks
+/// are preserved.
 #[derive(Serialize, Deserialize)]
 struct Hint {
     payload: BTreeMap<String, Box<RawValue>>,

@@ -44,8 +44,8 @@ pub struct BlockAttributes {
 pub use self::BlockAttributes as Wanted;
 
 impl BlockAttributes {
-    /// Returns the attributes for the child of `parent`. Its timestamp is `seconds`, raised if necessary to
-    /// the earliest that the client allows.
+    /// Returns the attributes for the child of `parent`. The timestamp is `seconds`, or the earliest
+    /// timestamp that the client allows, whichever is later.
     #[must_use]
     pub fn after(parent: &ClientBlock, seconds: u64, dialect: Dialect, fee_recipient: Address) -> Self {
         let earliest = parent.header.timestamp + u64::from(dialect.needs_rising_seconds());

@@ -1,4 +1,6 @@
-//! Locates the execution client's head relative to the recorded chain, and rolls the client back.
+//! Locates the execution client's head on the recorded chain, and rolls the client back.
+//!
+//! The *recorded chain* consists of the client blocks for which the node's store has a record (see `record`).
 
 use alloy_primitives::{B256, keccak256};
 use baton_messages::engine::EngineError;
@@ -41,8 +43,8 @@ impl Remote {
         }
     }
 
-    /// Returns the finalized block hash for a fork choice update whose head is block `number`. Zero leaves
-    /// the client's finalized block unchanged.
+    /// Returns the finalized block hash to send in a fork choice update that makes block `number` the head. A
+    /// zero hash leaves the client's finalized block unchanged.
     pub(super) fn finalized(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match head.finalized.min(number) {
             0 => Ok(B256::ZERO),
@@ -57,7 +59,8 @@ impl Remote {
         if let Some((at, record)) = self.common(head, top, &latest).await? {
             return Ok(ClientPosition { at, record, latest });
         }
-        // Binary search for the fork point. All ancestors of a common block are common too.
+        // Binary search for the last block that both chains share. If they share a block, they also share all
+        // its ancestors.
         let (mut common, mut other) = (0, top);
         while other - common > 1 {
             let middle = u64::midpoint(common, other);
@@ -123,8 +126,9 @@ impl Remote {
         Ok(Some(BlockOutcome { hash: seen.hash, root: seen.header.state_root, skipped, is_known: true }))
     }
 
-    /// Returns whether executing `txs` could have omitted exactly the transactions that the client's block
-    /// omits.
+    /// Returns whether the client's block is a plausible result of executing `txs`. `taken` marks the
+    /// transactions that the block contains. The block must contain every transaction that is certainly
+    /// valid, and none that is certainly invalid.
     ///
     /// This is a heuristic. The state root in the next Baton header is the definitive check.
     pub(super) async fn is_plausible(&self, parent: &ClientBlock, txs: &[Tx], taken: &[bool]) -> bool {

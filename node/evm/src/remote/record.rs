@@ -1,7 +1,8 @@
-//! The persistent mapping from Baton blocks to the execution client's blocks.
+//! The persistent mapping from Baton blocks to the execution client's blocks, with one *record* per block.
 //!
-//! Records are written to the node's store, after their blocks in its write-ahead log. A crash can lose the
-//! latest records. The engine then checks whether the client already has those blocks.
+//! Records are kept in the node's store. In the write-ahead log, each record comes after its Baton block. A
+//! crash can lose the latest records. The engine then checks whether the client already has the corresponding
+//! blocks.
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-/// Maximum number of invalid transactions that a search finds. All transactions after the last one found are
+/// Maximum number of invalid transactions to search for. Once that many are found, the rest of the list is
 /// skipped.
 ///
 /// The limit is not reached in practice, because the `verdict` module removes most invalid transactions
@@ -74,7 +74,8 @@ pub async fn search<P, E: From<String>>(
     }
 }
 
-/// Returns the next split point: next to the median uncertain transaction, or the midpoint if there is none.
+/// Returns the length of the next prefix to test, between `good` and `bad`. The prefix ends next to the
+/// median uncertain transaction in that range. If the range has none, the prefix ends at its midpoint.
 fn middle(list: &[usize], uncertain: &BTreeSet<usize>, good: usize, bad: usize) -> usize {
     let mut places: Vec<usize> =
         (good..bad).filter(|at| uncertain.contains(&list[*at])).flat_map(|at| [at, at + 1]).collect();

@@ -20,8 +20,8 @@ use super::feed;
 use super::gateway::{Answer, Gateway, to_raw_json};
 use crate::rpc::error::RpcError;
 
-/// Maximum number of undelivered notifications per connection. A subscription ends if its notification does
-/// not fit.
+/// Maximum number of undelivered notifications per connection. A subscription ends if its next notification
+/// would exceed this limit.
 const MAX_NOTIFICATIONS: usize = 1_000;
 
 /// Deserialises any present field as `Some`, even if its value is `null`.
@@ -29,8 +29,8 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawV
     Box::<RawValue>::deserialize(deserializer).map(Some)
 }
 
-/// A user's request. The gateway sends the execution client a newly serialised request, so the client cannot
-/// parse a different method from the same bytes.
+/// A user's request. The gateway serialises it again instead of forwarding the original bytes. Otherwise the
+/// execution client could parse those bytes differently and run a method that the gateway has not allowed.
 #[derive(Deserialize)]
 struct Request {
     #[serde(default, deserialize_with = "present")]

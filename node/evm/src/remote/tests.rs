@@ -1,6 +1,6 @@
 //! Tests how members share payloads as hints, using fake execution clients.
 //!
-//! A fake client has no state. Its state root is a hash of all transactions so far.
+//! A fake client keeps no accounts. Its state root is a hash of all transactions so far.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -274,7 +274,7 @@ async fn a_wrong_hint_changes_nothing() {
         ("prevRandao", json!(B256::ZERO)),
         ("withdrawals", json!([{ "index": "0x0" }])),
         ("extraData", json!("0x01")),
-        // The client, not the node, detects these two.
+        // The node does not check these two fields. The client detects that they are wrong.
         ("stateRoot", json!(B256::ZERO)),
         ("blockHash", json!(B256::ZERO)),
     ] {

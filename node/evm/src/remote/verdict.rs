@@ -1,7 +1,8 @@
 //! Predicts from the parent state which transactions of a block are valid.
 //!
 //! This is needed for execution clients that reject a whole block if one transaction is invalid. A
-//! transaction stays undecided only if its validity depends on earlier transactions in the same block.
+//! transaction is *uncertain* if its validity depends on earlier transactions in the same block. All others
+//! are predicted as valid or invalid.
 
 use std::collections::HashMap;
 
@@ -110,8 +111,8 @@ impl Before<'_> {
         }
         let nonce = tx.nonce();
         if nonce != projected.nonce {
-            // The nonce may still be right. An EIP-7702 authorisation increments its signer's nonce, and a
-            // uncertain transaction may not execute.
+            // The projected nonce can be wrong for two reasons. An EIP-7702 authorisation increments its
+            // signer's nonce, and an earlier uncertain transaction may not execute.
             return match (authorizes || projected.is_uncertain, nonce < projected.nonce) {
                 (true, _) => Verdict::Doubtful,
                 (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: projected.nonce, nonce }),

@@ -102,7 +102,8 @@ fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, Rpc
         }
     }
     while low + 1 < high && (high - low) as f64 / high as f64 >= ESTIMATE_ERROR {
-        // Bias the search towards `low`, because most transactions need little more gas than they use.
+        // Bias the search towards `low`, because the required gas limit is usually only slightly above the
+        // gas used.
         let middle = (low + (high - low) / 2).min(low.saturating_mul(2));
         match succeeds(attempt(sandbox, tx, middle)?.as_ref()) {
             true => high = middle,

@@ -41,7 +41,7 @@ pub struct Forward {
     /// Index of the member that responded last. It is tried first, so an unreachable member causes only one
     /// timeout.
     preferred: AtomicUsize,
-    /// Whether no member is responding and the warning has been logged.
+    /// Whether a warning that no member responds has been logged for the current outage.
     all_down: AtomicBool,
     permits: Semaphore,
 }
@@ -57,8 +57,8 @@ impl std::fmt::Debug for Forward {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) result: Result<Value, RpcError>,
-    /// Whether an earlier attempt lost its response, so another member may already have processed the
-    /// request.
+    /// Whether the response to an earlier attempt was lost. If so, another member may already have processed
+    /// the request.
     pub(super) repeated: bool,
 }
 

@@ -29,8 +29,8 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogQuery {
     filter: Filter,
-    /// Minimum number of topics in a matching log. A trailing `null` matches any topic, but requires one to
-    /// exist.
+    /// Minimum number of topics in a matching log. A trailing `null` in the query matches any topic, but the
+    /// log must have a topic at that position.
     topics: usize,
 }
 

@@ -15,8 +15,8 @@ use crate::tables::Account;
 /// Interval between comparisons of the pool with the queue.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time within which an accepted transaction is certain to reach the queue, in seconds. Younger transactions
-/// are not checked.
+/// Minimum age of a pooled transaction before it is looked up in the queue, in seconds. A younger one may not
+/// have reached the queue yet.
 const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Lifetime of a pending transaction on a node without a queue, in seconds.
@@ -25,9 +25,10 @@ const EXPIRY_SECS: u64 = 3 * 60 * 60;
 /// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
 
-/// Loads the transactions queued before the restart into the pool, then runs until the node stops.
+/// Fills the pool with the transactions that were queued before the restart, then runs until the node stops.
 ///
-/// Periodically removes transactions that have left the queue, for example because the leader rejected them.
+/// Periodically drops pooled transactions that are no longer queued, for example because the leader rejected
+/// them.
 pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
     let noting = api.clone();
     // Ignore read errors: the affected transactions become visible once they are in a block.

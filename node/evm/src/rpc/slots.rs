@@ -21,8 +21,8 @@ use crate::tables::{Key, damaged};
 /// Maximum number of slots in a response. Clients continue from `nextKey`.
 const MAX_SLOTS: u64 = 10_000;
 
-/// Maximum number of an account's slots that are hashed to map trie keys back to slots. Any other slot is
-/// returned with a null `key`.
+/// Maximum number of an account's stored slots to hash. The trie holds only slot hashes, so a slot is
+/// identified by hashing the stored slots. A slot that is not identified is returned with a null `key`.
 const MAX_HASHED_SLOTS: usize = 50_000;
 
 impl Api {

@@ -78,8 +78,8 @@ pub(super) async fn serve(api: Api, mut socket: WebSocket) {
     }
 }
 
-/// Returns the request if it is `eth_sendRawTransactionSync`, which can take a minute and should not block
-/// later requests.
+/// Returns the request if it is `eth_sendRawTransactionSync`. That method can take a minute and should not
+/// block later requests.
 fn waits_for_a_block(body: &[u8]) -> Option<Request> {
     let request = Request::read(std::str::from_utf8(body).ok()?.trim_start())?;
     (request.method.as_deref() == Some("eth_sendRawTransactionSync")).then_some(request)

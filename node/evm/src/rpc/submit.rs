@@ -89,8 +89,8 @@ impl Api {
             Ok(_) => {}
             // An earlier attempt succeeded, but its response was lost.
             Err(error) if answer.repeated && error.message == Refusal::Known.to_string() => {}
-            // The earlier attempt may already be in a block, in which case the retry failed on the used
-            // nonce.
+            // The transaction may already be in a block after an earlier attempt. The retry then failed only
+            // because the nonce is used.
             Err(error) if answer.repeated => {
                 let found = members.send_request("eth_getTransactionByHash", json!([hash])).await;
                 if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
@@ -105,12 +105,13 @@ impl Api {
         Ok(hash)
     }
 
-    /// Adds a transaction that a member has accepted to the local pool, so that queries show it as pending.
+    /// Adds a transaction to the local pool after a member has accepted it, so that queries show it as
+    /// pending.
     fn show_pending(&self, sent: Sent, id: Hash) -> Result<(), RpcError> {
         let (sender, nonce, hash) = (sent.signer(), sent.nonce(), *sent.tx_hash());
         self.shared.pool.note(PendingTx { tx: sent.into(), id, since: pending::time(self) });
-        // The engine removes the transaction from the pool if it executes it later. Check whether it has
-        // already done so.
+        // The engine removes a transaction from the pool when it executes it. If it executed this one before
+        // the insertion above, nothing would remove it, so check the account nonce.
         let account = state::account(self.backend.as_ref(), sender)?.unwrap_or(Account::EMPTY);
         if nonce < account.nonce {
             self.shared.pool.forget(&hash);

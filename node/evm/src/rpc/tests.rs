@@ -40,8 +40,8 @@ struct Node {
 }
 
 impl Node {
-    /// Creates a node that has executed the first `blocks` blocks of the chain used for the comparison with
-    /// geth.
+    /// Creates a node that has executed the first `blocks` blocks of the test chain. The same chain is used
+    /// for the comparison with geth.
     fn at(blocks: u64) -> Self {
         let mut options = options("geth");
         options.genesis.start_time = time(1);

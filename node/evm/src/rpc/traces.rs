@@ -139,7 +139,7 @@ pub(super) fn run_again(sandbox: &mut Sandbox<'_>, tx: &TxEnv) -> Result<(), Rpc
 
 /// Adds code hashes to a prestate trace, because clients cache code by hash.
 ///
-/// The post state gets a code hash only if the transaction changed the code.
+/// In the state after the transaction, an account gets a code hash only if the transaction changed its code.
 fn add_code_hashes(
     frame: &mut PreStateFrame,
     sandbox: &Sandbox<'_>,

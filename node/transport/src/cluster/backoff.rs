@@ -22,7 +22,8 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Returns whether the delay has elapsed.
+    /// Returns whether the delay since the last failure has elapsed. For an urgent call, the delay is capped
+    /// at `MAX_URGENT_DELAY`.
     pub(super) fn may_dial(&self, now: Instant, urgent: bool) -> bool {
         self.failed.is_none_or(|(at, pause)| {
             let since = now.saturating_duration_since(at);

@@ -1,9 +1,12 @@
 //! Detects copied or restored disks by recording the latest boot of each peer's storage.
 //!
-//! A storage increments its boot number each time it is opened. A restored disk therefore reports a boot
-//! number that is not higher than the recorded one. Two processes on copies of one disk report the same boot
-//! number, but different random run ids. In both cases a member could vote twice in one term (hazard A11).
-//! The transport therefore accepts only one process per storage: the one with the latest boot.
+//! A *storage* is a node's database, identified by a UUID. It increments its *boot number* each time it is
+//! opened. Each process also has a random *run id*.
+//!
+//! A restored disk reports a boot number that is not higher than the recorded one. Two processes on copies of
+//! one disk report the same boot number, but different run ids. In both cases a member could vote twice in
+//! one term (hazard A11). The transport therefore accepts only one process per storage: the one with the
+//! latest boot.
 
 use std::collections::BTreeMap;
 use std::fs::File;

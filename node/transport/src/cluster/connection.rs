@@ -114,8 +114,8 @@ pub(super) struct Liveness(Mutex<Activity>);
 struct Activity {
     /// The time of the last received byte.
     last_received: Instant,
-    /// The time of the first call or ping since the last received byte. While a large frame is being sent,
-    /// the time of the last successful write.
+    /// Start of the current wait for a reply: the time of the first call or ping since the last received
+    /// byte. While a large frame is being sent, each successful write restarts the wait.
     awaiting_since: Option<Instant>,
     /// Whether a large frame is being sent.
     large: bool,
@@ -161,7 +161,8 @@ impl Liveness {
         self.activity().awaiting_since.get_or_insert_with(Instant::now);
     }
 
-    /// Returns how long a reply has been awaited without receiving any data, or zero if none is awaited.
+    /// Returns how long this node has waited for a reply without receiving any data. Returns zero if it is
+    /// not waiting.
     pub(super) fn silence(&self) -> Duration {
         self.activity().awaiting_since.map_or(Duration::ZERO, |since| since.elapsed())
     }

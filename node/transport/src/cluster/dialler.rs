@@ -115,7 +115,8 @@ impl<N: Net> Dialler<N> {
                     };
                     let around = format!("{}: ", describe(&self.member));
                     let reason = reason.strip_prefix(&around).unwrap_or(&reason);
-                    // A node that started alone has no address until members are added.
+                    // A member that started as a single node has no address until more members are added. Do
+                    // not log it as unreachable.
                     if !self.member.address.is_empty() {
                         self.shared.contacts.failed(&self.member.name, reason);
                     }
@@ -291,7 +292,8 @@ impl<N: Net> Dialler<N> {
             }
         };
         drop(out);
-        // Flush a queued refusal in a separate task, so that the link is not blocked.
+        // If a refusal is still queued for writing, flush it in a separate task, so that the link is not
+        // blocked.
         if let Some(refusal) = &refusal {
             debug!(reason = %refusal.reason, "parting");
             self.shared.runtime.spawn(async move {

@@ -26,10 +26,10 @@ use crate::cluster::tls::Tls;
 
 /// Maximum time a handshake waits for the boot records to be saved. A hanging disk must not lock members out.
 const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
-/// A process counts as running if data arrived from it within this time. A newer boot of its storage must
-/// then come from a copied disk.
+/// A peer process counts as running if data arrived from it within this time. While it is running, a newer
+/// boot of the same storage can only come from a copied disk, and is refused.
 ///
-/// A real restart passes this check: a process that exits closes its connections, and a failed machine stops
+/// A real restart is not refused: a process that exits closes its connections, and a failed machine stops
 /// sending.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
@@ -170,8 +170,8 @@ impl Gate {
         Hello { cluster: *self.cluster.borrow(), class: class_number(class), ..self.own.clone() }
     }
 
-    /// Subscribes to changes of the cluster id. The receiver fires at once if the id already differs from the
-    /// one announced in the hello.
+    /// Subscribes to changes of the cluster id. The receiver reports a change at once if the id already
+    /// differs from `announced_cluster`, the id that this node sent in its hello.
     pub(super) fn cluster_since(&self, announced_cluster: Option<Uuid>) -> watch::Receiver<Option<Uuid>> {
         let mut cluster = self.cluster.subscribe();
         if *cluster.borrow() != announced_cluster {
@@ -220,8 +220,8 @@ impl Gate {
         seen.retain(|storage, _| open.contains_key(storage) || names(*storage).is_some());
     }
 
-    /// Refuses a peer that uses a member's storage under another name. Such a copied disk must not be
-    /// recorded as a restart of the member.
+    /// Refuses a peer that presents a member's storage under a different name. The peer may run on a copy of
+    /// the member's disk, so its boot must not be recorded as a restart of that member.
     fn compare_name(&self, peer: &Hello) -> Result<(), Refusal> {
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match names.and_then(|names| names(peer.storage)) {

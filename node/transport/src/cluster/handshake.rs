@@ -164,7 +164,8 @@ impl Halves {
     }
 }
 
-/// Adds a hint to a malformed hello. The usual cause is that only one of the nodes uses TLS.
+/// If the peer's hello was malformed, adds advice to the refusal. The usual cause is that only one of the
+/// nodes uses TLS.
 fn hint(failure: Failure) -> Failure {
     match failure {
         Failure::Refused(By::Us, Refusal { cause: Cause::Malformed, reason }, graceful_close) => {

@@ -30,7 +30,7 @@ pub struct Hello {
     pub boot: u64,
     /// A random process id, which distinguishes two processes with the same storage and boot number.
     pub run: Uuid,
-    /// The wire number of the connection's class, chosen by the dialling node.
+    /// The connection's `Class`, encoded as a number. The dialling node chooses the class.
     pub class: u8,
 }
 
@@ -65,7 +65,7 @@ impl Hello {
         Class::ALL.into_iter().find(|class| class_number(*class) == self.class)
     }
 
-    /// Converts the hello to the identity that accompanies this node's calls and replies.
+    /// Converts the hello to a `Caller`, which identifies the hello's sender in its calls and replies.
     #[must_use]
     pub fn caller(&self) -> Caller {
         Caller {
@@ -78,7 +78,7 @@ impl Hello {
     }
 }
 
-/// Returns the wire number of `class`.
+/// Returns the number that encodes `class` in a hello.
 pub(super) const fn class_number(class: Class) -> u8 {
     match class {
         Class::Urgent => 1,
@@ -171,7 +171,8 @@ impl Cause {
         }
     }
 
-    /// Returns whether the cause is relevant to an operator. Causes typical of port scans are not.
+    /// Returns whether the cause is relevant to an operator. Returns `false` for causes typical of port
+    /// scans.
     #[must_use]
     pub const fn is_reportable(self) -> bool {
         !matches!(self, Self::Malformed | Self::Slow | Self::Closed)

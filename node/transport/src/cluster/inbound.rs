@@ -67,7 +67,8 @@ pub(super) async fn accept_all<N: Net>(shared: Arc<TransportState<N>>, mut liste
             Err(reason) => refused(&Refusal::new(Cause::Full, reason)),
         }
     }
-    // The same token stops the connection tasks. Give them time to flush their last frames.
+    // The `closing` token that ended the loop also stops the connection tasks. Give them time to flush their
+    // last frames.
     let ended = async { while connections.join_next().await.is_some() {} };
     if timeout(Duration::from_secs(1), ended).await.is_err() {
         connections.shutdown().await;

@@ -14,8 +14,8 @@ pub struct ClassLimits {
     pub in_flight: usize,
     /// Maximum number of calls per member that wait for an in-flight slot. Further calls fail at once.
     pub waiting: usize,
-    /// The connection is closed if a reply is awaited and no data arrives for this long. A ping is sent after
-    /// half the time, so that a slow handler does not cause a timeout.
+    /// Maximum time without any received data while a reply is awaited. The connection is then closed. A ping
+    /// is sent after half this time, so that a slow handler does not cause a timeout.
     pub silence: Duration,
 }
 
@@ -40,8 +40,8 @@ pub struct Limits {
     pub handshakes: usize,
     /// Maximum number of pending inbound handshakes per address.
     pub handshakes_per_address: usize,
-    /// Idle time after which the dialling node sends a ping. The accepting node closes the connection after
-    /// three times this duration without data.
+    /// Idle time after which the dialling node sends a ping. The accepting node closes the connection if it
+    /// receives no data for three times as long.
     pub idle: Duration,
     /// Timeout for writing one frame. The connection is closed when it expires.
     pub stall: Duration,

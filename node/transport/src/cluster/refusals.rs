@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics};
 
-/// Minimum interval between two reports of the same refusal of the same node.
+/// Minimum interval between two reports of the same refusal for the same peer.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of distinct refusals to track. Further refusals share one entry.
 const MAX_KEYS: usize = 256;
@@ -76,8 +76,9 @@ impl Refusals {
                 "cluster handshake failed");
             return;
         }
-        // The key omits the port, which changes with every connection. Unnamed peers share one key per cause,
-        // because they could otherwise flood the audit log and rotate older events out.
+        // Refusals with the same key count as repeats. The key omits the port, which changes with every
+        // connection. Unnamed peers share one key per cause. Otherwise they could flood the audit log and
+        // push older events out of it.
         let host = peer_info.address.rsplit_once(':').map_or(&*peer_info.address, |(host, _)| host);
         let key = match &peer_info.name {
             Some(name) => format!("{} {} {host} {name}", by.name(), cause.name()),
@@ -91,7 +92,7 @@ impl Refusals {
         };
         warn!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
             storage = storage.map(tracing::field::display), repeated, "cluster handshake refused");
-        // Any client can exhaust the handshake slots, so `Full` is not audited.
+        // Any client can cause `Full` by opening many connections, so that cause is not audited.
         if let Some(audit) = self.audit.as_ref().filter(|_| cause != Cause::Full) {
             audit(Refused {
                 by,

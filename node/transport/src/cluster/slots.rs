@@ -1,9 +1,9 @@
 //! Limits inbound connections so that unauthenticated clients cannot lock members out.
 //!
-//! Each inbound connection occupies a slot, and can be evicted until its handshake completes. If a network
-//! has too many pending handshakes, a new connection evicts the oldest one from that network. If the total is
-//! too high, it evicts the oldest one overall. Members finish the handshake within a few round trips, so
-//! eviction mostly affects idle clients.
+//! Each inbound connection occupies a slot, and can be evicted until its handshake completes. If one source
+//! (an IPv4 address or IPv6 /64 network) has too many pending handshakes, its next connection evicts the
+//! oldest of them. If all sources together have too many, a new connection evicts the oldest one overall.
+//! Members finish the handshake within a few round trips, so eviction mostly affects idle clients.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -125,7 +125,7 @@ impl Drop for InboundSlot {
     fn drop(&mut self) {
         let mut state = self.places.state();
         state.handshaking.remove(&self.number);
-        // Eviction has already released the slot of an evicted connection.
+        // If the connection was evicted, its slot has already been released.
         if !self.evicted.is_cancelled() {
             state.release(self.network);
         }

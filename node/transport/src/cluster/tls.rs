@@ -23,7 +23,7 @@ use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics, ReloadLabels};
 use crate::exit::{ExitCode, ExitError};
 
-/// Delay before invalid files are tried again even though they have not changed.
+/// Interval between attempts to reload files that failed to load and have not changed since.
 const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(300);
 /// A daily warning starts this many seconds before the certificate expires.
 const EXPIRY_WARNING_SECS: i64 = 14 * 24 * 3600;
@@ -138,7 +138,8 @@ pub(super) struct Tls {
 
 struct State {
     loaded: Loaded,
-    /// The stamps of the files that last failed to load, and the time of that attempt.
+    /// The inodes, sizes and modification times of the files at the last failed load, and the time of that
+    /// attempt.
     refused: Option<(Stamps, Instant)>,
     warned: Option<Instant>,
 }
@@ -170,7 +171,8 @@ impl Tls {
         let current = stamps(&self.files);
         let is_due = {
             let state = self.lock();
-            // Retry unchanged files periodically, because a certificate may become valid later.
+            // Retry rejected files periodically even if they are unchanged, because a certificate may become
+            // valid later.
             let tried =
                 |(stamps, at): &(Stamps, Instant)| *stamps == current && at.elapsed() < RELOAD_RETRY_INTERVAL;
             current != state.loaded.stamps && !state.refused.as_ref().is_some_and(tried)
@@ -228,7 +230,8 @@ impl Tls {
 }
 
 /// Returns the TLS server name for dialling `member`, or a placeholder if `member` is not a valid host name.
-/// The certificate is checked against the name in the hello instead of this one.
+/// A placeholder is safe, because the peer's certificate is checked against the name in its hello, not
+/// against the server name.
 pub(super) fn server_name(member: &str) -> ServerName<'static> {
     ServerName::try_from(member.to_owned())
         .or_else(|_| ServerName::try_from("member.invalid"))

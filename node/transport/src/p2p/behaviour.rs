@@ -32,8 +32,9 @@ const QUEUE: usize = 256;
 const QUEUE_FOR: Duration = Duration::from_secs(5);
 /// How long message ids are cached to detect duplicates.
 ///
-/// This is a quarter of the Go default, because every signed message is cached and a peer can send thousands
-/// per second. The actor recognises previously validated messages by their content for longer.
+/// This is a quarter of go-libp2p's default, because the id of every signed message is cached and a peer can
+/// send thousands of messages per second. After this time, the p2p actor still recognises validated messages
+/// by their content.
 const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(30);
 /// Connection limits. For comparison, ev-node keeps up to 192 connections.
 const MAX_INCOMING: u32 = 96;
@@ -58,7 +59,8 @@ pub(super) struct Behaviour {
 /// subscribing to arbitrary topics.
 pub(super) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;
 
-/// Returns the node's services, in the order in which their messages are published.
+/// Returns the services that the node offers (headers, block data), in the order in which their messages are
+/// published.
 pub(super) const fn services(headers_only: bool) -> &'static [Service] {
     match headers_only {
         true => &[Service::Headers],
@@ -66,8 +68,7 @@ pub(super) const fn services(headers_only: bool) -> &'static [Service] {
     }
 }
 
-/// Computes the message id like the Go implementation: the raw publisher id, followed by the big-endian
-/// sequence number.
+/// Computes the message id like go-libp2p: the raw publisher id, followed by the big-endian sequence number.
 fn message_id(message: &gossipsub::Message) -> MessageId {
     let mut id = message.source.map(|source| source.to_bytes()).unwrap_or_default();
     id.extend_from_slice(&message.sequence_number.unwrap_or_default().to_be_bytes());
@@ -196,7 +197,7 @@ impl Tokens {
     }
 }
 
-/// Maximum number of entries in each table that awaits the actor's responses.
+/// Maximum number of entries in each table of messages or requests that await the actor's response.
 const MAX_TOKENS: usize = 1024;
 
 /// Removes and returns the oldest entry if the table is full. A new entry therefore always fits, even if

@@ -100,7 +100,7 @@ impl request_response::Codec for Codec {
                 Ok(None) if responses.is_empty() => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(None) => return Ok(responses),
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(error),
-                // Treat the items received before the error as a short reply.
+                // The stream failed after some items arrived. Return those items as a partial reply.
                 Err(_) if !responses.is_empty() => return Ok(responses),
                 Err(error) => return Err(error),
             };

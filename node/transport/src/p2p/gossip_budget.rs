@@ -17,7 +17,7 @@ const MAX_TOTAL_BYTES: usize = 32 << 20;
 const MAX_PEER_BYTES: usize = 8 << 20;
 /// Maximum number of pending messages from one peer.
 const MAX_PEER_MESSAGES: usize = 256;
-/// Number of tracked peers at which peers without pending messages are removed.
+/// Number of tracked peers that triggers a clean-up. The clean-up removes peers without pending messages.
 const PRUNE_THRESHOLD: usize = 128;
 
 /// The number and size of pending messages, for one peer or in total.

@@ -236,8 +236,8 @@ impl Host {
                 }
             }
             Command::Dial { peer, addresses } => {
-                // Only seeds and cluster members are dialled with explicit addresses. Exempt them from the
-                // connection limits in both directions, so that unknown peers cannot lock them out.
+                // Only seed peers and cluster members are dialled with explicit addresses. Exempt them from
+                // the inbound and outbound connection limits, so that unknown peers cannot lock them out.
                 if let Some(known) = parse(&peer).filter(|_| !addresses.is_empty()) {
                     self.swarm.behaviour_mut().limits.bypass_peer_id(&known);
                 }
@@ -458,7 +458,8 @@ impl Host {
                     self.metrics.shed.inc();
                     return self.report(&message_id, &propagation_source, Verdict::Ignore);
                 };
-                // Evict the oldest message: the actor's verdict on it was lost or is too late to matter.
+                // If the table is full, evict the oldest message. The actor's verdict on it was lost or is
+                // too late to matter.
                 if let Some((id, from)) = evict_if_full(&mut self.gossip) {
                     self.metrics.forgotten.inc();
                     self.report(&id, &from, Verdict::Ignore);

@@ -129,8 +129,8 @@ impl Swarm {
     }
 }
 
-/// Two header-only hosts serve each other. A host that also needs block data does not consider them usable
-/// sources.
+/// Two header-only hosts serve each other. A host that also needs block data does not consider a header-only
+/// host a usable source.
 #[tokio::test]
 async fn a_host_of_headers_hears_serves_and_asks_for_no_data() {
     let light =
@@ -329,8 +329,8 @@ async fn topics_of_other_chains_are_not_stored_per_peer() {
                     _ => {}
                 },
                 event = hostile.select_next_some() => {
-                    // The victim's subscriptions have arrived, so gossip between the two swarms is
-                    // established.
+                    // The hostile swarm has received the other swarm's subscriptions, so gossip between the
+                    // two is established.
                     if matches!(event, SwarmEvent::Behaviour(gossipsub::Event::Subscribed { .. })) {
                         for number in 0..1_000 {
                             let foreign = gossipsub::IdentTopic::new(format!("{number} of somebody else"));

@@ -64,8 +64,8 @@ pub struct Links {
 pub struct Timeouts {
     /// Timeout for queries.
     pub look: Duration,
-    /// Timeout for long operations such as a hand-off, pause or membership change. These have their own
-    /// timeouts, so this one only catches a stuck actor.
+    /// Timeout for long operations such as a hand-off, pause or membership change. The actors time these
+    /// operations out themselves, so this timeout only catches a stuck actor.
     pub change: Duration,
 }
 

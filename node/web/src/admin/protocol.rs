@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::status::Status;
 
-/// The protocol version. A request with a different version is rejected with an error that states this
-/// version.
+/// The protocol version. The node rejects a request with a different version, and states its own version in
+/// the error.
 pub const VERSION: u32 = 1;
 
 /// Maximum length of a request line, in bytes.
@@ -75,7 +75,8 @@ pub enum Command {
         /// The membership's expected config version. The change is rejected if the current version differs.
         #[serde(default)]
         version: Option<u64>,
-        /// Allow a change that results in two voters or involves a member that has not caught up.
+        /// Allow the change even if it leaves exactly two voters, or involves a member that has not caught
+        /// up.
         #[serde(default)]
         force: bool,
         /// Validate the change without applying it.

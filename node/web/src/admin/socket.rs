@@ -249,7 +249,8 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
     }
     let short = ShortPath::to(path)?;
     let listener = UnixListener::bind(short.path())?;
-    // A client could connect before the permissions are set, but it must still pass the user ID check.
+    // A client could connect before the permissions are set. That is harmless, because it must still pass the
+    // user ID check.
     fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
     Ok(listener)
 }

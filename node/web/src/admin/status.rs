@@ -21,7 +21,7 @@ pub struct Status {
     pub term: Option<u64>,
     /// The cluster ID. `None` until the node joins a cluster.
     pub cluster: Option<String>,
-    /// The membership's config version, which `--version` is checked against.
+    /// The membership's config version. The `--version` option of a membership change is compared with it.
     pub version: u64,
     /// Whether a membership change is in progress (joint consensus).
     pub joint: bool,
@@ -246,7 +246,8 @@ pub enum Behind {
 
 /// Returns the reason why the reporting node has not caught up.
 ///
-/// `None` means that it has caught up. A voter with an engine is then also able to take over.
+/// Returns `None` if the node has caught up. If the node is a voter with an engine, `None` also means that it
+/// can take over.
 #[must_use]
 pub fn behind(status: &Status) -> Option<Behind> {
     if let Some(waits_for) = &status.waits_for {

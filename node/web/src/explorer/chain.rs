@@ -1,4 +1,4 @@
-//! The explorer's app-independent sheets for blocks and transactions.
+//! The explorer's sheets (views) for blocks and transactions, which are the same for every app.
 
 use std::sync::Arc;
 use std::time::Duration;

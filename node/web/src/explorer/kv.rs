@@ -1,4 +1,4 @@
-//! The key-value app's explorer extension, which adds a sheet for each key.
+//! The key-value app's explorer extension, which adds a sheet (view) for each key.
 
 use baton_actors::engine::kv::View;
 use baton_messages::types::{Height, Tx};

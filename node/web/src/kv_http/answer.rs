@@ -1,4 +1,5 @@
-//! Responses of the key-value API. On routes that ev-node's testapp also has, they match it byte for byte.
+//! Responses of the key-value API. On routes that also exist in ev-node's testapp, the responses are the same
+//! byte for byte.
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};

@@ -1,6 +1,6 @@
 //! Batches concurrent posts into one message to the sequencer.
 //!
-//! Waking the sequencer's thread costs more than processing a transaction.
+//! Batching saves time, because waking the sequencer's thread costs more than processing a transaction.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,8 +13,8 @@ type Reply = Result<Result<Posted, SubmitError>, MailboxError>;
 
 /// Collects the posts that arrive during one pass of the runtime's scheduler.
 ///
-/// `Config::max_requests` bounds the size of a batch. No timer delays a post. Several messages may be in
-/// flight, because a limit of one gives no measurable gain.
+/// `Config::max_requests` bounds the size of a batch. No timer delays a post. Several batches may be in
+/// flight at once, because sending them one at a time is not measurably faster.
 #[derive(Debug)]
 pub struct PostBatcher {
     sequencer: Recipient<PostEach>,
@@ -40,7 +40,8 @@ impl PostBatcher {
             waiting.len() == 1
         };
         if is_first {
-            // Send from a separate task, because the first client may disconnect and cancel this future.
+            // The first post of a batch triggers the send. Use a separate task, because the client of that
+            // post may disconnect and cancel this future.
             tokio::spawn(self.clone().send(within));
         }
         replied.await.unwrap_or(Err(MailboxError::Closed))

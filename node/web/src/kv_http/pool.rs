@@ -11,8 +11,8 @@ use baton_storage::Reader;
 /// The leader's reaper later moves them from the pool to the sequencer. A follower runs no reaper, so it
 /// rejects all posts.
 ///
-/// Transactions that are already in the chain are not pooled. By the time the reaper submits them, they could
-/// have left the replay window and would be committed twice (P3).
+/// A transaction that is already in the chain is not added to the pool. Its block could leave the replay
+/// window before the reaper submits the transaction, which would then be committed twice (P3).
 #[derive(Clone, Debug)]
 pub struct PoolIntake {
     /// The engine's pool.
@@ -59,8 +59,8 @@ impl Handler<PostTxs> for PoolIntake {
             if let Some(since) = since.filter(|since| !fresh.is_empty() && since.next() < found.window) {
                 return Err(SubmitError::TooOld { since, window: found.window });
             }
-            // If a transaction is committed after this point, the pool learns of it when the block is
-            // executed.
+            // A transaction may have been committed since the lookup above. The pool learns of that when the
+            // engine executes the block.
             let pooled = match fresh.is_empty() {
                 true => vec![],
                 false => pool.send(SubmitTxs { txs: fresh }).await.map_err(gone)??,

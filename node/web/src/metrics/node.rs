@@ -65,7 +65,8 @@ impl Gauges<'_> {
     }
 }
 
-/// Replaces the numbers in a reason with an ellipsis. Otherwise every new number would create a new series.
+/// Replaces the numbers in a readiness reason with an ellipsis. The reason is a label value, so every new
+/// number would otherwise create a new series.
 fn without_numbers(reason: &str) -> String {
     let word = |word: &str| {
         if word.starts_with(|first: char| first.is_ascii_digit()) { "…" } else { word }.to_owned()
@@ -88,7 +89,7 @@ impl Node {
         Self { snapshot, fallback: None }
     }
 
-    /// Creates a collector that exports every gauge, for the metrics reference.
+    /// Creates a collector that exports every gauge, to generate the documentation of the metrics.
     pub(super) fn placeholder() -> Self {
         let snapshot = Snapshot::default();
         snapshot.set(Some(Report::default()));

@@ -1,4 +1,5 @@
-//! Additions to `/status` that do not come from the status board: configured limits and recent events.
+//! Adds configured limits and recent events to `/status`. The rest of `/status` comes from the status board,
+//! the actor that collects the node's status.
 
 use std::fmt;
 use std::sync::Arc;

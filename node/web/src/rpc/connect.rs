@@ -24,8 +24,8 @@ use tracing::{debug, error};
 
 use super::service::Service;
 
-/// Maximum response size in bytes for compression. `connectrpc` compresses on the thread that also sends
-/// Raft's heartbeats.
+/// Size of the largest response that is compressed, in bytes. The limit exists because `connectrpc`
+/// compresses on the thread that also sends Raft's heartbeats.
 const COMPRESS_TO: usize = 256 << 10;
 
 /// The supported RPC methods.

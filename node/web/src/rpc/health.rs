@@ -24,8 +24,8 @@ pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
 use crate::admin::status::{leader, status as cluster_status};
 
-/// Timeout for the status board's reply. It exceeds the board's own timeout, so that a partial status still
-/// arrives when an actor hangs.
+/// Timeout for the reply of the status board, the actor that collects the node's status. It exceeds the
+/// board's own timeout, so that a partial status still arrives when another actor hangs.
 const BOARD_REPLIES_WITHIN: Duration = Duration::from_secs(3);
 
 /// Queries the node's status and evaluates its readiness.
@@ -143,7 +143,8 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
 /// Returns a reason if this follower has received no recent report from its leader.
 ///
 /// Raft's view alone is not enough. Raft forgets a leader only after a successful pre-vote, so an isolated
-/// node would report its last leader indefinitely. The vote is persisted, so this also holds after a restart.
+/// node would report its last leader indefinitely. Even a restart would not clear that leader, because Raft
+/// restores it from the persisted vote.
 fn lost_leader(status: &NodeStatus, raft: &RaftView) -> Option<Unready> {
     let (id, member) = raft.leader.as_ref().filter(|(id, _)| *id != raft.id)?;
     let members = &status.cluster.as_ref()?.members;

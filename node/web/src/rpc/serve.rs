@@ -321,7 +321,8 @@ async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot:
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    // `idle_timer` already limits the time to read a header, and avoids one timer per request.
+    // Disable hyper's header timeout, which needs one timer per request. `idle_timer` already limits the time
+    // to read a header.
     builder.http1().header_read_timeout(None).max_buf_size(MAX_HEADER_BYTES);
     builder
         .http2()
@@ -334,8 +335,8 @@ async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot:
     tokio::pin!(connection);
     let mut last = None;
     loop {
-        // Wake up regularly, so that a client cannot keep the connection by sending requests without reading
-        // responses.
+        // Wake up regularly to check for unread responses. A client that keeps sending requests is never
+        // idle, so it could otherwise keep the connection without reading any response.
         let due = last.unwrap_or_else(|| idle_timer.due().min(Instant::now() + limits.idle / 4));
         tokio::select! {
             biased;

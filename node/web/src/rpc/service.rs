@@ -37,8 +37,8 @@ use super::health::Condition;
 use super::index::Index;
 use super::view::{View, retrieve};
 
-/// Timeout for querying the engine's position. On timeout, `GetState` returns the state after the previous
-/// block.
+/// Timeout for querying the engine's position. On timeout, `GetState` returns the state after the block
+/// before the tip.
 const ENGINE_REPLIES_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for querying the p2p actor.
 const NETWORK_REPLIES_WITHIN: Duration = Duration::from_secs(2);
@@ -292,7 +292,7 @@ fn newest(view: &View) -> Result<Height, ConnectError> {
 }
 
 fn no_metadata(key: &str) -> ConnectError {
-    // Truncate the client's key, because errors are sent in headers.
+    // Truncate the key that the client sent, because error messages travel in HTTP headers.
     let shown: String = key.chars().take(64).collect();
     ConnectError::not_found(format!("no metadata {shown:?}"))
 }

@@ -66,7 +66,7 @@ impl<CTX: ContextTr> Inspector<CTX> for Logs {
 
     fn create(&mut self, context: &mut CTX, inputs: &mut CreateInputs) -> Option<CreateOutcome> {
         self.frames.push(vec![]);
-        // A read error can be ignored here, because it also fails the call.
+        // A read error can be ignored here, because the same error makes the call itself fail.
         if let Ok(caller) = context.journal_mut().load_account(inputs.caller()) {
             let address = inputs.created_address(caller.data.info.nonce);
             self.transfer(inputs.caller(), address, inputs.value());

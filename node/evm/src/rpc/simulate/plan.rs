@@ -114,7 +114,7 @@ mod tests {
             (vec![], -32602),
             (vec![block(Some(100), None, 0)], -38020),
             (vec![block(None, Some(1_000), 0)], -38021),
-            // The empty block 101 already has timestamp 1012.
+            // An empty block 101 fills the gap before block 102, and already has timestamp 1012.
             (vec![block(Some(102), Some(1_012), 0)], -38021),
             (vec![block(Some(357), None, 0)], -38026),
             (vec![block(None, None, 0); 257], -38026),

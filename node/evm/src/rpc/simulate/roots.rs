@@ -24,8 +24,8 @@ pub(super) struct Change {
 pub(super) struct Roots<'a> {
     backend: &'a dyn Backend,
     base: Header,
-    /// `None` until first use, and after a read failed because a real block was executed. The next attempt
-    /// rebuilds the tries.
+    /// The tries, or `None` if they must be built. They are built on first use, and again after a read fails
+    /// because the engine executed a real block concurrently.
     trees: Option<State<'a>>,
     blocks: Vec<Change>,
 }

@@ -17,7 +17,8 @@ use super::rig::{Accounts, BLOBS, Built, Config, ONLY_STORAGE, Rig, chain, is_bl
 use super::{Outcome, Report, outcome};
 use crate::block::Context;
 
-/// Exceptions that this engine deliberately does not raise, each with the reason for skipping its tests.
+/// Fixture exceptions (expected validation errors) that this engine deliberately does not raise. Each is
+/// paired with the reason for skipping its tests.
 const TOLERATED_EXCEPTIONS: [(&str, &str); 2] = [
     ("INVALID_GASLIMIT", "gas limits that differ from the parent's, which a chain of Baton does not have"),
     ("SYSTEM_CONTRACT_EMPTY", "Prague without its contracts, which is allowed, as ev-reth allows it"),
@@ -158,10 +159,11 @@ fn take(rig: &mut Rig, parts: Parts) -> Result<(), String> {
     rig.take(built)
 }
 
-/// Checks that the engine does not reproduce an invalid block.
+/// Checks that the engine does not reproduce an invalid block. `exception` is the validation error that the
+/// fixture expects.
 ///
-/// For a block exception, the build must fail or produce a different header. For a transaction exception, the
-/// engine must skip a transaction.
+/// If the error concerns the block, the build must fail or produce a different header. If it concerns a
+/// transaction, the engine must skip a transaction.
 fn refuse(rig: &mut Rig, parts: &Parts, exception: &str) -> Result<(), String> {
     let Ok(built) = build(rig, parts) else {
         return match exception.contains("BlockException") {

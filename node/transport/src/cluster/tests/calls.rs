@@ -209,7 +209,7 @@ async fn a_dead_connection_is_closed_after_a_timeout_and_reopened() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert!(cut.elapsed() > Duration::from_secs(1));
-    // In the worst case, a dial started just before the network healed and needs 1 s to time out.
+    // In the worst case, a dial started just before the partition ended. That dial takes 1 s to time out.
     assert!(healed.elapsed() < Duration::from_millis(1100), "{:?}", healed.elapsed());
 }
 

@@ -131,8 +131,8 @@ async fn certificates_are_renewed_without_a_restart() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(one.metrics.certificate_expiry.get(), -i64::try_from(DAY).unwrap());
 
-    // Install certificates from a new CA, but keep the old key. The reload fails, and the old certificates
-    // remain in use.
+    // Install certificates from a new CA, but keep the old key. The key does not match, so the reload fails
+    // and the old certificates remain in use.
     let new = authority();
     let key = std::fs::read(directory(&home, "n1").join("node.key")).unwrap();
     certify(&new, "n1", &directory(&home, "n1"), 100);

@@ -170,7 +170,7 @@ async fn members_with_other_block_sizes_understand_each_other() {
 #[tokio::test(start_paused = true)]
 async fn plaintext_off_the_machine_is_refused_on_every_way() {
     let wires = Wires::new();
-    // Listening is refused.
+    // A node without TLS refuses to listen on a non-loopback address.
     let outside =
         |number: u8| Spec::new(number).with(|config| config.listen = format!("10.0.0.{number}:100"));
     let host = wires.host("10.0.0.1:100");
@@ -179,7 +179,7 @@ async fn plaintext_off_the_machine_is_refused_on_every_way() {
         matches!(refused, ListenError::Plaintext(_)) && refused.to_string().contains("baton tls"),
         "{refused}"
     );
-    // Outbound connections are refused.
+    // It refuses to dial such an address.
     let one = Spec::new(1).start(&wires).await;
     let stranger = wires.host("10.0.0.2:100");
     let _listening = stranger.bind("10.0.0.2:100").await.unwrap();
@@ -189,7 +189,7 @@ async fn plaintext_off_the_machine_is_refused_on_every_way() {
         matches!(&refused, Err(CallError::Refused(reason)) if reason.contains("raft.tls.ca")),
         "{refused:?}"
     );
-    // Inbound connections are refused.
+    // It refuses connections from such an address.
     let (mut stream, _) = stranger.connect(&one.member.address).await.unwrap();
     assert_eq!(stream.read(&mut [0; 10]).await.unwrap(), 0);
     assert_eq!(one.refusals(By::Us, Cause::Plaintext), 2);

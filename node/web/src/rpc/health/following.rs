@@ -70,8 +70,8 @@ pub(super) fn status(follow: &FollowView) -> Value {
     })
 }
 
-/// Returns the reasons why a sequencer in catch-up mode is not producing. The list is empty in all other
-/// modes.
+/// Returns the reasons why a restored sequencer is not producing yet. Such a node first follows the chain in
+/// `catch-up` mode. The list is empty in all other modes.
 fn not_producing(follow: &FollowView, waits: &[String]) -> Vec<Unready> {
     match (follow.mode, waits) {
         ("catch-up", []) => vec![Unready::CatchingUp("looking for the newest block of the chain".to_owned())],

@@ -66,7 +66,8 @@ pub enum Unready {
         /// Height of the newest known block.
         highest: Height,
     },
-    /// Too many DA blocks are unread. They may contain blocks that the node does not know about.
+    /// Too many DA blocks are unread. They may contain blocks of this chain that the node does not know
+    /// about.
     #[error("{0} DA blocks are not read yet")]
     DaUnread(u64),
     /// A full or light node has received no recent block.

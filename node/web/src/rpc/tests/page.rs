@@ -24,7 +24,7 @@ async fn the_page_allows_its_own_script_and_nothing_else() {
             assert!(policy.starts_with("default-src 'none'; script-src 'sha256-"), "{policy}");
             assert!(!policy.contains("unsafe"), "{policy}");
             assert!(answer.text().await.unwrap().starts_with("<!doctype html>"));
-            // `/da` redirects to `/#da`. Only a browser uses the fragment.
+            // `/da` redirects to `/#da`. The fragment matters only to a browser, so check just the path.
             assert_eq!(reqwest::get(node.url("/da")).await.unwrap().url().path(), "/");
         })
         .await;

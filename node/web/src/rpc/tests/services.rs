@@ -67,7 +67,7 @@ async fn a_block_is_answered_as_ev_node_answers_it() {
         .await;
 }
 
-/// Only responses of known size count against the budget for unread responses.
+/// The server limits the total size of unread responses, but it can count only responses of known size.
 #[tokio::test]
 async fn an_answer_has_a_size() {
     Setup::new(log())
