@@ -11,20 +11,20 @@ const HEAD: &str = "# Settings
 
 <!-- Made by `baton config reference`; a test fails when it is stale. -->
 
-`baton` reads ev-node's file, `<home>/config/evnode.yaml`. The first source that has a value counts:
+`baton` reads ev-node's file, `<home>/config/evnode.yaml`. Each setting comes from the first of these sources that sets it:
 
 1. a flag: `--node.block_time 500ms`, also as `--evnode.node.block_time` or `--rollkit.node.block_time`;
 2. an environment variable: `BATON_NODE_BLOCK_TIME=500ms`;
 3. the file;
 4. the default.
 
-An unknown key or an invalid value, even an overridden one, ends the program with exit code 78 before anything is opened; the last line on stderr
-names key, value, source and rule. `baton config check` checks settings, genesis, keys and certificates; `baton config show` prints all values and
+An unknown key or an invalid value ends the program with exit code 78 before anything is opened, even if another source overrides the value. The last line on stderr
+names the key, the value, its source and the violated rule. `baton config check` checks settings, genesis, keys and certificates; `baton config show` prints all values and
 sources, without secrets.
 
 * Durations are written as in Go (`1h30m`, `1.5s`), sizes in bytes or with a unit (`64MiB`), lists as in YAML or with commas. A `bool` flag without a value means `true`.
-* Keys in the file may have any letter case. Quotes and white space around a value are removed, except quotes of names in the file. Invisible characters in addresses and names are refused.
-* Paths are relative to the home, `signer.passphrase_file` to the working directory; `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
+* Keys in the file may have any letter case. Quotes and white space around a value are removed, but `raft.node_id` and the DA namespaces are taken from the file verbatim. Invisible characters in addresses and names are refused.
+* Paths are relative to the home, but `signer.passphrase_file` is relative to the working directory. `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
 
 ## All settings
 ";
@@ -43,7 +43,7 @@ const TABLES: [&[&str]; 7] = [
 const TREATMENTS: &str = "
 ## Keys of ev-node that differ
 
-All others are as in ev-node. Changing a key without effect logs a warning; unsupported values are refused.
+Keys that are not listed here work as in ev-node. If a key has no effect, any value but its default causes a warning. Unsupported values are refused.
 
 | key | here |
 | --- | --- |
@@ -52,7 +52,7 @@ All others are as in ev-node. Changing a key without effect logs a warning; unsu
 const OLDER: &str = "
 ## Keys of ev-node's older releases
 
-Releases of 2025 wrote these into `evnode.yaml`, and only there they are read. If the file has both names, the new one counts. Ignored keys log a warning.
+ev-node's releases of 2025 wrote these keys into `evnode.yaml`. Baton accepts them only in that file. If the file has both the old and the new name, the new name wins. Ignored keys cause a warning.
 
 | key | now |
 | --- | --- |
@@ -65,18 +65,19 @@ const RULES: &str = "
 - `node.block_time` >= `1s` with `engine.kind: engine-api` and `evm.dialect: testing`.
 - `node.keep_blocks` >= 2 x `sequencer.replay_window`, or 0.
 - `node.catchup_timeout` excludes `raft.enable`, `da.forced_inclusion_namespace`, and a passphrase from stdin.
-- `node.catchup_timeout`, `raft.enable` and `raft.witness` need `node.aggregator`; `node.light` excludes it.
+- `node.catchup_timeout`, `raft.enable` and `raft.witness` need `node.aggregator`. `node.light` excludes `node.aggregator`.
 - `block.max_bytes` + 64 KiB <= `da.max_blob_bytes`: a block must fit into a blob. Members accept blocks up to 48 MiB, whatever their settings.
 - `da.batch_min_items` <= half of `node.max_pending_headers_and_data`, unless `da.batching_strategy` is `immediate`.
 - `da.forced_inclusion_namespace` differs from `da.namespace` and `da.data_namespace`.
 - All listen addresses in use differ.
-- `raft.heartbeat_interval` < `raft.election_timeout_min` < `raft.election_timeout_max` > 3 x `raft.heartbeat_interval`.
-- `raft.peers` and `raft.join` exclude each other; each needs `raft.raft_addr` and `raft.node_id`. `raft.witness` needs one of them.
+- `raft.heartbeat_interval` < `raft.election_timeout_min` < `raft.election_timeout_max`.
+- `raft.election_timeout_max` > 3 x `raft.heartbeat_interval`.
+- `raft.peers` and `raft.join` exclude each other; each needs `raft.raft_addr` and `raft.node_id`. `raft.witness` needs `raft.peers` or `raft.join`.
 - Names and addresses in `raft.peers` are unique; this node's entry has its advertised address.
 - Advertised addresses have a port and no wildcard.
 - `raft.tls.ca`, `raft.tls.cert` and `raft.tls.key` are set together, and exclude `raft.tls.insecure_loopback`.
-- `baton start` needs `da.address`, `da.namespace` and `signer.passphrase_file`; a witness needs none of them, a full or light node only `da.address`
-  with `da.namespace`, or `p2p.peers`.
+- `baton start` needs `da.address`, `da.namespace` and `signer.passphrase_file`. A witness needs none of them. A full or light node needs either `da.address`
+  and `da.namespace`, or `p2p.peers`.
 
 [Raft's times for a network](guides/cluster.md#timing)
 ";

@@ -60,7 +60,7 @@ settings! {
     NODE_BASED_SEQUENCER = unsupported("node.based_sequencer", Bool, "false", &["false"], "based sequencing is not supported yet")
         .doc("Take transactions from DA only.");
     NODE_LIGHT = same("node.light", Bool, "false")
-        .doc("Follow headers only, from peers, DA or both: no engine, blocks or finality. Fixed for a home.");
+        .doc("Follow headers only, from peers, DA or both: no engine, blocks or finality. Cannot be changed later in the same home.");
     NODE_BLOCK_TIME = same("node.block_time", Duration, "1s").rule(Rule::Positive).doc("Time between two blocks.");
     NODE_MAX_PENDING_HEADERS_AND_DATA = translated(
         "node.max_pending_headers_and_data",
@@ -77,18 +77,18 @@ settings! {
         .rule(Rule::Positive)
         .doc("Interval for polling an engine's own transaction pool.");
     NODE_MAX_CLOCK_DRIFT = own("node.max_clock_drift", Duration, "5s")
-        .doc("Maximum forward clock jump, and difference from block times; `0s`: unlimited. Beyond it, block times advance at most at double speed, with a warning.");
+        .doc("Tolerated clock error; `0s`: unlimited. After a larger forward jump of the clock, block timestamps advance at most at double speed. The node warns of such a jump, and of a larger difference between its clock and the timestamps.");
     NODE_CATCHUP_TIMEOUT = translated(
         "node.catchup_timeout",
         Duration,
         "0s",
-        "when it ends, the node logs an error and still produces nothing (`docs/guides/full-node.md`)",
+        "when it expires, the node logs an error and does not start producing (`docs/guides/full-node.md`)",
     )
-    .doc("Above zero, a sequencer restored without its store follows the chain first, and produces once it has every block on DA and peers.");
+    .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
-        .doc("Last blocks to keep; 0: all. Older bodies, receipts and undo records are removed once on DA and below a complete snapshot; headers stay.");
+        .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Headers stay.");
     NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
-        .doc("Maximum age of a ready full node's last block; 0: unlimited.");
+        .doc("A full node is not ready if its last block is older than this; 0: no limit.");
     NODE_READINESS_MAX_BLOCKS_BEHIND = translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)
         .doc("Maximum lag of a ready full node.");
     // da
@@ -96,10 +96,10 @@ settings! {
     DA_AUTH_TOKEN = same("da.auth_token", Text, "").secret().doc("The DA node's bearer token. Prefer the environment to a flag.");
     DA_SUBMIT_OPTIONS = same("da.submit_options", Text, "").rule(Rule::Json).doc("JSON options for submissions, as in celestia-node: `{\"gas_price\":0.02}`, `max_gas_price`, `gas`, `tx_priority`, `key_name`, `signer_address`, `fee_granter_address`.");
     DA_SIGNING_ADDRESSES = same("da.signing_addresses", List, "")
-        .doc("DA accounts that pay in turn; refused ones pause. Empty: the DA node chooses.");
+        .doc("DA accounts that take turns paying for submissions; empty: the DA node chooses. An account is skipped for a while after DA refuses its payment.");
     DA_SUBMITS_PER_ACCOUNT = own("da.submits_per_account", Count, "1")
         .rule(Rule::Positive)
-        .doc("Concurrent submissions per signing address. Most DA nodes misorder more than one.");
+        .doc("Concurrent submissions per signing address. With more than one, most DA nodes send them in the wrong order.");
     DA_NAMESPACE = same("da.namespace", Text, "")
         .rule(Rule::Name)
         .doc("Namespace of header blobs, same on every node. Required; `baton init` sets a random one.");
@@ -108,7 +108,7 @@ settings! {
     DA_FORCED_INCLUSION_NAMESPACE = same("da.forced_inclusion_namespace", Text, "")
         .rule(Rule::Name)
         .doc("Namespace of transactions that the sequencer must include, same on every node; empty: off.");
-    DA_BLOCK_TIME = same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The log warns if the measured one differs.");
+    DA_BLOCK_TIME = same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The node logs a warning if it measures a different block time.");
     DA_MEMPOOL_TTL = translated("da.mempool_ttl", Count, "0", "unused in ev-node")
         .doc("DA blocks to wait before repeating a submission of unknown outcome; 0: 36, as on Celestia. Use 1 with `baton da`, which has no pool.");
     DA_MAX_SUBMIT_ATTEMPTS = ignored(
@@ -123,33 +123,33 @@ settings! {
         "da.batching_strategy",
         Text,
         "immediate",
-        "default `immediate`, not `time`: blobs gather during submissions anyway. Every strategy posts at half of `node.max_pending_headers_and_data`",
+        "the default is `immediate`, not `time`, because blobs accumulate during each submission anyway. Every strategy posts once the backlog reaches half of `node.max_pending_headers_and_data`",
     )
     .rule(Rule::OneOf(&["immediate", "size", "time", "adaptive"]))
     .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`).");
     DA_BATCH_SIZE_THRESHOLD = same("da.batch_size_threshold", Fraction, "0.8")
         .rule(Rule::Share)
-        .doc("Share of `da.max_blob_bytes` that `size` and `adaptive` wait for; 0: 0.8.");
+        .doc("Batch size at which the strategies `size` and `adaptive` post, as a fraction of `da.max_blob_bytes`; 0: 0.8.");
     DA_BATCH_MAX_DELAY = same("da.batch_max_delay", Duration, "0s")
-        .doc("Time that `time` and `adaptive` wait after a submission; 0: `da.block_time`. A new leader posts at once.");
+        .doc("Time after a submission at which the strategies `time` and `adaptive` post again; 0: `da.block_time`. A new leader posts at once.");
     DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
     DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
         .doc("First DA height to read.");
     DA_MAX_BLOB_BYTES = own("da.max_blob_bytes", Bytes, "5242880")
         .rule(Rule::AtLeast(131_072))
-        .doc("The DA layer's limit per blob and submission, same on every node. Forced transactions are skipped if they exceed it minus 1 KiB, or 48 MiB.");
+        .doc("The DA layer's size limit per blob and per submission, same on every node. A forced transaction is skipped unless it is 1 KiB below this limit and at most 48 MiB.");
     DA_MAX_RESPONSE_BYTES = own("da.max_response_bytes", Bytes, "201326592")
         .rule(Rule::AtLeast(1_048_576))
-        .doc("Maximum DA response: one namespace's blobs in a DA block, plus a third.");
+        .doc("Maximum size of a DA response. It must hold all blobs of one namespace in one DA block, which base64 makes a third larger.");
     // p2p
     P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers; empty: no P2P.");
     P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");
-    P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, like `p2p.peers`, if `p2p.disable_connection_gater` is `false`.");
+    P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, in the format of `p2p.peers`. Applies only if `p2p.disable_connection_gater` is `false`.");
     P2P_ALLOWED_PEERS = same("p2p.allowed_peers", List, "").doc("Exceptions to `p2p.blocked_peers`; other peers stay allowed.");
     P2P_DISABLE_CONNECTION_GATER = same("p2p.disable_connection_gater", Bool, "true").doc("Ignore `p2p.blocked_peers`.");
     // rpc
     RPC_ADDRESS = same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`.");
-    RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`, with the host of `raft.advertise` for a wildcard.");
+    RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`. A wildcard host in `rpc.address` is replaced by the host of `raft.advertise`.");
     RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
         .doc("Serve `/da`.");
     // kv
@@ -161,15 +161,15 @@ settings! {
     ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app.");
     ENGINE_OPTIONS = own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged.");
     ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp.");
-    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("`kv` keeps posted transactions in memory, like ev-node's testapp; the leader queues them every `node.scrape_interval`. A stop loses them, followers refuse them. The limits of `queue` apply.");
+    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too.");
     ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call. After it, the engine counts as down.");
     // eth
     ETH_ADDRESS = own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545.");
     ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`.");
     ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
     ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");
-    ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("Members' `eth.address` URLs, tried in turn, for a full node's signed transactions and `pending` nonces; empty: it refuses them. Members ignore this.");
-    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Last blocks whose states can be queried; 0: all. States that are not final are always kept.");
+    ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("URLs of members' `eth.address`, tried in turn. A full node forwards signed transactions and requests for `pending` nonces there; empty: it refuses them. Members ignore this setting.");
+    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. States that are not final are always kept.");
     ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");
     ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
     // evm
@@ -183,21 +183,21 @@ settings! {
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
     QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
     QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
-    SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Blocks in which a repeated transaction is recognised; fewer if they hold over a million transactions.");
+    SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions.");
     BLOCK_MAX_BYTES = own("block.max_bytes", Bytes, "4194304")
         .rule(Rule::Between(1024, MAX_BLOCK_BYTES as u64))
         .doc("Maximum bytes of transactions per block.");
     // disk
-    DISK_MIN_FREE = own("disk.min_free", Bytes, "268435456").doc("Free disk space for the store below which production stops.");
+    DISK_MIN_FREE = own("disk.min_free", Bytes, "268435456").doc("Production stops if the store's disk has less free space than this.");
     // snapshot
-    SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots, from which new members and full nodes start; 0: only `baton snapshot create`. Complete once its block is final.");
-    SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Maximum complete snapshots, in `snapshots` beside the store. Each is about as large as the state.");
-    SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Lag behind another node's snapshot at which to download it; 0: never. After its first minute, a full node with this many blocks downloads none, unless it removes old ones.");
+    SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots; 0: only `baton snapshot create` takes one. New members and full nodes start from a snapshot. A snapshot is complete once its block is final.");
+    SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
+    SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download another node's snapshot if it is at least this many blocks ahead; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
     // audit
     AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures.");
     AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections.");
     AUDIT_MAX_BYTES = own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on.");
-    AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Maximum renamed files per record.");
+    AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Number of renamed files to keep per audit file.");
     // instrumentation
     INSTRUMENTATION_PROMETHEUS = translated(
         "instrumentation.prometheus",
@@ -207,7 +207,7 @@ settings! {
     )
     .doc("Also serve metrics at `instrumentation.prometheus_listen_addr`.");
     INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR = same("instrumentation.prometheus_listen_addr", Text, ":26660").rule(Rule::Listen).doc("Listen address of metrics.");
-    INSTRUMENTATION_MAX_OPEN_CONNECTIONS = same("instrumentation.max_open_connections", Count, "3").rule(Rule::Positive).doc("Maximum connections to that address.");
+    INSTRUMENTATION_MAX_OPEN_CONNECTIONS = same("instrumentation.max_open_connections", Count, "3").rule(Rule::Positive).doc("Maximum connections to `instrumentation.prometheus_listen_addr`.");
     INSTRUMENTATION_NAMESPACE = same("instrumentation.namespace", Text, "evnode").rule(Rule::MetricName).doc("Prefix of the metrics that ev-node also has.");
     INSTRUMENTATION_PPROF = ignored("instrumentation.pprof", Bool, "false", NO_GO).doc("Serve profiles.");
     INSTRUMENTATION_PPROF_LISTEN_ADDR = ignored("instrumentation.pprof_listen_addr", Text, ":6060", NO_GO).doc("Address of profiles.");
@@ -240,10 +240,10 @@ settings! {
     RAFT_ENABLE = translated("raft.enable", Bool, "false", "Raft always runs; `true` opens `raft.raft_addr` to other members")
         .doc("Be a cluster member; implied by `raft.join` and `raft.witness`.");
     RAFT_NODE_ID = same("raft.node_id", Text, "")
-        .rule(Rule::Name).doc("Unique node name in the cluster and its certificate; empty: `baton`.");
+        .rule(Rule::Name).doc("The node's name, unique in the cluster and listed in the node's certificate; empty: `baton`.");
     RAFT_RAFT_ADDR = translated("raft.raft_addr", Text, "", "may be a wildcard (`0.0.0.0`, `[::]`, `:5001`) with `raft.advertise`")
         .rule(Rule::ListenOrOff)
-        .doc("Listen address for other members; without it, none can be added.");
+        .doc("Listen address for other members. Without it, no member can be added.");
     RAFT_ADVERTISE = own("raft.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address that other members dial; empty: `raft.raft_addr`.");
     RAFT_RAFT_DIR = ignored("raft.raft_dir", Text, "", "the log is in the store, `db_path`").when(RAFT_ENABLE).doc("Directory of Raft's files.");
     RAFT_BOOTSTRAP = ignored("raft.bootstrap", Bool, "false", "`baton init` bootstraps").when(RAFT_ENABLE).doc("Form a cluster.");
@@ -251,11 +251,11 @@ settings! {
         "raft.peers",
         List,
         "",
-        "may include this node. Used only without a cluster: the node joins any peer's cluster, or forms one if all reply and none has one",
+        "may include this node. Used only until the node belongs to a cluster. If a peer has a cluster, the node joins it. If all peers reply that they have none, they form a new cluster",
     )
-    .doc("First members, `id@host:port`. Ignored without `raft.enable`.");
+    .doc("Initial members of the cluster, as `id@host:port`. Ignored without `raft.enable`.");
     RAFT_DIAL = own("raft.dial", List, "").doc("Addresses to dial instead of the members' advertised ones: `id@host:port`.");
-    RAFT_JOIN = own("raft.join", List, "").doc("Members of the cluster that a new node joins as a learner: `host:port`. Also `--join`.");
+    RAFT_JOIN = own("raft.join", List, "").doc("Addresses of existing members, as `host:port`. A new node joins their cluster as a learner. Also `--join`.");
     RAFT_WITNESS = own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`.");
     RAFT_SNAP_COUNT = ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
         .when(RAFT_ENABLE)
