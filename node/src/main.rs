@@ -4,7 +4,8 @@
 /// allocator.
 ///
 /// mimalloc also replaces `malloc`, so that RocksDB reuses buffers instead of mapping new memory for each.
-/// Disabling its purging gives no measurable gain.
+/// mimalloc still returns unused memory to the system (purging), because disabling that gives no measurable
+/// gain.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

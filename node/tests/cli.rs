@@ -169,8 +169,9 @@ fn an_init_that_was_cut_short_is_resumed() {
     assert!(home.node_key().exists() && home.store().exists());
 }
 
-/// The genesis permanently records the chain's DA start height, so `init` must not write it while DA rejects
-/// requests. A later start reads the existing `evnode.yaml`, so `init` must report flags that differ from it.
+/// The genesis permanently records the chain's DA start height, so `init` must not write the genesis while DA
+/// rejects requests. A repeated `init` keeps the existing `evnode.yaml`, so it must report flags that differ
+/// from that file.
 #[test]
 fn init_writes_no_genesis_without_da_and_reports_kept_settings() {
     let (node, da) = (Node::new(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -273,7 +274,8 @@ fn init_without_a_passphrase_makes_nothing() {
     assert_eq!(code, 78);
     assert!(message.contains("signer.passphrase_file"), "{message}");
     assert!(!node.home().root().exists());
-    // Otherwise the wrong path would be saved in the configuration, and the next `init` would keep it.
+    // A wrong passphrase path must not create a home either. The path would be saved in the configuration,
+    // and the next `init` would keep it.
     let (code, _, message) = node.run(&["init", "--signer.passphrase_file", "/nowhere"]);
     assert!(code != 0 && message.contains("/nowhere"), "{code} {message}");
     assert!(!node.home().root().exists());
@@ -343,7 +345,7 @@ fn config_check_finds_what_a_start_would_refuse() {
     assert!(message.contains("da.address"), "{message}");
     let (code, stdout, _) = node.run(&["config", "check", DA]);
     assert_eq!(code, 0, "{stdout}");
-    // `config check` also validates the components that a start builds before it opens the store.
+    // `config check` also validates the components that `baton start` builds before it opens the store.
     for (flag, value, named) in [
         ("--p2p.peers", "/ip4/1.2.3.4/tcp/1", "p2p.peers"),
         ("--da.submit_options", r#"{"gas_price":"0.02"}"#, "da.submit_options"),

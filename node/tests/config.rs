@@ -521,8 +521,8 @@ fn what_stands_around_a_value_in_the_environment_is_none_of_it() {
     assert_eq!(path.as_deref(), Some(Path::new("/run/secrets/p")));
 }
 
-/// The DA namespace is a hash of its name, so an existing chain whose name contains quotes must be able to
-/// keep them.
+/// A DA namespace is the hash of its configured name. If an existing chain has quotes in that name, removing
+/// them would change the namespace.
 #[test]
 fn a_name_with_quotes_that_the_file_has_stays() {
     let home = Home::with("da:\n  namespace: \"\\\"t\\\"\"\n");

@@ -116,8 +116,8 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     assert_eq!(code, 0, "{message}");
     assert_eq!(fs::read(site.home("new").guard()).unwrap(), fs::read(first.guard()).unwrap());
 
-    // If the new home already has a guard, `init` keeps it when it is ahead, and fails when it is behind or
-    // conflicts.
+    // The new home may already have a guard. `init` keeps that guard if it is ahead of the copied guard, and
+    // fails if it is behind or conflicts.
     let place = |name: &str, at: u64| {
         let tip = Tip { height: Height(at), hash: Hash::of(&at.to_be_bytes()), ..Tip::default() };
         let signed = Committed { tip, last_signed: Some((tip.height, tip.hash)) };
@@ -138,7 +138,7 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     let (code, _, message) = site.init("contradicting", &[&key[..], &namespace, &catch_up].concat());
     assert!(code == 70 && message.contains("block 7"), "{message}");
 
-    // A backup contains no guard, so the last signed height is unknown.
+    // Simulate a backup of the key without its guard. The last signed height is then unknown.
     fs::remove_file(first.guard()).unwrap();
     let (code, _, message) = site.init("other", &[&key[..], &namespace].concat());
     assert_eq!((code, message.contains("--new-chain")), (64, true), "{message}");
@@ -155,7 +155,8 @@ fn init_resumes_if_interrupted_but_not_after_a_lost_store() {
     fs::remove_file(first.guard()).unwrap();
     let (code, _, message) = again();
     assert_eq!((code, message.contains("--new-chain")), (64, true), "{message}");
-    // Simulate an `init` that was killed before it wrote the guard. A marker for a different key is ignored.
+    // Simulate an `init` that was killed before it wrote the guard. It leaves a marker file that names the
+    // new key. A marker that names a different key is ignored.
     fs::write(first.beginning_mark(), Hash::of(b"another").to_string()).unwrap();
     assert_eq!(again().0, 64);
     fs::write(first.beginning_mark(), baton::keys::address(&first).unwrap().to_string()).unwrap();

@@ -119,10 +119,10 @@ impl Unsent {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Accounts for a response until it has been sent.
+    /// Counts a response as unsent until the client has read it.
     ///
-    /// Returns `None` if the budget is exhausted. Also returns `None` if the connection has unsent responses
-    /// and this one would take it above a quarter of the budget.
+    /// Returns `None` if the budget is exhausted. Also returns `None` if the connection already has unsent
+    /// responses, and the total with this response would exceed a quarter of the budget.
     #[must_use]
     pub fn hold(self: &Arc<Self>, answer: Response) -> Option<Response> {
         let Some(bytes) = answer.body().size_hint().exact() else { return Some(answer) };

@@ -13,7 +13,7 @@ compile_error!("the feature `failpoints` is for tests: release builds refuse it"
 pub fn arm() {
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    // Leak the scenario deliberately, so that it lasts as long as the process.
+    // Leak the `FailScenario` deliberately, so that the failpoints stay active until the process exits.
     std::mem::forget(fail::FailScenario::setup());
     if let Ok(hang) = std::env::var("BATON_HANG_AT") {
         let (name, path) = hang.split_once(':').expect("BATON_HANG_AT is name:path");

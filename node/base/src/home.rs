@@ -112,13 +112,15 @@ impl Home {
         self.root.join("config/lives.json")
     }
 
-    /// `config/import.json`: the source of an imported chain, and the point at which this node continues it.
+    /// `config/import.json`: the origin of an imported chain, and the block after which this node continues
+    /// the chain.
     #[must_use]
     pub fn import_record(&self) -> PathBuf {
         self.root.join("config/import.json")
     }
 
-    /// `config/import-node_key.json`: the old node's P2P key, kept until this node replaces that node.
+    /// `config/import-node_key.json`: the P2P key of the ev-node sequencer whose chain is being imported. It
+    /// is kept here until this node takes over.
     #[must_use]
     pub fn old_node_key(&self) -> PathBuf {
         self.root.join("config/import-node_key.json")

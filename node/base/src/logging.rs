@@ -1,8 +1,8 @@
 //! Logging to stderr and command output to stdout. Neither panics if the reader has closed the stream.
 //!
 //! A dedicated thread writes log lines, and lines are dropped when its buffer is full. Otherwise a stalled
-//! reader, such as a log driver with a full pipe, could block a leader that still sends heartbeats to its
-//! followers (hazard E3).
+//! reader, such as a log driver with a full pipe, could block the leader's actors. The leader might still
+//! send heartbeats, so no follower would take over (hazard E3).
 
 use std::io::{self, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -133,7 +133,7 @@ fn by_crate(directives: &str) -> String {
         let (name, _) = MODULES_BY_CRATE.iter().find(|(_, modules)| modules.contains(&module))?;
         Some(format!("{name}::{path}"))
     };
-    // `members` was split off from `raft`, so a directive for `raft` covers both.
+    // The `members` module used to be part of `raft`, so a directive for `raft` covers both modules.
     let with_members = |part: &str| match part.trim_start().strip_prefix("baton_actors::raft") {
         Some(rest) if !rest.starts_with("::") => format!("{part},baton_actors::members{rest}"),
         Some(_) | None => part.to_owned(),

@@ -1,7 +1,8 @@
 //! Apps, which execute a chain's blocks and serve its users.
 //!
 //! The key-value app is built in. Every other app, including the EVM, implements [`App`]. The node provides
-//! the command line, settings, cluster, guard and metrics around it. See `baton::run_with` for an example.
+//! the command line, settings, cluster, guard and metrics for every app. See `baton::run_with` for an
+//! example.
 
 #[cfg(feature = "evm")]
 pub mod engine_api;
@@ -37,7 +38,7 @@ use crate::wiring::Make;
 /// Store key for the name of the app that owns the state. The key-value app does not write this key.
 const OWNER: &[u8] = b"app";
 
-/// Store key for the key-value app's position.
+/// Store key for the key-value app's last executed block.
 const KV_HEAD: &[u8] = b"head";
 
 /// An execution engine, together with its settings, files and servers.

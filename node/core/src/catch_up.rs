@@ -1,4 +1,5 @@
-//! Lets a restored sequencer continue its chain instead of starting a second one.
+//! Lets a restored sequencer continue its chain instead of starting a second one. A restored sequencer has
+//! the chain's key, but has lost its store.
 //!
 //! If `node.catchup_timeout` is set and the store belongs to no cluster yet, a sequencer first follows its
 //! chain from peers and DA. It starts producing once it has every block that these sources have, the chain

@@ -31,8 +31,9 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
         let now = namespaces::configured(&config.settings);
         namespaces::check_stored(&files.store(), role, now, genesis.initial_height)?;
     }
-    // Cluster membership is recorded in the store. Even without opening the store, a node that has never seen
-    // another member is known to belong to no cluster.
+    // Only the store records whether the node belongs to a cluster, and this command does not read that
+    // record. But a node that has never seen another member has no `lives.json`, and cannot have joined a
+    // cluster.
     let never_joined = files.member_mark().exists() && !files.lives().exists();
     if config.node.aggregator && never_joined {
         start::check_first(config, false)?;

@@ -115,7 +115,8 @@ pub struct Node {
     pub lazy_block_interval: Duration,
     /// Time between two rounds of the reaper.
     pub scrape_interval: Duration,
-    /// Maximum clock drift before the advance of block times is limited. `Duration::MAX` disables the limit.
+    /// Maximum forward jump of the clock that block timestamps follow at once. `Duration::MAX` disables the
+    /// limit.
     pub max_clock_drift: Duration,
 }
 
@@ -195,7 +196,8 @@ pub struct SnapshotSettings {
     pub interval: u64,
     /// Maximum number of complete snapshots to keep.
     pub keep: usize,
-    /// Lag behind a snapshot, in blocks, at which the engine continues from that snapshot. Zero means never.
+    /// Minimum lag behind another node's snapshot, in blocks, at which this node downloads the snapshot. Zero
+    /// means never.
     pub join_blocks: u64,
 }
 
@@ -326,8 +328,8 @@ pub enum ConfigError {
         /// A description of the file's contents.
         what: &'static str,
     },
-    /// The configuration file has a name from ev-node's documentation or older releases instead of the
-    /// expected name.
+    /// The configuration file exists, but under another name. ev-node's documentation and older releases use
+    /// that name.
     #[error("{} does not exist, but {} does: rename it", path.display(), found.display())]
     OtherName {
         /// The expected path.
@@ -439,7 +441,8 @@ impl Config {
     pub fn check_start(&self) -> Result<(), ConfigError> {
         let needs = self.check_needs();
         let Some(path) = self.settings.empty_file() else { return needs };
-        // If the home has a key, the file contained `node.aggregator: true` before it was emptied.
+        // The file is empty. If the home has a key, the node was a sequencer, so the file has lost
+        // `node.aggregator: true`.
         let lost_role =
             !self.settings.setting(table::NODE_AGGREGATOR).is_set() && self.files.signer().exists();
         let missing = match needs {

@@ -1,4 +1,5 @@
-//! Watches the free space on the store's file system, and maintains a reserve file.
+//! Watches the free space on the store's file system, and maintains a reserve file. The reserve file only
+//! occupies space that can be released in an emergency.
 //!
 //! `DiskWatch` polls a `Prober`, which runs on its own thread, and sends `DiskHealthChanged` to its
 //! listeners.

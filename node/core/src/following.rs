@@ -1,5 +1,5 @@
-//! The settings, dependencies and handles of a full or light node. It follows a chain without Raft, a key or
-//! producers.
+//! The settings, dependencies and handles of a full or light node. Such a node follows a chain without Raft,
+//! a key or producers.
 //!
 //! The DA retriever and peer sync offer blocks to the syncer, which verifies and stores them. The engine
 //! executes them, and the observer tracks the node's health. A light node has no engine: it stores headers
@@ -32,7 +32,8 @@ use crate::wiring::{EnginePorts, Make, Threads};
 pub struct Settings {
     pub engine: engine::Config,
     pub da: da::Config,
-    /// The DA retriever's configuration. Its `from` is raised to the stored DA position if that is higher.
+    /// The DA retriever's configuration. Reading starts at `retriever.from` or at the stored DA position,
+    /// whichever is higher.
     pub retriever: da_retriever::Config,
     pub syncer: syncer::Config,
     /// The syncer's configuration for following. If `headers_only` is set, `syncer.executes` must be `false`.
@@ -125,7 +126,8 @@ pub struct FullNode {
     pub net_info: Option<Recipient<GetNetInfo>>,
     /// Requests the peers' latest headers; `None` if the node follows only DA.
     pub heads: Option<Recipient<FetchHead>>,
-    /// Receives the reasons why a restored sequencer that is catching up cannot produce yet.
+    /// Receives the reasons why a restored sequencer cannot produce yet. Such a sequencer runs as a full node
+    /// until it has caught up.
     pub waits: Recipient<ProductionWaits>,
     /// Receives hints about the DA heights of blocks; `None` if the node does not read DA.
     pub hint: Option<Recipient<DaHint>>,

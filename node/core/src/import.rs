@@ -6,8 +6,8 @@
 //!    cluster at the chain's last block. Further members join as usual.
 //!
 //! Two sequencers with the same key cause an irreversible fork (hazards M1 to M6). The node therefore never
-//! produces before step 2, which checks for any sign of a running sequencer or a later block. Afterwards, a
-//! node produces only if it has the old chain's last block.
+//! produces before step 2. That step checks for any sign of a running sequencer or a later block. Afterwards,
+//! a node produces only if it has the old chain's last block.
 
 pub mod facts;
 pub mod finish;
@@ -121,8 +121,8 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
         old_key: old.files.signer(),
         finished: None,
     };
-    // Write the record first, because it prevents the home from forming a cluster. The record of an
-    // interrupted import is replaced with the current arguments.
+    // Write the import record first, because it prevents the node from forming a cluster. If an interrupted
+    // import left a record, replace it, so that the current arguments apply.
     record.write(files, Overwrite::Replace)?;
     let path = config_file(root);
     let text = template(&config.settings);
@@ -134,7 +134,7 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     genesis::check_proposer(&files.genesis(), &old.genesis, &files.signer(), address)?;
     save_old_node_key(files, &old.files)?;
     let store = Store::create(open_options(files, &old.genesis), Uuid::new_v4())?;
-    // Mark the store as following, so that no setting can make the node produce.
+    // Mark the store as belonging to a full node, so that no setting can make the node produce.
     let follows = block_on(store.writer(Box::new(|_| {})).begin_follow(old.genesis.da_start_height));
     store.close();
     follows.map_err(ExitError::config)?;
@@ -171,8 +171,8 @@ impl OldHome {
             )));
         }
         let settings = Settings::gather(Some(&file), &Flags::default(), &Env::default())?;
-        // ev-node stores the signer path as it was passed to `init`, so it may be relative to another
-        // directory. Fall back to `config`.
+        // ev-node stores the signer path as it was passed to `init`, so the path may be relative to an
+        // unknown directory. If the key is not found there, look in `config`.
         let files = settings.files(from);
         let files = if files.signer().exists() { files } else { files.with_signer_path("config") };
         refuse_raft(&settings, flags)?;
@@ -193,8 +193,8 @@ impl OldHome {
     }
 }
 
-/// Refuses a member of an ev-node Raft cluster unless the operator overrides this, because the other members
-/// could keep producing.
+/// Refuses to import a member of an ev-node Raft cluster, because the other members could keep producing. The
+/// operator can override this with `--raft.enable=false`.
 fn refuse_raft(settings: &Settings, flags: &Flags) -> Result<(), ExitError> {
     let overridden = flags.0.get(table::RAFT_ENABLE.name).is_some_and(|value| value == "false");
     if settings.value(table::RAFT_ENABLE) && !overridden {
@@ -302,8 +302,8 @@ fn refuse_complete(files: &Home, from: &Path) -> Result<(), ExitError> {
 
 /// Saves the old node's peer-to-peer key for use after the takeover.
 ///
-/// Until then, the new node uses its own key. It follows the old node, and two peers with the same identity
-/// cannot connect to each other.
+/// Until then, the new node uses its own key. The new node must connect to the old node to follow it, and two
+/// peers with the same identity cannot connect.
 fn save_old_node_key(files: &Home, old: &Home) -> Result<(), ExitError> {
     if old.node_key().exists() {
         let bytes = files::read_private(&old.node_key(), LIMIT).map_err(keys::KeysError::from)?;
@@ -346,10 +346,10 @@ pub fn begins_at(
     }
 }
 
-/// Returns the error for forced inclusion on an imported chain.
+/// Returns the error that refuses forced inclusion on an imported chain.
 ///
-/// ev-node keeps the progress of forced inclusion in its own database. Without that progress, every forced
-/// transaction would be included a second time (hazard E7).
+/// ev-node keeps the progress of forced inclusion in its own database, which is not imported. Without that
+/// progress, every forced transaction would be included a second time (hazard E7).
 fn forced() -> ExitError {
     ExitError::config(
         "da.forced_inclusion_namespace is set, but Baton cannot import the progress of forced inclusion from ev-node: unset \

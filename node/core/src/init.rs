@@ -1,11 +1,11 @@
 //! `baton init`: creates a node's home directory.
 //!
-//! The store is created last, so a home with a store is complete and is refused. An interrupted init is
-//! resumed: existing files are validated and kept.
+//! The store is created last, so a home with a store is complete. The command refuses to run in such a home.
+//! An interrupted init is resumed: existing files are validated and kept.
 //!
-//! Only this command prepares a home to form a cluster, so an empty data directory never forms one. A home
-//! created with `--member` forms a cluster only together with other members. A home that reuses the key of a
-//! chain with blocks must catch up before it produces.
+//! A node forms a cluster only if this command has prepared its home, never from an empty data directory. A
+//! node created with `--member` forms a cluster only together with other members. A node that reuses the key
+//! of a chain with blocks must catch up before it produces.
 
 pub mod args;
 pub(crate) mod member;
@@ -80,7 +80,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         keys::guard_from_committed(files, &genesis, &keys::Committed::default(), true)?;
     }
     member::mark_kind(&config, args)?;
-    // From now on, the guard shows that the key has signed nothing, so the marker is no longer needed.
+    // The marker file showed that the key has signed nothing. The guard shows that from now on.
     member::unmark(&files.beginning_mark())?;
     let store = Store::create(open_options(files, &genesis), Uuid::new_v4())?;
     store.close();
@@ -104,7 +104,8 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
         note(&format!("using the configuration {}", path.display()));
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
         let unwritten = config.settings.iter().filter(|setting| {
-            // The passphrase file may differ between runs, so it causes no warning.
+            // Warn of flags that differ from the file. The passphrase file is exempt, because it may differ
+            // between runs.
             let lasts = matches!(setting.source, Source::Flag(_))
                 && setting.key.name != table::SIGNER_PASSPHRASE_FILE.name;
             lasts && setting.value != file.get(setting.key.name).value
@@ -186,8 +187,8 @@ fn random_namespace() -> String {
     (0..10).map(|_| char::from(random.sample(rand::distr::Alphanumeric))).collect()
 }
 
-/// Checks the passphrase file, so that a wrong path is not written to the configuration. Pipes are skipped,
-/// because their single read is needed for the key.
+/// Checks the passphrase file, so that a wrong path is not written to the configuration. A pipe is not
+/// checked, because it can be read only once and the passphrase is needed later for the key.
 fn check_passphrase(file: &Path) -> Result<(), keys::KeysError> {
     let is_pipe = file == Path::new("-") || file.metadata().is_ok_and(|file| !file.is_file());
     if is_pipe { Ok(()) } else { keys::read_passphrase(file).map(drop) }
@@ -238,8 +239,8 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
     let reply = runtime.block_on(async { timeout(DA_WITHIN, da.head()).await });
     let why = match reply {
         Ok(Ok(head)) => return Ok(head.height),
-        // Fail instead of warning: this error points to a wrong setting, and the genesis cannot be corrected
-        // later.
+        // A refusal by the DA node points to a wrong setting. Fail instead of warning, because the start
+        // height in the genesis cannot be corrected later.
         Ok(Err(error @ DaError::Other(_))) => {
             return Err(ExitError::config(format!(
                 "the DA node refused to report its height, which the genesis needs for ever: {error}. Correct {} or the \

@@ -228,7 +228,8 @@ pub struct GuardShown {
     pub path: PathBuf,
     /// `missing`, `damaged`, `newer`, `fresh` (nothing was signed) or `set`.
     pub state: &'static str,
-    /// A description of any damage to the guard or to its inactive slot.
+    /// A description of any damage. The guard file has two slots, and damage to the inactive slot is reported
+    /// too.
     pub trouble: Option<String>,
     pub chain_id: Option<String>,
     /// The genesis hash in hex.
@@ -335,10 +336,11 @@ impl fmt::Display for Plan {
     }
 }
 
-/// Sets the guard to the last signature in the store, after the guard was lost, damaged or outdated.
+/// Sets the guard to the last signature in the store. An operator uses this if the guard is lost, damaged or
+/// outdated.
 ///
-/// All blocks above that signature are committed, and only their headers can be signed. The node therefore
-/// signs them as it does after any crash.
+/// The store may have unsigned blocks above that signature. They are committed, so the node can sign only one
+/// header at each of these heights. It signs them as it does after any crash.
 ///
 /// The node must be stopped. The change is audited, and is durable when this returns.
 ///
@@ -365,8 +367,8 @@ pub fn guard_from_committed(
                 let (place, height) = (store.place(), guard.record().height);
                 return Err(KeysError::GuardInOrder { place, height });
             }
-            // An emptied store has no signature to set the guard to, so the key would sign the whole chain
-            // again.
+            // The key has signed blocks, but the store is empty. Resetting the guard to match this store
+            // would let the key sign the whole chain again.
             Err(Refusal::Ahead { guarded, last_block: Height(0) }) => {
                 return Err(KeysError::Emptied(guarded));
             }

@@ -1,8 +1,9 @@
 //! `baton recover`: continues a cluster from a single member after the quorum is permanently lost.
 //!
 //! Raft waits indefinitely for a quorum, so an operator must confirm that the other members are gone. The
-//! command first checks that none of them replies. It also checks that DA, the guard and the operator know of
-//! no block that this member lacks, because the key would sign that height a second time (P1).
+//! command first checks that none of them replies. It also checks that this member has every block known to
+//! DA, the guard or the operator. Otherwise the key would sign the height of a missing block a second time
+//! (P1).
 
 use std::fmt;
 use std::time::Duration;
@@ -60,8 +61,8 @@ pub struct RecoverArgs {
 /// Timeout for connecting to a member.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
-/// Number of DA blocks to read below the last recorded DA height. The overlap is needed because headers and
-/// data are posted concurrently.
+/// Number of DA blocks below the last recorded DA height at which the scan starts. Headers and data are
+/// posted concurrently, so the scan needs this overlap.
 const DA_OVERLAP_BLOCKS: u64 = 16;
 
 /// Number of DA blocks above which the command warns that reading is slow.
@@ -176,8 +177,9 @@ fn judge(
             return Err(Refusal::Sibling { height, origin, theirs, here, committed });
         }
     }
-    // If the last block is not known to be committed, a different block may have been committed at its
-    // height. Only a hash can rule that out.
+    // This member's last block may be uncommitted, and the cluster may have committed a different block at
+    // that height. If a source knows a block at that height, only its hash can show that the two are the
+    // same.
     let at_last =
         |with_hash| shown.iter().any(|shown| shown.height == last && shown.theirs.is_some() == with_hash);
     if last > rest.committed && at_last(false) && !at_last(true) {

@@ -61,9 +61,11 @@ use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2
 /// early.
 pub fn run(start: Start) -> Result<(), ExitError> {
     fail_stop_on_panic();
-    // Raft and HTTP do not share the actors' thread. On two cores, a single thread gives up to a quarter more
-    // blocks and posts, but a slow write would then stop the heartbeats. A single thread for Raft, tokio's
-    // `event_interval` and `SCHED_BATCH` give no measurable gain.
+    // Raft and HTTP do not share the actors' thread. Running everything on one thread gives up to a quarter
+    // more blocks and posts on two cores, but a slow write would then stop the heartbeats.
+    //
+    // Three other changes gave no measurable gain: running Raft on one thread, tuning tokio's
+    // `event_interval`, and scheduling with `SCHED_BATCH`.
     let runtime = || {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().build().expect("the operating system gives threads")
@@ -79,7 +81,7 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     let _running = ManuallyDrop::new(system);
     exit::leave_soon(match &ended {
         Ok(false) => ExitCode::Clean,
-        // The exit code in case the restart below hangs.
+        // The node restarts below. This exit code applies only if the restart hangs.
         Ok(true) => ExitCode::RetryLater,
         Err(error) => error.code,
     });
@@ -302,8 +304,10 @@ fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
     }
 }
 
-/// Reads the chain progress with which the guard is compared until Raft has reapplied its log. A guard that
-/// is ahead of this progress is refused only during that time.
+/// Reads the chain's progress from the store, for the signer's first check of the guard.
+///
+/// After a crash, the store may be behind the guard until Raft has reapplied its log. The signer then refuses
+/// to sign, but only until the store has caught up.
 ///
 /// `last_signed` covers only blocks since this member became the sole voter, because only those signatures
 /// are certainly its own. The guard may lag behind signatures made by other members, and is advanced later

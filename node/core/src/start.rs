@@ -19,7 +19,7 @@ use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
 use crate::{failpoints, genesis, keys, logging};
 
-/// The reason why a node that is configured to produce blocks must not do so on its store.
+/// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoProducer {
     /// The store belongs to a full node.

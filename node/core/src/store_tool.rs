@@ -52,7 +52,7 @@ pub struct GenerateArgs {
 /// Number of blocks that are appended and committed in one batch.
 const BATCH_BLOCKS: u64 = 256;
 
-/// Time between generated blocks. It is short so that no block time is in the future.
+/// Time between generated blocks. It is short so that no block's timestamp is in the future.
 const BLOCK_INTERVAL: Duration = Duration::from_micros(1);
 
 /// The Raft term of all generated blocks.

@@ -169,7 +169,8 @@ pub struct Wiring {
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// A replacement for the sequencer.
     pub sequencer: Option<SequencerPorts>,
-    /// The other ports of a replaced sequencer. If both sets are given, the built-in sequencer does not run.
+    /// The remaining ports of a replacement sequencer. The built-in sequencer keeps running unless both
+    /// `sequencer` and this field are set.
     pub sequencer_events: Option<SequencerEvents>,
     /// A replacement for the engine actor.
     pub engine: Option<EnginePorts>,

@@ -369,8 +369,8 @@ mod tests {
         let (summary, _) =
             post(&args(&["--url", &both, "--for", "300ms", "--connections", "2"])).await.unwrap();
         assert!(summary.accepted > 0 && summary.posted_again > 0);
-        // Temporary failures are retried on the other node, so only each connection's last attempt can count
-        // as one.
+        // A failed transaction is retried on the other node until the run ends. Each of the two connections
+        // can therefore record at most one failure, in its last attempt.
         assert!(summary.back_pressure + summary.failed <= 2, "{summary:?}");
         assert!(node.posted.load(Ordering::SeqCst) >= summary.accepted);
     }

@@ -186,8 +186,8 @@ fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
 
 /// Restores a snapshot on a full node.
 ///
-/// In addition to [`take`], this records the snapshot's block as the base from which the chain continues. No
-/// member sends the earlier blocks to a full node.
+/// In addition to [`take`], this records the snapshot's block as the base from which the chain continues. The
+/// base is needed because a full node, unlike a member, never receives the earlier blocks.
 fn take_with_base(
     place: &StoppedNode,
     genesis: &Genesis,

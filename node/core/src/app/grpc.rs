@@ -1,7 +1,7 @@
 //! The app for `engine.kind: grpc`: an engine in another process, written in any language.
 //!
-//! The engine serves ev-node's `ExecutorService`. If it can report its position and roll back, it also serves
-//! `baton.v1.EngineService`. Both services are defined in `messages/proto/`.
+//! The engine serves ev-node's `ExecutorService`. If it can report its last executed block and roll back, it
+//! also serves `baton.v1.EngineService`. Both services are defined in `messages/proto/`.
 
 pub mod connection;
 pub mod execution;
@@ -43,8 +43,8 @@ pub fn address(settings: &Settings) -> Result<Address, String> {
 }
 
 fn config(settings: &Settings, genesis: &Genesis) -> Result<Config, ExitError> {
-    // The engine actor already reports calls that exceed `engine.call_timeout`. Allow more time here, so that
-    // a slow engine can still finish a large block.
+    // The engine actor already reports calls that exceed `engine.call_timeout`. Cancel a call only after a
+    // longer time, so that a slow engine can still finish a large block.
     let within = settings.value(table::ENGINE_CALL_TIMEOUT).saturating_mul(3);
     let bytes = settings.value(table::BLOCK_MAX_BYTES).max(settings.value(table::DA_MAX_BLOB_BYTES));
     Ok(Config {

@@ -1,6 +1,7 @@
-//! The conditions that must hold before a restored sequencer produces blocks.
+//! The conditions that must hold before a restored sequencer produces blocks. Such a sequencer has lost its
+//! store, and fetches the chain from two sources: peers and DA.
 //!
-//! This module does no I/O. It takes an observation (`Observation`) and returns a decision (`Decision`).
+//! This module does no I/O. It takes an `Observation` and returns a `Decision`.
 
 use std::time::Duration;
 
@@ -168,7 +169,7 @@ pub enum Wait {
 /// Decides when a restored sequencer may start producing.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Required time without a new block. Before that, the old sequencer may still be running.
+    /// Required time without a new block. Until it has passed, the old sequencer may still be running.
     quiet: Duration,
     /// Time after which the node logs an error.
     timeout: Duration,
@@ -356,7 +357,8 @@ mod tests {
         }
     }
 
-    /// All sources depend on a DA node that is cut off from its network.
+    /// If the DA node is cut off from its network, no source shows new blocks, although the chain may be
+    /// growing.
     #[test]
     fn a_stalled_da_layer_does_not_prove_the_chain_is_idle() {
         let mut plan = Plan::new(QUIET, second(60));

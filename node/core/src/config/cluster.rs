@@ -115,8 +115,8 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
             return Err(contradiction(s, member, table::NODE_AGGREGATOR, rule));
         }
     }
-    // A generated file lists every setting, so `raft.enable: false` is only deliberate in a flag or the
-    // environment.
+    // A generated file contains `raft.enable: false` by default. That value therefore counts as the
+    // operator's choice only if it comes from a flag or the environment.
     let is_explicit = matches!(s.setting(table::RAFT_ENABLE).source, Source::Flag(_) | Source::Env(_));
     if is_explicit && !s.value(table::RAFT_ENABLE) {
         let rule = "the first makes this node a cluster member: unset one of them";

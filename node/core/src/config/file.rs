@@ -150,8 +150,8 @@ impl File<'_> {
         Source::File { path: self.path.to_owned(), line: line_of(self.text, key) }
     }
 
-    /// Returns whether the value's line has escape sequences, in which case invisible characters are taken as
-    /// deliberate.
+    /// Returns whether the value's line has escape sequences. If it has, invisible characters in the value
+    /// count as deliberate.
     fn escapes(&self, source: &Source) -> bool {
         let Source::File { line: Some(line), .. } = source else { return false };
         self.text.lines().nth(line - 1).is_some_and(|line| line.contains('\\'))
@@ -195,8 +195,8 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
     text.map_err(|_| unreadable("not UTF-8 text".to_owned()))
 }
 
-/// Returns a hint for a YAML syntax error that names the first invisible character, such as a tab. The hint
-/// is empty if there is no such character.
+/// Returns a hint to append to a YAML syntax error. The hint names the first invisible character in `text`,
+/// such as a tab, and is empty if there is none.
 fn suspect(text: &str) -> String {
     let mut lines = text.lines().enumerate();
     let found = lines.find_map(|(index, line)| Some((index + 1, text::hidden(line)?)));

@@ -183,8 +183,8 @@ impl Key {
 
     /// Parses and validates a value of this key.
     ///
-    /// Surrounding white space, quotes and invisible characters are always stripped from addresses. Other
-    /// values are stripped only if they are invalid as written.
+    /// Surrounding white space, quotes and invisible characters are always stripped from addresses. From
+    /// other values, they are stripped only if the value is invalid as written.
     ///
     /// # Errors
     ///
@@ -193,7 +193,8 @@ impl Key {
         let tidy = text::tidy(text);
         if self.is_address() {
             let value = self.read_as_is(tidy);
-            // Check a list after parsing, because its separators may be tabs or line breaks.
+            // Look for invisible characters in a list only after parsing it, because its separators may be
+            // tabs or line breaks.
             let left = match &value {
                 Ok(list @ Value::List(_)) => list.to_string(),
                 Ok(_) | Err(_) => tidy.to_owned(),

@@ -317,10 +317,10 @@ pub(super) fn redacted(key: &Key, text: &str) -> String {
     }
 }
 
-/// Returns whether an unknown variable is probably a misspelt key.
+/// Returns whether an unknown environment variable is probably a misspelt key.
 ///
-/// Orchestrators such as Kubernetes set their own variables for services named `baton…`. Those variables are
-/// ignored.
+/// Orchestrators such as Kubernetes set their own `BATON_` variables for a service named `baton…`. Those
+/// variables do not count as misspelt keys.
 fn looks_like_a_key(name: &str) -> bool {
     let Some(rest) = name.strip_prefix("BATON_") else { return false };
     let foreign = rest.contains("_SERVICE_") || rest.ends_with("_PORT") || rest.contains("_PORT_");

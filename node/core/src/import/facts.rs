@@ -1,5 +1,5 @@
-//! Collects the facts that are checked before a takeover, from the old sequencer's database, key and RPC
-//! address, and from the DA layer.
+//! Collects the facts that are checked before this node takes over a chain. They come from the old
+//! sequencer's database, key and RPC address, and from the DA layer.
 
 use std::error::Error;
 use std::fs::File;
@@ -42,8 +42,8 @@ pub fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String
 
 /// Returns the first of `databases` that a process has open.
 ///
-/// This tests the lock on the directory, which ev-node's database holds, and Baton's own `LOCK` file. Nothing
-/// is written.
+/// ev-node's database locks its directory, and Baton's store locks a `LOCK` file. This function tests both
+/// locks and writes nothing.
 #[must_use]
 pub fn in_use(databases: &[PathBuf]) -> Option<PathBuf> {
     databases.iter().find(|path| is_locked(path)).cloned()
@@ -114,7 +114,8 @@ fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)
     std::iter::successors(Some(error), |error| (*error).source())
 }
 
-/// Reads DA from height `from`, and reports the evidence for a node whose last block is `last`.
+/// Scans DA from height `from` for blocks of the chain. The result shows whether DA has blocks above `last`,
+/// this node's last block.
 pub async fn seen_on_da(
     config: &Config,
     genesis: &Genesis,
@@ -153,14 +154,15 @@ const IN_FLIGHT: usize = 8;
 /// Number of unreadable DA blocks after which the scan stops.
 const MAX_UNREADABLE: u32 = 16;
 
-/// A reason why DA may have later blocks than were found.
+/// A reason why DA may hold later blocks than the scan found.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Gap {
     /// DA has a block's data but not its header. The header was signed too, because the key signs it before
     /// the data.
     #[error("DA has the data of block {0}, so that block was signed, but not its header")]
     NoHeader(Height),
-    /// The newest DA block was reported by another DA node, and has not reached this DA node yet.
+    /// One DA node reported a new DA block, but the block has not yet reached the DA node that serves the
+    /// reads.
     #[error("DA block {0} has not reached all DA nodes yet")]
     Spreading(DaHeight),
     /// A DA block could not be read.
@@ -213,7 +215,7 @@ impl Shown {
         self.data.filter(|height| *height > seen)
     }
 
-    /// Returns a reason why blocks above `last` may exist although their headers were not found.
+    /// Returns a reason why blocks above `last` may exist, even though the scan found no header for them.
     fn gap(&self, last: Height) -> Option<Gap> {
         self.headless(last).map(Gap::NoHeader).or_else(|| self.unread.clone())
     }
@@ -273,7 +275,8 @@ async fn shown(
                     }
                 }
             }
-            // The head came from another DA node, and this DA node may be many blocks behind.
+            // A different DA node must have reported the head. The DA node that replied here may be many
+            // blocks behind.
             Err(DaError::FromTheFuture(_)) => {
                 shown.unread.get_or_insert(Gap::Spreading(height));
             }
@@ -291,8 +294,8 @@ async fn shown(
 
 /// Returns the range of DA blocks that have not been read yet.
 ///
-/// Fails if the DA head is below the blocks that were already read. Such a DA node lags or serves another
-/// network, so it proves nothing.
+/// Fails if the DA head is below the blocks that were already read. The DA node then lags or serves another
+/// network, so it cannot rule out later blocks.
 fn unread(from: DaHeight, head: DaHeight) -> Result<RangeInclusive<u64>, Gap> {
     let from = from.0.max(1);
     if head.0.saturating_add(1) < from {

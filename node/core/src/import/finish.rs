@@ -1,5 +1,5 @@
-//! `baton import --finish`: stops following at the old chain's last block, and turns the store into that of a
-//! single-voter cluster.
+//! `baton import --finish`: takes over the chain at the old sequencer's last block. The node stops following
+//! and becomes a single-voter cluster.
 //!
 //! The steps are, in order:
 //!
@@ -48,8 +48,8 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     let genesis = genesis::load(&files.genesis())?;
     let mut record = match Record::read(files)? {
         Some(record) => record,
-        // An operator can also use this command to end the wait of a restored sequencer, which has no import
-        // record.
+        // This command also lets an operator force a restored sequencer to stop catching up and take over.
+        // Such a node has no import record, so build one.
         None if config.node.catch_up.is_some() => Record {
             from: root.to_owned(),
             chain_id: genesis.chain_id.clone(),
@@ -83,8 +83,8 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     ))
 }
 
-/// Maximum number of blocks that may be stored here but not found on DA before the operator must confirm.
-/// Some lag is normal, because the old sequencer posts its blocks a few seconds late.
+/// Maximum number of stored blocks that were not found on DA. Above this number, the operator must confirm
+/// the takeover. Some lag is normal, because the old sequencer posts its blocks a few seconds late.
 const MAX_BLOCKS_AHEAD_OF_DA: u64 = 1_000;
 
 /// Runs all checks and then takes over the chain, which cannot be undone. Also completes an interrupted
@@ -118,8 +118,9 @@ fn take_over(
             ))));
         }
         let old = facts::old_sequencer(&record.old_rpc).await;
-        // If the old home was copied from another machine, a loopback address refers to that machine, so a
-        // refusal here proves nothing.
+        // The old home may have been copied from another machine. Its loopback address then refers to that
+        // machine. A refused connection on this machine therefore does not prove that the old sequencer has
+        // stopped.
         let old = match old {
             Old::Stopped if record.old_data.is_empty() && is_loopback(&record.old_rpc) => Old::Unknown(format!(
                 "nothing listens at {} on this machine, but the old sequencer may run on another one: set --old-rpc to its \
@@ -209,8 +210,8 @@ fn check_guard(
 
 /// Sets the guard to the last imported block, so that the key signs only later blocks.
 ///
-/// Returns the guard's term. A guard that survived the loss of its store keeps the term of its last
-/// signature.
+/// Returns the term recorded in the guard. If the guard is left over from a lost store, that is the term of
+/// its last signature.
 pub(crate) fn guard(
     files: &Home,
     genesis: &Genesis,
@@ -235,7 +236,7 @@ pub(crate) fn read_guard(files: &Home, genesis: &Genesis) -> Result<Option<Guard
 }
 
 /// Refuses the takeover if the guard records a block above `height`, or a block that differs from the
-/// store's. The key would sign those heights again (P2).
+/// store's. Otherwise the key would sign a height twice (P2).
 ///
 /// A damaged guard is also refused, because only an operator can determine what it recorded.
 fn refuse_other(files: &Home, genesis: &Genesis, reader: &Reader, height: Height) -> Result<(), ExitError> {

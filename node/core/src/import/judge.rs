@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use baton_messages::types::{Hash, Height};
 
-/// The evidence from one source, such as DA.
+/// The evidence that one source, such as DA, gives about the chain's last block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
     /// The source is not configured. The text gives the reason.
@@ -233,7 +233,8 @@ impl Facts {
         self.others.iter().map(|(origin, seen)| (*origin, seen))
     }
 
-    /// Returns the highest block above the operator's `--at` that any source has, with that source's name.
+    /// Returns the highest block that any source has, with that source's name, if the block is above the
+    /// operator's `--at`.
     fn later(&self) -> Option<(&'static str, Height)> {
         let known = self.others().filter_map(|(origin, seen)| match seen {
             Seen::Highest(Some((theirs, _))) => Some((origin, *theirs)),

@@ -64,7 +64,7 @@ pub(super) fn check(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Refuses to start a new chain with a key that has signed blocks, or may have. The key would sign those
+/// Refuses to start a new chain with a key that may already have signed blocks. The key would sign those
 /// heights again (P2, hazard A12).
 ///
 /// An existing key is known to be unused if its guard records no block, or if an interrupted init created it
@@ -160,8 +160,8 @@ fn check_follows(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
 /// Copies the genesis and the key into the home.
 ///
 /// A member gets no copy of the guard, because another member's guard could let it sign conflicting headers
-/// (hazards A11, A15). A restored sequencer replaces a lost machine, so it does get the guard, which is the
-/// best record of the key's signatures.
+/// (hazards A11, A15). A restored sequencer does get the guard. It replaces a lost machine, whose guard is
+/// the best record of the key's signatures.
 pub(super) fn copy_chain_files(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
     if let Some(from) = &args.genesis {
@@ -206,8 +206,8 @@ fn copy_guard(signer: &Path, files: &Home) -> Result<(), ExitError> {
         note(&format!("copied the key {from} and its double-sign guard"));
         return Ok(());
     }
-    // Both homes have a guard. The higher guard must be used, because it covers signatures that the other
-    // lacks (P2).
+    // Both homes have a guard. The guard with the greater height must be used, because it covers signatures
+    // that the other lacks (P2).
     let (shown, other) = (here.display(), path.display());
     let Some(own) = guard_at(&here, &genesis)? else {
         return Err(ExitError::config(format!(

@@ -1,5 +1,5 @@
-//! `baton start` for a restored sequencer, which follows its chain, takes it over, and then restarts to
-//! produce blocks.
+//! `baton start` for a restored sequencer, which has the chain's key but has lost its store. The node follows
+//! the chain, takes it over, and then restarts to produce blocks.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -69,7 +69,7 @@ pub(super) fn begin(
         true => config.node.lazy_block_interval * 2,
         false => config.node.block_time * IDLE_BLOCK_TIMES,
     };
-    // The old sequencer's DA submitter may delay its blobs to fill a batch.
+    // The old sequencer may delay its blobs to fill a batch, so the required idle time must cover that delay.
     let posts = match config.da.batching.strategy {
         Strategy::Immediate => config.da.block_time,
         Strategy::Size | Strategy::Time | Strategy::Adaptive => {
@@ -119,7 +119,8 @@ pub(super) async fn take_over(
 /// Replaces this process with a new run of the same command, so that production begins through the normal
 /// startup path. Returns only if that is not possible.
 pub(super) fn restart() -> ExitError {
-    // systemd has been notified of the stop, and would kill a process that keeps running.
+    // The node has already notified systemd that it is stopping. systemd would kill the process if it kept
+    // running, so exit and let systemd restart the node.
     if std::env::var_os("NOTIFY_SOCKET").is_some() {
         return ExitError::retry_later("caught up: the service manager must start the node again to produce");
     }

@@ -80,8 +80,8 @@ pub(super) async fn listen(
     let parts = cluster::Parts {
         world: world.clone(),
         lives: Arc::new(FileBootStore::new(config.files.lives())),
-        // Resolve names from the store, so that a copied disk cannot pass as the original member before Raft
-        // is running.
+        // The transport identifies a peer by its storage id. Until Raft runs, look up the member's name in
+        // the store, so that a node with a copied disk cannot pass as the original member.
         names: Some(Arc::new(move |storage| {
             let member = reader.member(MemberId::of(storage));
             member.filter(|member| !member.address.is_empty()).map(|member| member.name)
@@ -108,12 +108,14 @@ pub(super) async fn listen(
     }))
 }
 
-/// The choice of which of a member's two addresses to try first.
+/// The order in which to try a member's two addresses: one from the Raft membership, and one from
+/// `raft.peers`.
 #[derive(Clone, Copy, Debug, Default)]
 struct AddressPreference {
     /// Whether the address from the settings is tried before the address from the membership.
     by_settings: bool,
-    /// Number of consecutive urgent calls to the preferred address that timed out.
+    /// Number of consecutive timeouts of urgent calls, such as heartbeats and votes, at the preferred
+    /// address.
     timeouts: u32,
     /// Whether the member has replied at the preferred address.
     answered: bool,
@@ -121,8 +123,9 @@ struct AddressPreference {
 
 /// Number of timeouts after which a member's other address is tried first.
 ///
-/// Connecting to a vanished machine often hangs instead of failing, for longer than an urgent call may take.
-/// Without this switch, the other address would never be tried and no leader could be elected.
+/// Connecting to a vanished machine often hangs instead of failing. An urgent call then times out before it
+/// can try the other address. Without this switch, the other address would never be tried and no leader could
+/// be elected.
 const TIMEOUTS_BEFORE_SWITCH: u32 = 2;
 /// The same limit for an address at which the member has replied before. It is higher, because the member has
 /// probably only paused.
@@ -206,7 +209,8 @@ impl Transport for Redialled {
             let called = called.await;
             let again = match &called {
                 Err(CallError::Unreachable(_)) => true,
-                // Another node may have taken over this address.
+                // The refusal may come from a different node that now has this address, so try the other
+                // address. The exception is a refusal that reports this node's disk as copied or rolled back.
                 Err(error @ CallError::Refused(_)) => !error.is_outlived(),
                 Err(CallError::TimedOut(_)) if class == Class::Urgent => {
                     preferences.timed_out(&name, by_settings);
@@ -222,7 +226,8 @@ impl Transport for Redialled {
                 return called;
             }
             match transport.call(second, class, request, within).await {
-                // The first address's refusal is more informative than the second address being unreachable.
+                // If the second address is unreachable, report the refusal from the first address, which is
+                // more informative.
                 Err(CallError::Unreachable(_)) if matches!(called, Err(CallError::Refused(_))) => called,
                 Ok(answer) => {
                     preferences.answered(&name, !by_settings);

@@ -1,6 +1,7 @@
-//! The resources around a node's actors, for members as well as full and light nodes.
+//! The resources that a node needs besides its actors, such as the engine, the network and the ports.
+//! Members, full nodes and light nodes all use this module.
 //!
-//! They are opened before the actors start, and served while the actors run.
+//! The resources are opened before the actors start. The servers start afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,7 +79,7 @@ pub(super) struct Running {
     pub(super) intake: Intake,
     /// The batcher for posted transactions; `None` unless posts go directly to a sequencer.
     pub(super) gather: Option<Arc<PostBatcher>>,
-    /// Reports the cluster that accepts transactions; `None` on a full or light node.
+    /// Reports the cluster's state to the servers that accept transactions; `None` on a full or light node.
     pub(super) cluster: Option<Recipient<GetCluster>>,
     /// Recipients of disk health changes.
     pub(super) disk: Vec<Recipient<DiskHealthChanged>>,
@@ -156,7 +157,7 @@ impl Resources {
         Ports::bind(config, app.as_ref(), *limits, rpc_metrics, registry).await
     }
 
-    /// Returns the details for the node's web page that all kinds of node have.
+    /// Returns the details on the node's web page that are common to all kinds of node.
     pub(super) fn about(&self) -> rpc::About {
         let config = &self.config;
         rpc::About {

@@ -115,14 +115,14 @@ pub(super) fn settings(
                 None => config.da.batching,
             },
             max_bytes: config.da.max_blob_bytes,
-            // A fast chain produces thousands of small headers during one submission. The DA node reports an
-            // error if a submission has too many.
+            // A fast chain produces thousands of small headers while one submission is in flight, so this
+            // limit is high. If it is too high for the DA node, that node reports an error.
             max_blobs: 4_096,
             interval: (config.da.block_time / 4).max(Duration::from_millis(100)),
             da_block_time: config.da.block_time,
             submit_within: config.da.request_timeout + Duration::from_secs(2),
             reply_within,
-            // The DA node may lag a few blocks behind its network.
+            // Add a margin, because the DA node may lag a few blocks behind its network.
             pool_blocks: config.da.pool_blocks.saturating_add(3),
             gas_price: gas_price(config),
         },
@@ -145,7 +145,8 @@ pub(super) fn settings(
             settings: common_settings(config, agreement),
             disk_limit: (config.raft.election_timeout_max * 3).max(Duration::from_millis(500)),
             stalled_after: (config.node.block_time * 10).max(config.raft.election_timeout_max * 10),
-            // A single hanging call or a few full DA blocks do not count as an outage.
+            // Wait long enough that a single hanging call or a few full DA blocks do not count as a DA
+            // outage.
             da_limit: (config.da.block_time * 5).max(config.da.request_timeout),
             da_every: config.da.block_time.max(Duration::from_secs(1)),
             ..supervisor::Config::default()
@@ -173,8 +174,9 @@ pub(super) fn settings(
 /// A block with such a transaction must fit into a blob and into a message between members. Anyone can post a
 /// forced transaction, and a block that cannot be replicated would halt the chain.
 ///
-/// ev-node's full nodes expect every forced transaction that fits into a blob. The limit therefore subtracts
-/// only the chain id and 1 KiB for the block's signature and framing.
+/// The limit must also be as high as possible, because ev-node's full nodes expect the chain to include every
+/// forced transaction that fits into a blob. Only the length of the chain id, and 1 KiB for the block's
+/// signature and framing, are therefore subtracted from the blob size.
 pub(super) fn largest_forced(max_blob_bytes: usize, chain_id: &str) -> usize {
     max_blob_bytes.saturating_sub(FORCED_OVERHEAD + chain_id.len()).min(MAX_BLOCK_BYTES)
 }

@@ -18,7 +18,7 @@ const PARTS_WITHIN: Duration = Duration::from_secs(15);
 
 const CLOSE_WITHIN: Duration = Duration::from_secs(8);
 
-/// Minimum timeout for each actor, even if earlier actors have used up `PARTS_WITHIN`.
+/// Minimum time that each actor gets to stop, even if earlier actors have used up `PARTS_WITHIN`.
 const MIN_PART_WITHIN: Duration = Duration::from_secs(2);
 
 /// An actor that logs integrity errors and forwards the first to the main task.

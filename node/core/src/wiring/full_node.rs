@@ -29,7 +29,7 @@ struct Actors {
     /// The ports of the peer-to-peer actor or of its replacement. Peer sync runs only if they exist.
     peers: Option<PeerPorts>,
     da: Option<Addr<Da>>,
-    /// The DA retriever's port for hints.
+    /// The DA retriever's port for hints about the DA heights of blocks.
     hint: Option<Recipient<DaHint>>,
 }
 
@@ -109,7 +109,8 @@ impl Following {
         let links = engine::Links {
             executed: vec![port(&actors.observer)],
             health: port(&actors.observer),
-            // Hints are of no use here: a full node receives a block long after the leader has built it.
+            // A hint is a block as the leader's engine built it. A full node has no use for hints, because it
+            // receives each block long after it was built.
             hints: None,
         };
         let (config, metrics) = (self.settings.engine.clone(), self.metrics.engine.clone());
@@ -119,7 +120,7 @@ impl Following {
     /// Creates the observer. `left_out` describes a recorded violation of forced inclusion.
     fn observer(&self, left_out: Option<String>) -> Observer {
         let evidence = self.parts.store.reader().evidence();
-        // Report the lowest fork, because no block becomes final from that height on.
+        // Report the fork with the lowest height, because no block becomes final from that height on.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
         let fork =
             lowest.map(|evidence| follow::forks::describe(evidence, self.settings.follow.headers_only));

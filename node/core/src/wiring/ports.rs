@@ -87,7 +87,7 @@ ports! {
 }
 
 ports! {
-    /// The sequencer's events, and its requests that are not in [`SequencerPorts`].
+    /// The sequencer's remaining ports: events, and the requests that are not in [`SequencerPorts`].
     SequencerEvents {
         applied: Applied,
         executed: BlockExecuted,

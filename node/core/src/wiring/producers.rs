@@ -37,7 +37,7 @@ pub(super) struct Producers {
 }
 
 impl Producers {
-    /// Returns the producers in start order, in which each consumer precedes the actor that feeds it.
+    /// Returns the producers in start order. An actor that consumes another actor's output starts first.
     ///
     /// `given` holds optional replacements for the DA submitter, the executor and the reaper.
     pub(super) fn stages(
@@ -143,8 +143,8 @@ where
     Producer::new(name, move |StartProducing { grant }| child::spawn(name, |_| make(grant)).1)
 }
 
-/// Like [`finishing_producer`], but the actor also receives `CheckAgain` when a condition that it may be
-/// waiting for changes.
+/// Like [`finishing_producer`], but the actor also receives `CheckAgain`. That message signals a change in a
+/// condition that the actor may be waiting for.
 pub fn checking_producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
     A: Handles<StopProducing> + Handles<CheckAgain> + Actor<Context = Context<A>>,

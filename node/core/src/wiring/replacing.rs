@@ -22,7 +22,8 @@ pub struct Links {
     pub reaper: reaper::Links,
     pub sequencer: sequencer::Links,
     pub syncer: syncer::Links,
-    /// Receives the engine's health. The wiring itself reports the blocks that a replaced engine executes.
+    /// Receives a replacement engine's health. That engine need not report its executed blocks, because the
+    /// wiring does so.
     pub engine_health: Recipient<EngineHealthChanged>,
     /// The built-in Raft actor. It always runs, because it owns the log.
     pub raft: RaftPorts,
@@ -58,7 +59,8 @@ pub(super) fn report_executions(
 struct ExecutionReporter {
     execute: Recipient<ExecuteBlock>,
     listeners: Vec<Recipient<BlockExecuted>>,
-    /// On the leader, both the executor and the syncer request each block. It is reported once.
+    /// The hash of the last reported block. On the leader, both the executor and the syncer request each
+    /// block, but listeners must receive it only once.
     last_reported: Option<Hash>,
 }
 
@@ -69,7 +71,8 @@ impl Actor for ExecutionReporter {
 impl Handler<ExecuteBlock> for ExecutionReporter {
     type Result = ResponseActFuture<Self, Result<Executed, EngineError>>;
 
-    /// Has no timeout: the caller has its own, and a late execution must still be reported.
+    /// Forwards the request without a timeout. The caller has its own timeout, and a late execution must
+    /// still be reported.
     fn handle(&mut self, message: ExecuteBlock, _: &mut Context<Self>) -> Self::Result {
         Box::pin(self.execute.send(message).into_actor(self).map(|reply, this, _| {
             let executed = reply.map_err(|error| EngineError::Unavailable(error.to_string()))??;

@@ -82,8 +82,9 @@ impl Builder {
 
     /// Returns the syncer's links for pruning, or `None` if the node keeps all blocks.
     ///
-    /// With `needs_snapshot`, only blocks below a snapshot are removed. Otherwise, a node that takes periodic
-    /// snapshots still keeps the blocks after its newest one, because peers continue from there.
+    /// With `needs_snapshot`, a block is removed only if it is below a snapshot. Without `needs_snapshot`, no
+    /// snapshot is required. If the node takes periodic snapshots, it still keeps the blocks above the newest
+    /// snapshot, because peers that download the snapshot need them.
     pub(super) fn pruning(
         &self,
         keep: Option<u64>,

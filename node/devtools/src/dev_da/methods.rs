@@ -114,7 +114,8 @@ fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
         ),
         _ => return Err(RpcError::application("blob: share version and signer do not fit")),
     };
-    // The commitment of a version 1 blob also covers the signer. It is accepted without verification.
+    // The commitment of a version 1 blob also covers the signer. This server accepts such a commitment
+    // without verifying it.
     let given = blob.commitment.map(|commitment| commitment.0);
     let computed = signer.is_none().then(|| blob_commitment(&Namespace(namespace), &data).0);
     let commitment = match (given, computed) {

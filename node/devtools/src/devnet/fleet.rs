@@ -31,7 +31,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between polls of the processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum number of blocks to search for the gap around a leader change.
+/// Maximum number of blocks to search for the block gap of a leader change. The gap is the longest time
+/// between two consecutive blocks.
 const MAX_GAP_SEARCH_BLOCKS: u64 = 64;
 /// Time limit for that search.
 const GAP_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -382,7 +383,8 @@ async fn stop_one(executable: &Path, running: Running, mut killed: watch::Receiv
             None => adopted_gone(executable, &member, pid).await,
         }
     };
-    // The id of an adopted process may have been reused, so check its command line before signalling.
+    // A process that the user restarted by hand is not a child of the devnet, so its id may have been reused.
+    // Check its command line before sending a signal.
     let ours = matches!(state, State::Starting(_) | State::Up(_));
     if !ours && !process::is_member(pid, executable, &member) {
         return;

@@ -2,7 +2,7 @@
 
 use crate::devnet::probe::NodeView;
 
-/// A leader change, with the range of heights that contains its block gap.
+/// A leader change. The pause in block production (the gap) is between the heights `last` and `first`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TakenOver {
     /// The name of the previous leader.
@@ -13,8 +13,8 @@ pub struct TakenOver {
     pub term: u64,
     /// The last observed height from the previous leader.
     pub last: u64,
-    /// The first observed height from the new leader. A later block exists, so this block's signature is in
-    /// the log.
+    /// The first observed height from the new leader. The block at this height can be read, because a later
+    /// block has put its signature into the log.
     pub first: u64,
 }
 
@@ -25,8 +25,8 @@ pub struct Succession {
     leader: Option<(String, u64)>,
     /// The leader before the change in progress, or `None` if there is no such change.
     before: Option<String>,
-    /// The highest height observed before the change in progress. Without such a change, the highest height
-    /// up to the leader's term.
+    /// The highest height observed in a term of the previous leader. While no change is in progress, blocks
+    /// of the current leader count too.
     last: u64,
     /// The first height observed in the new term.
     first: Option<u64>,
@@ -41,8 +41,8 @@ impl Succession {
         let known = self.leader.as_ref().map_or(0, |(_, term)| *term);
         if let Some(term) = view.term.filter(|term| view.role == "leader" && *term > known) {
             let before = self.leader.replace((name.to_owned(), term));
-            // Re-electing the same node also causes a gap. After several elections in a row, keep the leader
-            // that produced the last block.
+            // Re-electing the same node also causes a gap, so it counts as a change. After several elections
+            // in a row, `before` keeps the leader that produced the last block.
             self.before = self.before.take().or(before.map(|(name, _)| name));
             self.first = None;
         }

@@ -20,7 +20,7 @@ pub struct Row {
     pub included: Option<u64>,
     /// Number of queued transactions.
     pub queue: Option<u64>,
-    /// The block gap of this node's latest takeover as leader, in milliseconds.
+    /// The pause in block production when this node last became leader, in milliseconds.
     pub failover: Option<u64>,
     pub pid: Option<u32>,
 }

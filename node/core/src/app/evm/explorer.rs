@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::explorer::{Cell, Explorer, Part, Sheet, State, TXS, Table, path, reading, short};
 
-/// Time limit per request for searching blocks for an account's transactions.
+/// Maximum time that one request spends searching for an account's transactions.
 const SEARCH_TIME_LIMIT: Duration = Duration::from_millis(400);
 /// Number of non-empty blocks to find in one search step.
 const BLOCKS_PER_SEARCH_STEP: usize = 8;
@@ -65,8 +65,8 @@ impl Accounts {
         Some(format!("tx/{height}/{index}"))
     }
 
-    /// Searches the blocks under `below`, newest first, for transactions from or to `address`. Returns the
-    /// table rows and the lowest height that was searched.
+    /// Searches the blocks below the height `below`, newest first, for transactions from or to `address`.
+    /// Returns the table rows and the lowest height that was searched.
     async fn sent_or_received(&self, address: &str, mut below: Height) -> (Vec<Vec<Cell>>, Height) {
         let until = Instant::now() + SEARCH_TIME_LIMIT;
         let mut rows = vec![];
@@ -273,7 +273,7 @@ impl Explorer for Accounts {
     }
 }
 
-/// Returns the next non-empty blocks under `below`, and the lowest height that was searched.
+/// Returns the next non-empty blocks below the height `below`, and the lowest height that was searched.
 fn next_non_empty(
     reader: &Reader,
     mut below: Height,

@@ -1,7 +1,8 @@
 //! Implements `Execution` over gRPC: sends committed blocks to an external engine and receives state roots.
 //!
 //! If a response is lost, the adapter never guesses the outcome of the call. On every new connection, it
-//! first determines the engine's position (module `position`), and only then sends the next block.
+//! first determines the engine's position, which is the last executed height and its state root (module
+//! `position`). Only then does it send the next block.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -157,7 +158,8 @@ impl Remote {
                 "{error}: a block may have {bytes} bytes. Raise the engine's limit for received messages \
                  (Go: grpc.MaxRecvMsgSize, Python: grpc.max_receive_message_length)"
             ))),
-            // The probe is not a valid transaction, so any other refusal is acceptable.
+            // The test request contains no valid transaction, so only a refusal because of its size is an
+            // error.
             Ok(_) | Err(CallError::Refused { .. }) => Ok(()),
             Err(error) => Err(unavailable(error)),
         }
@@ -187,8 +189,8 @@ impl Remote {
         let (height, hash, mut session) = (block.height(), block.hash(), self.session().await?);
         let recorded = self.records.executed(height).map_err(failed)?;
         let (at, before) = (&session.at, StateRoot(block.header().app_hash.clone()));
-        // If the engine's last block has no record, a crash lost the response. Sending the block again
-        // returns the same root.
+        // The engine may already have executed this block. If the node has no record of that, a crash lost
+        // the response. The block is then sent again, and the engine returns the same root.
         let is_last = height == at.height && height > self.before_first();
         match recorded {
             Some(recorded) if is_last && recorded.block == hash => {
@@ -223,8 +225,8 @@ impl Remote {
         let root = match send(&session.connection, request).await {
             Ok(answer) => root(answer.updated_state_root)?,
             Err(error) => {
-                // The outcome is unknown. If the engine reports its position, drop the session, so that the
-                // next call requests the position.
+                // The engine may or may not have executed the block. If the engine can report its position,
+                // drop the session. The next call then reconnects and requests the position.
                 self.drop_session_if_lost(&error);
                 self.session = self.session.take().filter(|session| !session.reports);
                 return Err(unavailable(error));

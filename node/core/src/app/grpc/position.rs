@@ -1,7 +1,7 @@
-//! Determines the position of a gRPC engine.
+//! Determines the position of a gRPC engine: its last executed height and the state root after it.
 //!
-//! An engine that serves `baton.v1.EngineService` reports its position. Any other engine is sent the last
-//! executed block again, with one of three outcomes:
+//! An engine that serves `baton.v1.EngineService` reports its position. For any other engine, the node
+//! resends the last block that it has recorded as executed. There are three outcomes:
 //!
 //! - The engine returns the recorded root, so it is at that block.
 //! - The engine refuses the block, so it is either one block ahead or empty. An empty engine executes the
@@ -169,8 +169,8 @@ impl Remote {
         }
     }
 
-    /// Records that the engine must be empty from the next connection on. Executing the first block verifies
-    /// this.
+    /// Records that the engine must restart with an empty state. Later connections assume an empty engine,
+    /// and executing the first block verifies that assumption.
     fn require_empty(&self, first_root: &StateRoot) -> Result<(), EngineError> {
         let head = self.records.head().map_err(failed)?.unwrap_or_default();
         let first_root = first_root.0.clone();
@@ -178,8 +178,8 @@ impl Remote {
         self.records.put(self.records.generation(), &head, None).map_err(failed)
     }
 
-    /// Builds the error for a state root that differs from the root recorded for the same block. If the
-    /// engine does not report its position, it must then be restarted with an empty state.
+    /// Builds the error for a state root that differs from the root recorded for the same block. An engine
+    /// that cannot report its position must then be restarted with an empty state.
     pub(super) fn root_mismatch(
         &self,
         first_root: &StateRoot,

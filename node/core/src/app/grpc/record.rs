@@ -1,6 +1,6 @@
 //! The node's records of the blocks that a gRPC engine has executed.
 //!
-//! The records are in the node's store, and are written to its write-ahead log after their blocks. A crash
+//! The records are in the node's store. Each record enters the write-ahead log after its block, so a crash
 //! may lose the most recent records.
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
 use prost::Message;
 
-/// Store key of the engine's position.
+/// Store key of the engine's position: its last executed height and state root.
 const HEAD: &[u8] = b"grpc";
 /// Key prefix of the record of an executed block.
 const EXECUTED: u8 = b'g';
@@ -137,7 +137,7 @@ impl Records {
         bytes.map(|bytes| Sent::decode(bytes).map_err(|_| damaged("a request to the engine"))).transpose()
     }
 
-    /// Writes the position and, optionally, the record of its last block.
+    /// Writes the engine's position and, optionally, the record of the last executed block.
     ///
     /// # Errors
     ///

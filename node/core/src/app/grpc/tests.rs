@@ -230,7 +230,7 @@ async fn an_engine_filters_transactions_and_has_a_pool() {
     fake.inject(Fault::WrongSizes);
     assert_unavailable_with(engine.pending_txs(request.clone()).await, &["GetTxs", "9 bytes"]);
 
-    // Both methods are optional.
+    // An engine need not implement filtering or a transaction pool.
     let (fake, disk) = (Fake::start(Kind::Compares).await, Disk::new());
     let mut engine = remote(&fake, &disk);
     assert_eq!(engine.filter_txs(filter).await, Ok(vec![FilterStatus::Ok; 3]));
