@@ -136,8 +136,8 @@ impl Execution for Sums {
                     next.sum = next.sum.wrapping_add(number);
                     TxResult::Applied(next.sum.to_string().into())
                 }
-                // Skip an invalid transaction instead of failing, because every node must reach the same
-                // state.
+                // Skip an invalid transaction instead of returning an error. The block is already committed,
+                // so every node must execute it to the end and reach the same state.
                 None => TxResult::Skipped("not a number".to_owned()),
             });
         }

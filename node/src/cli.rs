@@ -168,9 +168,9 @@ fn run(cli: Cli) -> Result<(), ExitError> {
     }
 }
 
-/// Rejects `--home` before a subcommand that would silently ignore it.
+/// Rejects `baton --home DIR <subcommand>` if the subcommand would silently ignore that flag.
 ///
-/// These subcommands either have no home or use their own `--home` for a different directory.
+/// Such a subcommand either uses no home directory, or has its own `--home` flag with a different meaning.
 fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
     let name = match command {
         Command::Da(DaArgs { command: None, .. }) => "da",
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_has_three_names_and_the_last_one_counts() {
+    fn flag_aliases_are_accepted_and_the_last_value_wins() {
         for name in ["--node.block_time", "--evnode.node.block_time", "--rollkit.node.block_time"] {
             assert_eq!(flags(&[name, "3s"]).0["node.block_time"], "3s");
         }
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_of_start_are_taken() {
+    fn node_and_run_are_aliases_of_start() {
         for name in ["start", "node", "run"] {
             let cli = Cli::try_parse_from(["baton", "--home", "/h", name]).unwrap();
             assert!(matches!(cli.command, Command::Start(_)), "{name}");
@@ -312,7 +312,7 @@ mod tests {
         }
     }
     #[test]
-    fn the_command_that_a_refusing_guard_advises_exists() {
+    fn the_missing_guard_error_suggests_a_valid_command() {
         let advice = Refusal::Missing(Height(1)).to_string();
         let command = advice.split('`').nth(1).expect("a command in backticks");
         let cli = Cli::try_parse_from(command.split(' ')).unwrap();

@@ -1,11 +1,13 @@
 //! The `baton` binary.
 
-/// The global allocator. A node allocates many small buffers, which costs a tenth of its CPU time with libc's
-/// allocator.
+/// The global allocator. A node allocates many small buffers. With libc's allocator, these allocations take a
+/// tenth of its CPU time.
 ///
-/// mimalloc also replaces `malloc`, so that RocksDB reuses buffers instead of mapping new memory for each.
-/// mimalloc still returns unused memory to the system (purging), because disabling that gives no measurable
-/// gain.
+/// mimalloc also replaces C's `malloc`, so that RocksDB reuses freed buffers instead of mapping new memory
+/// for each buffer.
+///
+/// mimalloc's purging, which returns unused memory to the system, stays enabled. Disabling it gives no
+/// measurable gain.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -120,7 +120,7 @@ fn help_and_version_exit_0_and_usage_errors_exit_64() {
 }
 
 #[test]
-fn force_names_what_it_needs_and_posts_nothing_without_it() {
+fn force_reports_missing_settings_and_invalid_arguments() {
     let node = Node::new();
     let home = node.home().root().display().to_string();
     let refused = |args: &[&str], code: i32, part: &str| {
@@ -169,9 +169,13 @@ fn an_init_that_was_cut_short_is_resumed() {
     assert!(home.node_key().exists() && home.store().exists());
 }
 
-/// The genesis permanently records the chain's DA start height, so `init` must not write the genesis while DA
-/// rejects requests. A repeated `init` keeps the existing `evnode.yaml`, so it must report flags that differ
-/// from that file.
+/// Checks two rules of `init`.
+///
+/// First, `init` must not write the genesis while DA rejects its requests. The genesis permanently records
+/// the chain's DA start height, and `init` has to get that height from DA.
+///
+/// Second, a repeated `init` keeps the existing `evnode.yaml`. It must therefore report each flag whose value
+/// differs from that file.
 #[test]
 fn init_writes_no_genesis_without_da_and_reports_kept_settings() {
     let (node, da) = (Node::new(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -211,7 +215,7 @@ fn init_keeps_a_genesis_and_refuses_one_of_another_key() {
 }
 
 #[test]
-fn an_ethereum_chain_begins_with_money_and_stays_one() {
+fn an_evm_chain_needs_funded_accounts_and_its_genesis_file() {
     let evm = &["--engine.kind", "evm"][..];
     let account = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
     for (flags, expected) in [
@@ -260,7 +264,7 @@ fn an_engine_in_another_process_needs_its_address() {
     assert_eq!(node.run(&["config", "check", DA]).0, 0);
     let (code, _, message) = node.run(&["config", "check", DA, "--engine.options", "engine:1"]);
     assert!(code == 78 && message.contains("engine.options"), "{code} {message}");
-    // No engine is listening on the configured address.
+    // No engine is listening on the configured address. `store inspect` works anyway, but `rollback` fails.
     let (code, stdout, message) = node.run(&["store", "inspect"]);
     assert!(code == 0 && stdout.contains("chain"), "{code} {stdout} {message}");
     let (code, _, message) = node.run(&["rollback"]);
@@ -268,21 +272,21 @@ fn an_engine_in_another_process_needs_its_address() {
 }
 
 #[test]
-fn init_without_a_passphrase_makes_nothing() {
+fn init_without_a_passphrase_creates_no_home() {
     let node = Node::new();
     let (code, _, message) = node.run(&["init"]);
     assert_eq!(code, 78);
     assert!(message.contains("signer.passphrase_file"), "{message}");
     assert!(!node.home().root().exists());
-    // A wrong passphrase path must not create a home either. The path would be saved in the configuration,
-    // and the next `init` would keep it.
+    // A wrong passphrase path must not create a home either. Otherwise the wrong path would be saved in the
+    // configuration, and the next `init` would keep it.
     let (code, _, message) = node.run(&["init", "--signer.passphrase_file", "/nowhere"]);
     assert!(code != 0 && message.contains("/nowhere"), "{code} {message}");
     assert!(!node.home().root().exists());
 }
 
 #[test]
-fn a_start_refuses_with_78_and_opens_nothing() {
+fn an_invalid_setup_exits_78_before_the_store_is_opened() {
     let node = Node::made();
     let home = node.home();
     let refused = |args: &[&str], part: &str| {
@@ -345,7 +349,8 @@ fn config_check_finds_what_a_start_would_refuse() {
     assert!(message.contains("da.address"), "{message}");
     let (code, stdout, _) = node.run(&["config", "check", DA]);
     assert_eq!(code, 0, "{stdout}");
-    // `config check` also validates the components that `baton start` builds before it opens the store.
+    // `baton start` builds some components before it opens the store. `config check` must also find errors in
+    // the settings of these components.
     for (flag, value, named) in [
         ("--p2p.peers", "/ip4/1.2.3.4/tcp/1", "p2p.peers"),
         ("--da.submit_options", r#"{"gas_price":"0.02"}"#, "da.submit_options"),
@@ -379,7 +384,8 @@ fn config_check_finds_what_a_start_would_refuse() {
     refused("signer.json");
 }
 
-/// The kubelet makes a volume's files group-writable on every mount if the pod has an `fsGroup`.
+/// In a Kubernetes pod with an `fsGroup`, the kubelet makes a volume's files group-writable on every mount.
+/// The node must therefore accept such secret files, and make them private again.
 #[test]
 fn group_writable_secrets_are_accepted_and_made_private() {
     let node = Node::made();
@@ -397,7 +403,7 @@ fn group_writable_secrets_are_accepted_and_made_private() {
 }
 
 #[test]
-fn a_tilde_that_no_shell_replaced_is_the_users_home() {
+fn an_unexpanded_tilde_means_the_users_home_directory() {
     let node = Node::new();
     let (user, passphrase) = (node.dir.path(), node.dir.path().join("passphrase"));
     let file = format!("--signer.passphrase_file={}", passphrase.display());
@@ -415,7 +421,7 @@ fn a_tilde_that_no_shell_replaced_is_the_users_home() {
 }
 
 #[test]
-fn a_generated_chain_is_whole_and_the_engine_can_be_taken_back() {
+fn a_generated_chain_is_valid_and_the_engine_can_be_rolled_back() {
     let node = Node::made();
     let (code, _, message) = node.run(&["store", "generate", "--blocks", "300", "--txs", "3"]);
     assert_eq!(code, 0, "{message}");
@@ -484,7 +490,7 @@ fn a_store_in_use_is_75_and_a_damaged_one_70() {
 }
 
 #[test]
-fn unsafe_clean_says_what_it_costs_and_never_removes_the_guard() {
+fn unsafe_clean_needs_confirmation_and_keeps_the_guard() {
     let node = Node::made();
     assert_eq!(node.run(&["store", "generate", "--blocks", "2"]).0, 0);
     let home = node.home();
@@ -496,13 +502,15 @@ fn unsafe_clean_says_what_it_costs_and_never_removes_the_guard() {
     assert_eq!(node.run(&["unsafe-clean", "--yes"]).0, 0);
     assert!(!home.store().exists());
     assert_eq!(fs::read(home.guard()).unwrap(), guard);
-    // The store is gone, but the guard still records that the key has signed blocks.
+    // The store is gone, but the guard still records that the key has signed blocks. `init` therefore refuses
+    // to start a new chain.
     let (code, _, message) = node.init(&[]);
     assert_eq!((code, message.contains("block 2")), (64, true), "{message}");
     let catch_up = ["--node.catchup_timeout", "2m", "--da.address", "http://127.0.0.1:1"];
     let (code, _, message) = node.init(&catch_up);
     assert_eq!(code, 0, "{message}");
-    // `init` kept the existing `evnode.yaml`, so the catch-up setting was not saved.
+    // `init` kept the existing `evnode.yaml`, so the catch-up setting was not saved. Without that setting,
+    // `start` refuses to run, because it would begin a second chain.
     let (code, _, message) = node.run(&["start", "--da.address", "http://127.0.0.1:1"]);
     assert_eq!((code, message.contains(&NoProducer::Restores.to_string())), (78, true), "{message}");
     assert_eq!(fs::read(home.guard()).unwrap(), guard);
@@ -577,7 +585,7 @@ fn startup_fails_if_the_admin_socket_path_is_not_a_socket() {
 }
 
 #[test]
-fn an_empty_data_directory_is_no_store() {
+fn an_empty_store_directory_counts_as_uninitialised() {
     let node = Node::made();
     fs::remove_dir_all(node.home().data()).unwrap();
     fs::create_dir_all(node.home().store()).unwrap();
@@ -603,7 +611,7 @@ fn keys_can_be_shown_exported_and_imported_without_cli_secrets() {
 }
 
 #[test]
-fn a_reader_who_has_gone_is_no_failure() {
+fn a_closed_stdout_pipe_is_not_an_error() {
     let mut child =
         baton(&["config", "reference"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
@@ -612,7 +620,7 @@ fn a_reader_who_has_gone_is_no_failure() {
 }
 
 #[test]
-fn data_that_cannot_be_written_is_1() {
+fn a_failed_write_to_stdout_exits_1() {
     let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
     let (code, _, message) = parse_output(&baton(&["config", "reference"]).stdout(full).output().unwrap());
     assert_eq!(code, 1, "{message}");
@@ -652,7 +660,7 @@ fn completions_know_every_command() {
 }
 
 #[test]
-fn certificates_are_made_step_by_step_as_each_step_says() {
+fn tls_commands_create_certificates_and_print_the_next_step() {
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).display().to_string();
     let (ca, node) = (path("ca"), path("n1"));
@@ -676,7 +684,7 @@ fn certificates_are_made_step_by_step_as_each_step_says() {
 }
 
 #[test]
-fn the_unit_file_does_not_restart_what_needs_a_person() {
+fn systemd_does_not_restart_after_errors_that_need_an_operator() {
     let unit = include_str!("../../contrib/baton.service");
     assert!(unit.contains("RestartPreventExitStatus=64 70 78\n") && unit.contains("Restart=on-failure\n"));
     assert!(unit.contains("LoadCredential=passphrase:") && unit.contains("TimeoutStopSec="));

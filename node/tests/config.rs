@@ -181,7 +181,7 @@ fn unknown(error: ConfigError) -> String {
 }
 
 #[test]
-fn what_is_no_configuration_is_refused_and_says_where() {
+fn a_malformed_config_file_is_refused_with_its_location() {
     for (yaml, named) in [
         ("node: [", ""),
         ("\u{0}", ""),
@@ -213,13 +213,13 @@ fn what_is_no_configuration_is_refused_and_says_where() {
 }
 
 #[test]
-fn an_empty_value_means_that_nothing_was_said() {
+fn an_empty_yaml_value_falls_back_to_the_default() {
     let home = Home::with("node:\n  aggregator: true\n  block_time:\nda:\n");
     assert_eq!(home.load(&[], &[]).unwrap().0.node.block_time, Duration::from_secs(1));
 }
 
 #[test]
-fn what_is_not_supported_yet_is_refused() {
+fn unsupported_settings_are_refused() {
     for (key, value) in [
         ("node.promotable", "true"),
         ("node.based_sequencer", "true"),
@@ -359,7 +359,7 @@ fn peers_are_blocked_as_in_ev_node() {
 }
 
 #[test]
-fn election_times_follow_from_ev_nodes_and_keep_their_relations() {
+fn election_timeouts_derive_from_heartbeat_timeout_and_are_validated() {
     let millis = |flags: &[(&'static str, &str)]| {
         let raft = aggregator().load(flags, &[]).unwrap().0.raft;
         [raft.heartbeat_interval, raft.election_timeout_min, raft.election_timeout_max]
@@ -386,7 +386,8 @@ fn election_times_follow_from_ev_nodes_and_keep_their_relations() {
     );
 }
 
-/// If the lease expired before the next heartbeat, a healthy leader would step down.
+/// The leader's lease (`raft.election_timeout_max`) is the time for which it keeps leading without hearing
+/// from a quorum. If the lease could expire before the next heartbeat, a healthy leader would step down.
 #[test]
 fn hashicorp_raft_652_a_lease_must_exceed_three_heartbeats() {
     let flags = |lease| [("raft.heartbeat_interval", "50ms"), ("raft.election_timeout_min", "60ms"), lease];
@@ -417,7 +418,7 @@ fn conflicting_settings_are_refused_naming_both() {
 }
 
 #[test]
-fn a_secret_is_in_no_error_and_no_listing() {
+fn secrets_are_hidden_in_errors_and_debug_output() {
     let home = Home::with("node:\n  aggregator: true\nda:\n  auth_token: [hunter2]\n");
     assert!(!home.refusal(&[]).contains("hunter2"));
     let (config, _) = aggregator().load(&[("da.auth_token", "hunter2")], &[]).unwrap();
@@ -426,7 +427,7 @@ fn a_secret_is_in_no_error_and_no_listing() {
 }
 
 #[test]
-fn a_start_says_what_it_needs() {
+fn the_start_check_names_the_first_missing_setting() {
     let config = |flags: &[(&'static str, &str)]| aggregator().load(flags, &[]).unwrap().0;
     assert_eq!(missing(&config(&[])), "da.address");
     let da = ("da.address", "http://127.0.0.1:1");
@@ -437,13 +438,13 @@ fn a_start_says_what_it_needs() {
 }
 
 #[test]
-fn names_become_variables() {
+fn setting_names_map_to_environment_variables() {
     assert_eq!(find("node.block_time").unwrap().env(), "BATON_NODE_BLOCK_TIME");
     assert_eq!(find("signer.kms.aws.key_id").unwrap().env(), "BATON_SIGNER_KMS_AWS_KEY_ID");
 }
 
 #[test]
-fn more_blobs_than_may_wait_are_no_batch() {
+fn a_minimum_batch_that_the_backlog_limit_prevents_is_refused() {
     let home = Home::with(
         "node:\n  aggregator: true\n  max_pending_headers_and_data: 10\nda:\n  batching_strategy: time\n  batch_min_items: 6\n",
     );
@@ -452,7 +453,7 @@ fn more_blobs_than_may_wait_are_no_batch() {
 }
 
 #[test]
-fn a_file_of_ev_nodes_releases_of_2025_is_read() {
+fn config_files_from_ev_nodes_2025_releases_are_accepted() {
     let defaults = "chain_id: rollkit-test\nnode:\n  aggregator: true\n  trusted_hash: \"\"\n  max_pending_blocks: 0\nda:\n  gas_price: -1\n  gas_multiplier: 0\n";
     assert_eq!(Home::with(defaults).load(&[], &[]).unwrap().1, [], "it says nothing");
 
@@ -474,7 +475,7 @@ fn a_file_of_ev_nodes_releases_of_2025_is_read() {
 }
 
 #[test]
-fn keys_have_any_letter_case_as_in_ev_node() {
+fn keys_are_case_insensitive_as_in_ev_node() {
     let (config, _) = Home::with("Node:\n  Aggregator: true\n  BLOCK_TIME: 3s\n").load(&[], &[]).unwrap();
     assert_eq!((config.node.aggregator, config.node.block_time), (true, Duration::from_secs(3)));
     let twice = Home::with("node:\n  block_time: 3s\nNode:\n  Block_Time: 4s\n").refusal(&[]);
@@ -486,7 +487,7 @@ fn keys_have_any_letter_case_as_in_ev_node() {
 }
 
 #[test]
-fn a_file_means_the_same_however_it_was_saved() {
+fn config_files_may_use_crlf_a_bom_or_utf16() {
     let clean = "# mine\nnode:\n  aggregator: true\n  block_time: 3s\nda:\n  namespace: my chain\n";
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
     let marked = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
@@ -503,10 +504,10 @@ fn a_file_means_the_same_however_it_was_saved() {
     }
 }
 
-/// `docker run --env-file` keeps the quotes in `NAME="value"`, and a file written on Windows adds a carriage
-/// return.
+/// Environment values can contain stray characters. `docker run --env-file` keeps the quotes in
+/// `NAME="value"`, and a file written on Windows adds a carriage return.
 #[test]
-fn what_stands_around_a_value_in_the_environment_is_none_of_it() {
+fn quotes_and_whitespace_around_environment_values_are_stripped() {
     let load = |name: &str, value: &str| aggregator().load(&[], &[(name, value)]).unwrap().0;
     for value in ["t", "\"t\"", "'t'", "t\r", " t "] {
         assert_eq!(load("BATON_DA_NAMESPACE", value).da.namespace, "t", "{value:?}");
@@ -521,10 +522,11 @@ fn what_stands_around_a_value_in_the_environment_is_none_of_it() {
     assert_eq!(path.as_deref(), Some(Path::new("/run/secrets/p")));
 }
 
-/// A DA namespace is the hash of its configured name. If an existing chain has quotes in that name, removing
-/// them would change the namespace.
+/// A DA namespace is the hash of its configured name, so removing quotes from the name changes the namespace.
+/// An existing chain may have quotes in that name. If the configuration file has them, they must therefore be
+/// kept.
 #[test]
-fn a_name_with_quotes_that_the_file_has_stays() {
+fn a_namespace_keeps_its_quotes_if_the_config_file_has_them() {
     let home = Home::with("da:\n  namespace: \"\\\"t\\\"\"\n");
     for env in [&[][..], &[("BATON_DA_NAMESPACE", "\"t\"")]] {
         assert_eq!(home.load(&[], env).unwrap().0.da.namespace, "\"t\"");
@@ -549,7 +551,7 @@ fn an_invisible_character_in_a_name_or_address_is_named() {
 }
 
 #[test]
-fn credentials_in_addresses_are_in_no_error_and_no_listing() {
+fn credentials_in_addresses_are_hidden_in_errors_and_listings() {
     for address in
         ["https://user:hunter2@da.invalid/v2/hunter3", "https://da.invalid/?token=hunter2", "hunter2@da"]
     {
@@ -563,9 +565,10 @@ fn credentials_in_addresses_are_in_no_error_and_no_listing() {
     assert!(!said.contains("hunter"), "{said}");
 }
 
-/// celestia-node ignores `gas_price` unless `is_gas_price_set` is also true.
+/// celestia-node ignores `gas_price` unless `is_gas_price_set` is also true. Baton therefore sets that flag
+/// if the operator configures a positive price and omits the flag.
 #[test]
-fn a_gas_price_that_is_written_is_meant() {
+fn a_positive_gas_price_implies_is_gas_price_set() {
     let sent = |said: &str| {
         let options = aggregator().load(&[("da.submit_options", said)], &[]).unwrap().0.da.submit_options;
         serde_json::from_str::<baton_actors::da::celestia::SubmitOptions>(&options).unwrap()
@@ -581,7 +584,7 @@ fn a_gas_price_that_is_written_is_meant() {
 }
 
 #[test]
-fn an_empty_file_is_named_when_something_is_missing() {
+fn an_empty_or_misnamed_config_file_is_reported() {
     let home = Home::with("# nothing\n");
     let (config, _) = home.load(&[], &[]).unwrap();
     let Err(ConfigError::Empty { path, missing }) = config.check_start() else { panic!("it is not empty") };

@@ -133,7 +133,7 @@ async fn a_5_mib_blob_is_stored_and_one_over_the_limit_is_refused() {
 }
 
 #[tokio::test]
-async fn a_subscription_tells_of_every_block_and_ends_with_the_server() {
+async fn a_subscription_reports_every_block_until_the_server_stops() {
     let server = run(quiet()).await;
     let client = server.client("ws");
     let mut subscription = client.subscribe(namespace(1)).await.unwrap();
@@ -255,7 +255,7 @@ async fn on_connection_loss_reads_are_retried_but_submissions_are_not() {
 }
 
 #[tokio::test]
-async fn the_token_is_sent_over_both_ways() {
+async fn the_auth_token_is_sent_over_http_and_websocket() {
     let has_token =
         |headers: &HeaderMap| headers.get("authorization").is_some_and(|value| value == "Bearer t0ken");
     let socket = move |upgrade: WebSocketUpgrade, headers: HeaderMap| {
@@ -284,7 +284,7 @@ async fn the_token_is_sent_over_both_ways() {
 }
 
 #[tokio::test]
-async fn a_server_that_never_answers_is_given_up() {
+async fn a_request_to_a_silent_server_times_out() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for scheme in ["http", "ws"] {
         let mut config = Config::at(format!("{scheme}://{}", silent.local_addr().unwrap()));
@@ -309,7 +309,7 @@ async fn garbage_and_endless_answers_are_errors() {
 
 /// The client's futures are cancellation-safe: dropping one loses only its own response.
 #[tokio::test]
-async fn a_call_that_is_given_up_does_not_disturb_the_next() {
+async fn a_cancelled_call_does_not_affect_the_next_call() {
     let mut config = quiet();
     config.latency = Duration::from_millis(20);
     let server = run(config).await;

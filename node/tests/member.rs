@@ -74,7 +74,7 @@ const JOIN: [&str; 5] =
     ["--raft.raft_addr", "127.0.0.1:5002", "--join", "127.0.0.1:5001", "--raft.tls.insecure_loopback"];
 
 #[test]
-fn a_member_takes_genesis_and_key_and_never_the_guard() {
+fn init_member_copies_genesis_and_key_but_not_the_guard() {
     let site = TestDir::new();
     let first = site.first();
     fs::write(first.guard(), b"what the first machine signed").unwrap();
@@ -92,8 +92,9 @@ fn a_member_takes_genesis_and_key_and_never_the_guard() {
     assert!(yaml.contains(r#"join: ["127.0.0.1:5001"]"#) && yaml.contains(r#"node_id: "second""#), "{yaml}");
 }
 
-/// The guard is the most reliable record of the key's signatures. Without it, a restored node could
-/// double-sign blocks that reached neither DA nor a peer.
+/// A restored sequencer must get a copy of the old guard, which is the most reliable record of what the key
+/// has signed. Some signed blocks may have reached neither DA nor a peer. Without the guard, the restored
+/// node could sign different blocks at those heights.
 #[test]
 fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     let site = TestDir::new();
@@ -116,8 +117,9 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     assert_eq!(code, 0, "{message}");
     assert_eq!(fs::read(site.home("new").guard()).unwrap(), fs::read(first.guard()).unwrap());
 
-    // The new home may already have a guard. `init` keeps that guard if it is ahead of the copied guard, and
-    // fails if it is behind or conflicts.
+    // The new home may already have a guard of its own. If that guard is at a greater height than the guard
+    // to be copied, `init` keeps it. If it is at a lower height, or records a different block at the same
+    // height, `init` fails.
     let place = |name: &str, at: u64| {
         let tip = Tip { height: Height(at), hash: Hash::of(&at.to_be_bytes()), ..Tip::default() };
         let signed = Committed { tip, last_signed: Some((tip.height, tip.hash)) };
@@ -155,8 +157,8 @@ fn init_resumes_if_interrupted_but_not_after_a_lost_store() {
     fs::remove_file(first.guard()).unwrap();
     let (code, _, message) = again();
     assert_eq!((code, message.contains("--new-chain")), (64, true), "{message}");
-    // Simulate an `init` that was killed before it wrote the guard. It leaves a marker file that names the
-    // new key. A marker that names a different key is ignored.
+    // Simulate an `init` that was killed before it wrote the guard. Such an `init` leaves a marker file that
+    // names the new key. The next `init` resumes only if the marker names this home's key.
     fs::write(first.beginning_mark(), Hash::of(b"another").to_string()).unwrap();
     assert_eq!(again().0, 64);
     fs::write(first.beginning_mark(), baton::keys::address(&first).unwrap().to_string()).unwrap();
@@ -177,7 +179,7 @@ fn a_member_without_peers_does_not_form_a_cluster_alone() {
 }
 
 #[test]
-fn what_a_member_lacks_is_named_and_nothing_is_made() {
+fn init_member_reports_missing_options_and_creates_no_home() {
     let site = TestDir::new();
     let first = site.first();
     let (genesis, config) = (show(&first.genesis()), show(&first.root().join("config")));
@@ -230,7 +232,7 @@ fn config_check_refuses_a_member_without_a_cluster_like_start() {
 }
 
 #[test]
-fn commands_to_a_node_that_does_not_run_say_so_with_75() {
+fn admin_commands_exit_75_if_the_node_is_not_running() {
     let site = TestDir::new();
     let home = show(site.first().root());
     for command in [

@@ -1,7 +1,8 @@
 //! A geth-compatible Ethereum JSON-RPC API. It exposes no administrative methods.
 //!
 //! Cheap requests are answered from memory. Requests that read the store or run the EVM use a bounded number
-//! of blocking threads. Transactions go to this member's queue or, on a full node, are forwarded to a member.
+//! of blocking threads. A member adds submitted transactions to its own queue. A full node forwards them to a
+//! member.
 
 mod accounts;
 mod blocks;
@@ -106,7 +107,7 @@ enum Needs {
     Nothing,
     /// A blocking thread, to read the store or run the EVM.
     BlockingThread,
-    /// A reply from the sequencer or from a member, or a block that does not exist yet.
+    /// An asynchronous wait, either for a reply from the sequencer or a member, or for a future block.
     AsyncReply,
 }
 

@@ -23,8 +23,9 @@ use crate::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damage
 /// Number of recent blocks that `BLOCKHASH` can access.
 pub(crate) const HISTORY: u64 = 256;
 
-/// Key prefix for storage roots whose account has not been imported yet. It cannot collide with trie node
-/// keys, which begin with `a` or `s`.
+/// Key prefix for pending storage roots. An import receives an account's slots before the account itself, and
+/// keeps their storage root under this prefix until the account arrives. The prefix cannot collide with the
+/// keys of trie nodes, which begin with `a` or `s`.
 const PENDING_ROOT: u8 = 0xfe;
 
 /// State of a snapshot import in progress.
@@ -67,7 +68,8 @@ impl Evm {
         let head = &self.at()?.head;
         let number = head.number;
         let first = first.max((number + 1).saturating_sub(HISTORY)).max(1);
-        // An account refers to its code and storage root, so code and storage are exported first.
+        // Export code and storage before the accounts. An account refers to both, so the importing node needs
+        // them first.
         let ranges = vec![
             kind(b'c'),
             kind(b's'),
@@ -147,7 +149,8 @@ impl Evm {
 
 impl Import {
     fn take(&mut self, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
-        // Write a separate batch per step, because each step reads the results of the previous one.
+        // Code and blocks, slots, and accounts are imported in three steps. Each step writes its own batch,
+        // so that the next step can read the results from the store.
         let mut batch = Batch::default();
         let mut sorted = ChunkState::default();
         for record in records {

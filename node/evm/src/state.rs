@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crate::tables::{self, Account, Key, SlotName, UndoRecord};
 use crate::trie::{Nodes, Trie};
 
-/// Depth down to which the account trie stays in memory. This caches some tens of thousands of nodes.
+/// Number of top levels of the account trie that stay in memory. They hold some tens of thousands of nodes.
 const CACHED_DEPTH: usize = 4;
 
 /// A block's changes to one account.
@@ -59,11 +59,12 @@ pub fn code(backend: &dyn Backend, hash: B256) -> Result<Option<Bytes>, StoreErr
 
 /// Reads a value as it was after block `number`.
 ///
-/// If later blocks changed the value, the first of them saved the old value in its undo log. Otherwise the
-/// current value applies.
+/// If later blocks changed the value, the first of those blocks saved the wanted value in its undo log.
+/// Otherwise the wanted value is the current one.
 ///
-/// The current value is read before the undo log. If a block changes the value between the two reads, the
-/// second read finds the old value that this block saved.
+/// The function reads the current value first and the undo log second. This order is safe while blocks are
+/// being executed: if a block changes the value between the two reads, the second read finds the old value in
+/// that block's undo log.
 fn at(
     backend: &dyn Backend,
     now: &Key,

@@ -64,8 +64,8 @@ impl Key {
     }
 }
 
-/// Returns the key of a trie node in `Family::KvTree`. `owner` selects a storage trie, and `None` the account
-/// trie.
+/// Returns the key of a trie node in `Family::KvTree`. `owner` is the account whose storage trie holds the
+/// node, or `None` for a node of the account trie.
 #[must_use]
 pub fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
     let mut key = Vec::with_capacity(21 + path.len());
@@ -199,7 +199,7 @@ pub struct BlockRecord {
     pub hash: B256,
     /// Hash of the Baton header at the same height. Zero for the genesis.
     pub chain_hash: B256,
-    /// Indices in the Baton block of the transactions that were executed rather than skipped.
+    /// The position of each executed transaction in the Baton block. Skipped transactions are not listed.
     pub included: Vec<u64>,
     /// Hashes of the executed transactions.
     pub txs: Vec<B256>,

@@ -166,9 +166,11 @@ fn transactions_that_cannot_run_leave_no_trace() {
     assert_eq!(with.hash(1), without.hash(1));
 }
 
-/// Since Prague, a malformed deposit event makes a block invalid. The genesis names the deposit contract.
+/// Since Prague, a malformed event from the deposit contract makes a block invalid. The engine must therefore
+/// skip the transaction that emits such an event. This test's genesis names a faulty contract as the deposit
+/// contract.
 #[test]
-fn an_event_that_is_no_deposit_does_not_stop_the_chain() {
+fn a_malformed_deposit_event_skips_only_its_transaction() {
     let (fund, contract) =
         (Fund { address: Key::of(0).address(), balance: U256::from(ETHER) }, Address::repeat_byte(7));
     let mut genesis: serde_json::Value = serde_json::from_str(&genesis::new(CHAIN, &[fund])).unwrap();
@@ -193,7 +195,7 @@ fn an_event_that_is_no_deposit_does_not_stop_the_chain() {
 
 /// Transfers and contract creations produce the same blocks after a rollback or a crash.
 #[test]
-fn every_way_to_a_height_gives_the_same_block() {
+fn replay_after_a_rollback_or_crash_gives_the_same_blocks() {
     let mut rig = Rig::new();
     let mut nonces = BTreeMap::<u64, u64>::new();
     for round in 0..30_u64 {
@@ -257,7 +259,7 @@ fn every_way_to_a_height_gives_the_same_block() {
 }
 
 #[test]
-fn old_states_go_but_never_those_that_may_be_gone_back_to() {
+fn old_states_are_pruned_only_after_they_are_final() {
     let mut rig = Rig::with(Config { keep_states: 5 });
     for nonce in 0..20 {
         rig.execute(vec![transfer(0, nonce, 50, 1)]);
@@ -293,7 +295,7 @@ fn the_filter_orders_each_senders_transactions_by_nonce() {
 }
 
 #[test]
-fn of_two_transactions_with_one_nonce_the_better_paid_stays() {
+fn a_replacement_transaction_must_raise_both_fees_enough() {
     let mut rig = Rig::new();
     let paying = |fee| {
         let to = Key::of(9).address();
@@ -303,7 +305,8 @@ fn of_two_transactions_with_one_nonce_the_better_paid_stays() {
     let judged = rig.filter(&[cheap.clone(), hardly.clone()]);
     assert_eq!(judged, [FilterStatus::At(0), FilterStatus::Remove], "a tenth more at least");
     let judged = rig.filter(&[cheap, better]);
-    // A replacement must raise the priority fee too, but both transactions have the same one.
+    // `better` doubles the maximum fee but has the same priority fee. A replacement must raise both fees, so
+    // `better` is removed.
     assert_eq!(judged, [FilterStatus::At(0), FilterStatus::Remove]);
     let legacy = |price| {
         let tx =
@@ -316,7 +319,7 @@ fn of_two_transactions_with_one_nonce_the_better_paid_stays() {
 }
 
 #[test]
-fn a_store_is_opened_by_the_chain_that_began_in_it() {
+fn a_store_of_another_chain_is_refused() {
     let rig = Rig::new();
     let other =
         EvmHandle::new(Arc::new(Chain::read(&genesis::new(CHAIN, &genesis::dev_accounts())).unwrap()));
@@ -354,7 +357,8 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
     assert!(Chain::read("\u{feff}{}").is_err());
 }
 
-/// `ev_nodes_genesis_makes_the_block_0_that_geth_makes` checks the same genesis against a running geth.
+/// Checks block 0 against a recorded hash. The test `ev_nodes_genesis_makes_the_block_0_that_geth_makes`
+/// checks the same genesis against a running geth.
 #[test]
 fn a_chain_begins_with_ev_nodes_own_genesis() {
     let shared = EvmHandle::new(Arc::new(Chain::read(&evnode::genesis()).unwrap()));
@@ -371,7 +375,7 @@ fn a_chain_begins_with_ev_nodes_own_genesis() {
     assert_eq!(&executed.root.0[..], first.header.state_root);
 }
 
-/// The expected hashes were recorded from a running geth by `the_evm_makes_the_blocks_that_geth_makes`.
+/// The test `the_evm_makes_the_blocks_that_geth_makes` recorded the expected hashes from a running geth.
 #[test]
 fn blocks_have_the_hashes_that_geth_gives_them() {
     let genesis = genesis::new(crate::dev::blocks::CHAIN_ID, &crate::dev::blocks::funds());
@@ -456,7 +460,7 @@ fn an_engine_continues_from_the_snapshot_of_another() {
 }
 
 #[test]
-fn old_blocks_go_and_what_the_chain_needs_stays() {
+fn pruning_keeps_block_0_and_the_last_256_blocks() {
     let mut rig = Rig::new();
     for nonce in 0..300 {
         rig.execute(vec![transfer(0, nonce, 1, 0)]);

@@ -43,7 +43,8 @@ pub struct Trie {
 /// A pointer to a node that is in memory, on disk, or both.
 #[derive(Debug)]
 struct Link {
-    /// The hash or inline encoding that the parent stores. `None` if the node has uncommitted changes.
+    /// What the parent stores for this node: the node's hash, or its whole encoding if that is shorter than
+    /// 32 bytes. `None` if the node has uncommitted changes.
     reference: Option<RlpNode>,
     /// The node, or `None` if it is not loaded.
     node: Option<Node>,
@@ -343,7 +344,7 @@ fn join(before: Nibbles, node: Node) -> Node {
     }
 }
 
-/// Encodes a node whose children all have references.
+/// Encodes a node. Its children must already be committed, because the encoding contains their references.
 fn encode(node: &Node, out: &mut Vec<u8>) -> RlpNode {
     const REFERRED: &str = "children are committed before their parents";
     match node {

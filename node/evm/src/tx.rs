@@ -266,9 +266,11 @@ pub fn cost(tx: &TxEnvelope) -> Option<U256> {
     U256::from(tx.max_fee_per_gas()).checked_mul(U256::from(tx.gas_limit()))?.checked_add(tx.value())
 }
 
-/// Runs the stateless checks for including a transaction in the block after `head`.
+/// Checks whether a transaction may be included in the block after `head`, as far as that can be decided
+/// without the state.
 ///
-/// The base fee is not checked, because it can fall later.
+/// The transaction's fee is not compared with the base fee. The base fee can fall, so a fee that is too low
+/// now may be enough later.
 ///
 /// # Errors
 ///

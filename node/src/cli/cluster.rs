@@ -300,8 +300,8 @@ fn planned_page(planned: &PlannedChange) -> String {
     )
 }
 
-/// Returns the message to print if the node to remove is not a member. It was either removed earlier or its
-/// name is misspelt.
+/// Returns a message to print if `name`, the node to remove, is not a member. This happens if the node was
+/// removed earlier or the name is misspelt.
 async fn not_a_member_message(node: &RunningNodeArgs, name: &str) -> Option<String> {
     let Ok(Answer::Status(status)) = ask(node, Command::Status).await else { return None };
     let members: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
@@ -343,7 +343,7 @@ mod tests {
     use crate::exit::ExitCode;
 
     #[test]
-    fn a_change_is_named_when_it_is_done() {
+    fn a_completed_membership_change_is_described() {
         let replace = Change::Replace { old: "node2".to_owned(), new: "node6".to_owned() };
         assert_eq!(done(&replace), "node6 replaced node2");
         let promote =

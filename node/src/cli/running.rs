@@ -26,7 +26,7 @@ pub(super) async fn ask(node: &RunningNodeArgs, command: Command) -> Result<Answ
     }
 }
 
-/// Sends a command, and returns a refusal as a normal `Answer`.
+/// Sends a command. Unlike `ask`, returns a refusal as an `Answer` instead of an error.
 pub(super) async fn reply(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
     let root = home(node.home.as_deref())?;
     let socket = Home::new(&root).admin_socket();
@@ -36,7 +36,7 @@ pub(super) async fn reply(node: &RunningNodeArgs, command: Command) -> Result<An
         Err(error) => {
             let code = match &error {
                 client::Error::NotRunning { .. } => ExitCode::RetryLater,
-                // The node may have executed the command, so a blind retry is unsafe.
+                // The node may already have executed the command, so the exit code must not suggest a retry.
                 client::Error::Broken(_) | client::Error::TimedOut(_) if !is_read_only => ExitCode::Other,
                 client::Error::Broken(_) | client::Error::TimedOut(_) => ExitCode::RetryLater,
                 client::Error::Forbidden { .. } => ExitCode::Usage,

@@ -186,8 +186,9 @@ fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
 
 /// Restores a snapshot on a full node.
 ///
-/// In addition to [`take`], this records the snapshot's block as the base from which the chain continues. The
-/// base is needed because a full node, unlike a member, never receives the earlier blocks.
+/// This does the same as [`take`], and also records the snapshot's block as the *base*: the block from which
+/// the stored chain continues. A full node needs a base because it never receives the blocks below the
+/// snapshot. A member does receive them.
 fn take_with_base(
     place: &StoppedNode,
     genesis: &Genesis,
@@ -196,8 +197,8 @@ fn take_with_base(
 ) -> Result<EnginePosition, ExitError> {
     let Manifest { height, hash, .. } = folder.offer().manifest;
     let writer = store.writer(Box::new(|_| {}));
-    // Record the base before replacing the state. If the restore is interrupted, the next start discards the
-    // base.
+    // Record the base before replacing the state. This order is safe: if the restore is interrupted, the
+    // engine is not at the base's height, so the next start discards the base.
     block_on(writer.expect_base(Base { height, hash }))?;
     let restored = take(place, genesis, store, folder);
     if restored.is_err() {

@@ -154,8 +154,8 @@ fn roll_back_engine(
 ///
 /// # Errors
 ///
-/// Returns an error if `--yes` is missing, or if the store is in use, contains the key or guard, or cannot be
-/// removed.
+/// Returns an error if `--yes` is missing, if the store is in use, if its directory contains the key or the
+/// guard, or if it cannot be removed.
 pub fn unsafe_clean(args: &CleanArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
     let path = place.files.store();

@@ -39,8 +39,8 @@ pub struct WaitArgs {
 ///
 /// # Errors
 ///
-/// Returns an error with exit code 75 and the last unmet condition if the timeout expires. Returns an error
-/// immediately if the user is not authorised or the node's version does not support the command.
+/// If the timeout expires, returns an error with exit code 75 that names the unmet condition. Returns an
+/// error immediately if the user is not authorised, or if the node's version does not support the command.
 pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
     let deadline = Instant::now() + args.timeout;
     loop {
@@ -74,8 +74,8 @@ async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
     }
 }
 
-/// Checks one condition and returns the reason if it is unmet. An unreachable node counts as unmet, because
-/// it may be restarting.
+/// Checks one condition, and returns the reason if it is unmet. If the node is unreachable, it may be
+/// restarting, so the condition counts as unmet and no error is returned.
 async fn check(node: &RunningNodeArgs, command: Command) -> Result<Option<String>, ExitError> {
     match reply(node, command).await {
         Ok(Answer::Status(status)) => Ok(behind(&status).map(|behind| behind.to_string())),

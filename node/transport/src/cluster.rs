@@ -109,10 +109,10 @@ pub struct Config {
 /// The transport's injected dependencies.
 #[derive(Clone)]
 pub struct Parts {
-    /// The clock and the source of randomness. The clock validates certificates. Randomness provides this
-    /// process's id and the backoff jitter.
+    /// The clock and the source of randomness. The clock is used to validate certificates. Randomness is used
+    /// for the backoff jitter and for the run id, which identifies this process.
     pub world: World,
-    /// Persistent record of the latest boot of each peer's storage.
+    /// Persistent record of the highest boot number seen for each peer's storage. See `boots`.
     pub lives: Arc<dyn BootStore>,
     /// The initial lookup from storage UUID to member name. `Transport::know` replaces it.
     pub names: Option<Names>,
@@ -177,8 +177,8 @@ struct TransportState<N: Net> {
     net: N,
     gate: Arc<Gate>,
     limits: Limits,
-    /// The runtime for connection tasks. The caller's runtime is unsuitable, because an actor's runtime stops
-    /// with the actor.
+    /// The runtime on which connection tasks are spawned. They must not run on the runtime of the actor that
+    /// makes a call, because that runtime stops when the actor stops.
     runtime: Handle,
     serve: RwLock<Option<Serve>>,
     rng: Mutex<StdRng>,
@@ -213,8 +213,10 @@ impl<N: Net> TransportState<N> {
     }
 }
 
-/// The key of a link, which carries the calls of one class to one member: the member's address, storage UUID
-/// and name, and the class. A new storage at the same address gets a new link.
+/// Identifies a link, which carries the calls of one class to one member.
+///
+/// The fields are the member's address, its storage UUID, its name, and the class. The key includes the UUID
+/// so that a node with a new storage at the same address gets a new link.
 type LinkKey = (String, Uuid, String, Class);
 
 /// The cluster transport of this node.

@@ -1,9 +1,11 @@
 //! The peer-to-peer network adapter: a libp2p swarm that is compatible with ev-node.
 //!
 //! Connections use TCP with Noise and Yamux. The swarm gossips blocks, serves them on request (the exchange
-//! protocol) and discovers peers through the public DHT. Gossip falls back to FloodSub for peers without
-//! GossipSub, such as ev-node since v1.1.1. All chain logic is in the p2p actor, which uses this adapter
-//! through [`baton_actors::p2p::network::Network`].
+//! protocol) and discovers peers through the public DHT. Gossip uses GossipSub, or FloodSub if a peer does
+//! not support GossipSub. ev-node has been such a peer since v1.1.1.
+//!
+//! All chain logic is in the p2p actor, which uses this adapter through
+//! [`baton_actors::p2p::network::Network`].
 
 mod behaviour;
 mod codec;
@@ -65,7 +67,7 @@ pub struct Config {
     pub blocked: BTreeSet<Peer>,
     /// Whether to discover peers through the DHT and to act as a DHT server.
     pub discovers: bool,
-    /// Whether to disable gossip and exchange of block data, as light nodes do.
+    /// Whether to gossip and exchange only headers, and no block data. Light nodes set this.
     pub headers_only: bool,
 }
 
@@ -110,7 +112,8 @@ impl Config {
         let peers = named("p2p.peers", &settings.peers)?;
         let blocked = named("p2p.blocked_peers", &settings.blocked_peers)?;
         let allowed = named("p2p.allowed_peers", &settings.allowed_peers)?;
-        // As in ev-node, `allowed_peers` overrides `blocked_peers`, and disabling the gater ignores both.
+        // As in ev-node, `allowed_peers` overrides `blocked_peers`. With `disable_connection_gater`, both
+        // lists are ignored.
         let mut blocked: BTreeSet<Peer> = match settings.disable_connection_gater {
             true => BTreeSet::new(),
             false => blocked.into_iter().map(|(peer, _)| peer).collect(),

@@ -1,8 +1,8 @@
 //! The persistent mapping from Baton blocks to the execution client's blocks, with one *record* per block.
 //!
-//! Records are kept in the node's store. In the write-ahead log, each record comes after its Baton block. A
-//! crash can lose the latest records. The engine then checks whether the client already has the corresponding
-//! blocks.
+//! Records are kept in the node's store. A record is written to the write-ahead log later than its Baton
+//! block, so a crash can lose the latest records while their blocks survive. If a record is lost, the engine
+//! checks whether the client already has the corresponding block.
 
 use std::sync::Arc;
 
@@ -81,8 +81,8 @@ impl Records {
         bytes.map(|bytes| tables::decode("the record of a block", &bytes)).transpose()
     }
 
-    /// Returns the store generation, which changes whenever the store is reopened. Reopening can lose data
-    /// that was read earlier.
+    /// Returns the store generation, a number that changes whenever the store is reopened. Reopening can lose
+    /// recent writes, so values that were read in an earlier generation may no longer be in the store.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.0.generation()
@@ -129,7 +129,7 @@ mod tests {
 
     /// The encoding must stay stable, because later versions read existing stores.
     #[test]
-    fn the_encoding_of_a_record_stays() {
+    fn the_record_encoding_is_stable() {
         let record =
             Record { chain: B256::ZERO, engine: B256::repeat_byte(0xff), root: B256::repeat_byte(1) };
         let bytes = tables::encode(&record);

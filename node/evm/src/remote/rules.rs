@@ -8,7 +8,7 @@ use super::client::{CallError, Client, code};
 use super::payload::ClientBlock;
 use crate::chain::{Chain, GenesisError};
 
-/// The precompile whose presence identifies Osaka.
+/// The precompile that the Osaka fork introduces. A fork that lists this precompile is Osaka or a later one.
 const OSAKA: &str = "P256VERIFY";
 
 /// The response to `eth_config` (EIP-7910).
@@ -41,7 +41,7 @@ impl Forks {
 ///
 /// # Errors
 ///
-/// Returns an outer error if a request fails, and an inner error if the rules are unsupported.
+/// Returns `Err` if a request fails, and `Ok(Err(_))` if Baton does not support the client's rules.
 pub async fn read(eth: &Client, first: &ClientBlock) -> Result<Result<Chain, GenesisError>, CallError> {
     let id: U64 = eth.call("eth_chainId", [(); 0]).await?;
     let forks = match eth.call::<Forks>("eth_config", [(); 0]).await {

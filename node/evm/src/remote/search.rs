@@ -25,14 +25,14 @@ pub struct Found<P> {
     pub left_out: Vec<(usize, String)>,
 }
 
-/// Removes invalid transactions from `list` until `build` accepts it.
+/// Removes invalid transactions from `list` until `build` accepts the list.
 ///
-/// `build` returns an inner error with the reason if it rejects a list. The transactions in `uncertain` are
-/// the most likely to be invalid, so they are tested first.
+/// `build` returns `Ok(Err(reason))` if the client rejects a list, and `Err` for any other failure. The
+/// transactions in `uncertain` are the most likely to be invalid, so they are tested first.
 ///
 /// # Errors
 ///
-/// Returns an error if `build` returns an outer error or rejects even the empty list.
+/// Returns an error if `build` returns `Err`, or if the client rejects even the empty list.
 pub async fn search<P, E: From<String>>(
     list: Vec<usize>,
     uncertain: &BTreeSet<usize>,
@@ -74,8 +74,11 @@ pub async fn search<P, E: From<String>>(
     }
 }
 
-/// Returns the length of the next prefix to test, between `good` and `bad`. The prefix ends next to the
-/// median uncertain transaction in that range. If the range has none, the prefix ends at its midpoint.
+/// Returns the length of the next prefix to test. The first `good` transactions are known to be valid, and
+/// the first `bad` transactions are known to contain an invalid one.
+///
+/// If there are uncertain transactions between these two positions, the prefix ends directly before or after
+/// the middle one of them. Otherwise it ends halfway between `good` and `bad`.
 fn middle(list: &[usize], uncertain: &BTreeSet<usize>, good: usize, bad: usize) -> usize {
     let mut places: Vec<usize> =
         (good..bad).filter(|at| uncertain.contains(&list[*at])).flat_map(|at| [at, at + 1]).collect();
@@ -107,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn exactly_those_that_fail_are_left_out() {
+    async fn exactly_the_invalid_transactions_are_omitted() {
         for bad in [vec![], vec![0], vec![99], vec![0, 1, 50, 98, 99], (0..10).collect()] {
             let (runs, left_out, _) = found(100, &bad, &[]).await;
             assert_eq!(left_out, bad);
@@ -117,14 +120,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn doubtful_ones_are_found_with_few_attempts() {
+    async fn an_invalid_uncertain_transaction_is_found_in_few_builds() {
         let (_, left_out, attempts) = found(10_000, &[7_000], &[300, 7_000, 9_000]).await;
         assert_eq!((left_out, attempts <= 7), (vec![7_000], true), "{attempts}");
         assert!(found(10_000, &[7_000], &[]).await.2 > 12);
     }
 
     #[tokio::test]
-    async fn a_search_has_an_end() {
+    async fn the_search_stops_at_the_limit_of_invalid_transactions() {
         let bad: Vec<usize> = (10..60).collect();
         let (runs, left_out, attempts) = found(100, &bad, &[]).await;
         assert_eq!(runs, (0..10).collect::<Vec<_>>());
@@ -132,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_in_trouble_says_nothing_about_transactions() {
+    async fn the_search_fails_if_the_client_rejects_an_empty_block() {
         let build = async |_: &[usize]| Ok::<Result<(), String>, String>(Err("no state".to_owned()));
         assert_eq!(search(vec![0, 1], &BTreeSet::new(), build).await, Err("no state".to_owned()));
     }

@@ -29,8 +29,11 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawV
     Box::<RawValue>::deserialize(deserializer).map(Some)
 }
 
-/// A user's request. The gateway serialises it again instead of forwarding the original bytes. Otherwise the
-/// execution client could parse those bytes differently and run a method that the gateway has not allowed.
+/// A user's request.
+///
+/// The gateway forwards a newly serialised copy of the request, never the user's original bytes. The
+/// execution client might parse the original bytes differently from the gateway, and so run a method that the
+/// gateway has not allowed.
 #[derive(Deserialize)]
 struct Request {
     #[serde(default, deserialize_with = "present")]
@@ -147,7 +150,8 @@ async fn preflight(State(gateway): State<Gateway>, headers: HeaderMap) -> Respon
 }
 
 async fn post(State(gateway): State<Gateway>, headers: HeaderMap, body: Bytes) -> Response {
-    // Requiring JSON forces browsers to send a CORS preflight before a cross-origin request.
+    // Accept only JSON. A browser sends cross-origin JSON only after a CORS preflight, so a page from a
+    // forbidden origin cannot post requests.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
         kind.to_str().is_ok_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json"))
     });

@@ -1,4 +1,5 @@
-//! Tests how members share payloads as hints, using fake execution clients.
+//! Tests hints, using fake execution clients. A hint is the payload that the leader's client built for a
+//! block. The leader shares it, so that followers need not build the block themselves.
 //!
 //! A fake client keeps no accounts. Its state root is a hash of all transactions so far.
 
@@ -231,7 +232,7 @@ fn block(number: u64, txs: Vec<Tx>) -> Arc<Block> {
 }
 
 #[tokio::test]
-async fn a_follower_executes_what_the_leader_built_once() {
+async fn a_follower_with_a_hint_executes_the_block_without_building_it() {
     let (mut leader, mut follower) = (Member::start().await, Member::start().await);
     for number in 1..=3 {
         // Forced transactions can be arbitrary bytes. A malformed one is omitted from the payload.
@@ -281,7 +282,8 @@ async fn a_wrong_hint_changes_nothing() {
         let mut other = hint.clone();
         other["payload"][field] = value;
         if field != "blockHash" {
-            // Recompute the block hash, because a faulty leader's payload can be wrong yet self-consistent.
+            // Make the block hash match the changed field, as a faulty leader could. The hint must then be
+            // rejected because of that field, not because of its hash.
             let mut payload = other["payload"].clone();
             payload["transactions"] = json!([transfer(0).0]);
             other["payload"]["blockHash"] = json!(header(&payload).hash_slow());

@@ -80,7 +80,7 @@ mod tests {
 
     /// The expected signature was computed with Python's `hmac`.
     #[test]
-    fn a_token_is_signed_as_rfc_7515_has_it() {
+    fn a_token_is_signed_according_to_rfc_7515() {
         let secret = Secret([7; 32]);
         let token = secret.token(1_700_000_000);
         let parts: Vec<&str> = token.split('.').collect();

@@ -1,8 +1,8 @@
-//! Predicts from the parent state which transactions of a block are valid.
+//! Predicts which transactions of a block are valid, using only the state before the block.
 //!
 //! This is needed for execution clients that reject a whole block if one transaction is invalid. A
-//! transaction is *uncertain* if its validity depends on earlier transactions in the same block. All others
-//! are predicted as valid or invalid.
+//! transaction is *uncertain* (`Verdict::Doubtful`) if its validity depends on earlier transactions in the
+//! same block. Every other transaction is predicted to be either valid or invalid.
 
 use std::collections::HashMap;
 
@@ -111,16 +111,17 @@ impl Before<'_> {
         }
         let nonce = tx.nonce();
         if nonce != projected.nonce {
-            // The projected nonce can be wrong for two reasons. An EIP-7702 authorisation increments its
-            // signer's nonce, and an earlier uncertain transaction may not execute.
+            // A nonce mismatch is not conclusive if the projected nonce may be wrong. That can happen in two
+            // ways. An EIP-7702 authorisation earlier in the block may have incremented this sender's nonce.
+            // Or an earlier uncertain transaction of this sender may not execute.
             return match (authorizes || projected.is_uncertain, nonce < projected.nonce) {
                 (true, _) => Verdict::Doubtful,
                 (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: projected.nonce, nonce }),
                 (false, false) => Verdict::Fails(Refusal::NonceGap { next: projected.nonce, nonce }),
             };
         }
-        // A lack of funds or gas is not conclusive. The sender may receive funds in this block, and earlier
-        // transactions may use less than their gas limit.
+        // A transaction that seems to lack funds or block gas is only uncertain, not invalid. The sender may
+        // receive funds earlier in this block, and earlier transactions may use less gas than their limits.
         let pays = tx::cost(tx).is_some_and(|cost| cost <= projected.balance);
         if projected.is_uncertain || !pays || tx.gas_limit() > gas {
             return Verdict::Doubtful;
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_depends_on_other_transactions_is_doubtful_and_limited() {
+    fn dependent_transactions_are_uncertain_and_limited_per_block() {
         assert_eq!(
             judge(&[transfer(2, 0, 1)], 7, 30_000_000),
             [Verdict::Doubtful],
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn fees_and_forms_are_judged_from_the_transaction_alone() {
+    fn underpriced_and_malformed_transactions_are_predicted_invalid() {
         let base = 10_000_000_001;
         let verdict = Refusal::FeeTooLow { sender: Key::of(1).address(), fee: 10_000_000_000, base };
         assert_eq!(judge(&[transfer(1, 5, 1)], base, 30_000_000), [Verdict::Fails(verdict)]);

@@ -29,8 +29,8 @@ impl Api {
         Ok(execution::head(self.backend.as_ref())?.map_or(0, |head| head.finalized))
     }
 
-    /// Resolves a block tag to a number. `safe` equals `latest`, because a quorum has committed every
-    /// executed block.
+    /// Resolves a block tag to a number. `safe` means the same as `latest`: a block is executed only after a
+    /// quorum has committed it, so the latest block is already safe.
     pub(super) fn number_of(&self, tag: BlockNumberOrTag) -> Result<u64, RpcError> {
         Ok(match tag {
             BlockNumberOrTag::Latest | BlockNumberOrTag::Safe | BlockNumberOrTag::Pending => self.head(),
@@ -61,8 +61,8 @@ impl Api {
         }
     }
 
-    /// Returns an error if any block in `from..=to` was pruned or skipped by a snapshot. Block 0 is always
-    /// available.
+    /// Returns an error if this node lacks any block in `from..=to`. A block is missing if it was pruned, or
+    /// if the node started from a snapshot that did not contain it. Block 0 is always available.
     pub(super) fn expect_kept(&self, from: u64, to: u64) -> Result<(), RpcError> {
         let first = execution::first_block(self.backend.as_ref())?;
         match from.max(1) < first && to > 0 {

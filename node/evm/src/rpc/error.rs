@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reverts_have_the_words_that_tools_match_on() {
+    fn revert_errors_use_geths_messages() {
         let revert = |reason: &str| Revert { reason: reason.to_owned() }.abi_encode();
         let panic = |code: u64| Panic { code: U256::from(code) }.abi_encode();
         for (output, message) in [

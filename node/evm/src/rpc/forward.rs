@@ -38,10 +38,10 @@ pub trait Member: Send + Sync {
 /// Forwards requests to a list of members, with failover.
 pub struct Forward {
     members: Vec<Box<dyn Member>>,
-    /// Index of the member that responded last. It is tried first, so an unreachable member causes only one
-    /// timeout.
+    /// Index of the member that responded most recently. The next request tries this member first, so that
+    /// later requests do not wait again for an unreachable member to time out.
     preferred: AtomicUsize,
-    /// Whether a warning that no member responds has been logged for the current outage.
+    /// Whether the warning "no reply from any member" has already been logged during the current outage.
     all_down: AtomicBool,
     permits: Semaphore,
 }
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn members_are_tried_in_turn_and_the_last_that_answered_first() {
+    async fn members_are_tried_in_turn_starting_with_the_last_responder() {
         let (forward, scripts) = forward(vec![not_sent(), Ok(json!({ "result": "0x1" }))]);
         let answer = || Answer { result: Ok(json!("0x1")), repeated: false };
         assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));

@@ -29,8 +29,8 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogQuery {
     filter: Filter,
-    /// Minimum number of topics in a matching log. A trailing `null` in the query matches any topic, but the
-    /// log must have a topic at that position.
+    /// Minimum number of topics that a log must have to match. It equals the length of the query's topic
+    /// list, including trailing `null` entries. A `null` matches any topic, but not a missing one.
     topics: usize,
 }
 

@@ -15,8 +15,8 @@ use crate::tables::Account;
 /// Interval between comparisons of the pool with the queue.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Minimum age of a pooled transaction before it is looked up in the queue, in seconds. A younger one may not
-/// have reached the queue yet.
+/// Time for which a transaction must have been in the pool before it is looked up in the queue, in seconds. A
+/// newer transaction may not have reached the queue yet, and would be dropped from the pool by mistake.
 const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Lifetime of a pending transaction on a node without a queue, in seconds.
@@ -31,7 +31,8 @@ const CHUNK: usize = 1_000;
 /// them.
 pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
     let noting = api.clone();
-    // Ignore read errors: the affected transactions become visible once they are in a block.
+    // Ignore read errors. A transaction that is missing from the pool is still queued, and queries find it
+    // once it is in a block.
     let _ = api.blocking(move || Ok(note(&noting, &queued)?)).await;
     loop {
         tokio::time::sleep(SYNC_INTERVAL).await;

@@ -8,7 +8,8 @@ use revm::primitives::hardfork::SpecId;
 
 use super::error::RpcError;
 
-/// The addresses of overridden precompiles, each with the address it is moved to, if any.
+/// The overridden precompiles. Each entry holds the precompile's original address and, if the precompile is
+/// moved, its new address.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replaced(Vec<(Address, Option<Address>)>);
 

@@ -35,7 +35,8 @@ const PRAGUE: [&str; 7] = [
 const OSAKA: (&str, u64) = ("P256VERIFY", 0x100);
 
 impl Api {
-    /// Returns the configuration of the current, next and last scheduled fork.
+    /// Returns the configurations of three forks: the current one, the next one, and the last one that is
+    /// scheduled.
     pub(super) fn fork_config(&self) -> Result<Value, RpcError> {
         let missing = || RpcError::server("unable to load genesis");
         let genesis = execution::block_record(self.backend.as_ref(), 0)?.ok_or_else(missing)?;
@@ -92,7 +93,8 @@ fn system_contracts(chain: &Chain, time: u64) -> Value {
     })
 }
 
-/// Returns the EIP-6122 fork hash: a checksum of the genesis hash and the later fork times up to `time`.
+/// Returns the EIP-6122 fork hash. It is a checksum over the genesis hash and the activation times of the
+/// forks that start later than the genesis, but no later than `time`.
 fn fork_id(chain: &Chain, genesis: B256, time: u64) -> Bytes {
     let mut sum = crc32(u32::MAX, genesis.as_slice());
     let first = chain.genesis().timestamp;
@@ -115,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checksum_is_the_usual_one() {
+    fn crc32_matches_the_standard_check_value() {
         assert_eq!(!crc32(u32::MAX, b"123456789"), 0xcbf4_3926);
         let in_parts = crc32(crc32(u32::MAX, b"1234"), b"56789");
         assert_eq!(!in_parts, 0xcbf4_3926);

@@ -43,8 +43,8 @@ impl Api {
         })
     }
 
-    /// Disables forwarding for a request that was already forwarded. Otherwise two full nodes that point at
-    /// each other would loop forever.
+    /// Disables forwarding for a request that another full node has already forwarded. Otherwise two full
+    /// nodes that forward to each other would pass the request back and forth forever.
     fn for_request(self, headers: &HeaderMap) -> Self {
         match &*self.submission {
             Submission::Forward(_) if headers.contains_key(FORWARDED) => {
@@ -76,7 +76,8 @@ async fn preflight(State(api): State<Api>, headers: HeaderMap) -> Response {
 }
 
 async fn post(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Response {
-    // Requiring JSON forces browsers to send a CORS preflight before a cross-origin request.
+    // Accept only JSON. A browser sends cross-origin JSON only after a CORS preflight, so a page from a
+    // forbidden origin cannot post requests.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
         kind.to_str().is_ok_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json"))
     });

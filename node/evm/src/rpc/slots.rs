@@ -1,4 +1,5 @@
-//! `debug_storageRangeAt`: lists an account's storage before a given transaction, ordered by slot hash.
+//! `debug_storageRangeAt`: lists an account's storage as it was just before a given transaction ran. The
+//! slots are ordered by their hashes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -21,8 +22,11 @@ use crate::tables::{Key, damaged};
 /// Maximum number of slots in a response. Clients continue from `nextKey`.
 const MAX_SLOTS: u64 = 10_000;
 
-/// Maximum number of an account's stored slots to hash. The trie holds only slot hashes, so a slot is
-/// identified by hashing the stored slots. A slot that is not identified is returned with a null `key`.
+/// Maximum number of an account's stored slot keys that one request hashes.
+///
+/// A response contains the key of each slot, but the trie holds only the hashes of the keys. To find the
+/// keys, the handler hashes the account's stored keys and compares the results. If it finds no match for a
+/// slot, it returns that slot with a null `key`.
 const MAX_HASHED_SLOTS: usize = 50_000;
 
 impl Api {
@@ -88,7 +92,8 @@ impl Api {
         Ok(json!({ "storage": storage, "nextKey": next }))
     }
 
-    /// Maps slot hashes to slots, for the account's stored slots and those in `more`.
+    /// Returns a map from the hash of a slot key to the key. It covers the account's stored slots and the
+    /// keys in `more`.
     fn hashed_slots<'a>(
         &self,
         address: Address,

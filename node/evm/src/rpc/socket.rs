@@ -78,8 +78,8 @@ pub(super) async fn serve(api: Api, mut socket: WebSocket) {
     }
 }
 
-/// Returns the request if it is `eth_sendRawTransactionSync`. That method can take a minute and should not
-/// block later requests.
+/// Returns the request if it is `eth_sendRawTransactionSync`. That method can take a minute, so the caller
+/// runs it in the background, where it does not block later requests.
 fn waits_for_a_block(body: &[u8]) -> Option<Request> {
     let request = Request::read(std::str::from_utf8(body).ok()?.trim_start())?;
     (request.method.as_deref() == Some("eth_sendRawTransactionSync")).then_some(request)
@@ -158,8 +158,9 @@ impl Feed {
     async fn blocks(self, mut heads: watch::Receiver<u64>, mut seen: u64, filter: Option<Arc<LogQuery>>) {
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
-            // After a rollback, report the re-executed blocks again. Skip blocks that a snapshot import left
-            // out.
+            // Adjust `seen` in two cases. After a rollback, lower it to the head, so that re-executed blocks
+            // are reported again. After a snapshot import, raise it to skip the blocks that this node does
+            // not have.
             let Ok(first) = execution::first_block(self.api.backend.as_ref()) else { return };
             seen = seen.min(head).max(first.saturating_sub(1));
             while seen < head {
@@ -178,7 +179,8 @@ impl Feed {
                 match found.await {
                     Ok(found) if found.iter().all(|result| self.send(result)) => seen += 1,
                     Ok(_) => return,
-                    // Close the connection, because the client could not otherwise detect the gap.
+                    // The block cannot be reported. Close the connection, so that the client notices that it
+                    // has missed notifications.
                     Err(_) => return self.broken.notify_one(),
                 }
             }

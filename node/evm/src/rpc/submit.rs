@@ -87,10 +87,12 @@ impl Api {
         let answer = members.send_request("eth_sendRawTransaction", json!([raw])).await?;
         match answer.result {
             Ok(_) => {}
-            // An earlier attempt succeeded, but its response was lost.
+            // The member already knows the transaction, so an earlier attempt succeeded and only its response
+            // was lost.
             Err(error) if answer.repeated && error.message == Refusal::Known.to_string() => {}
-            // The transaction may already be in a block after an earlier attempt. The retry then failed only
-            // because the nonce is used.
+            // An earlier attempt may have succeeded, and the transaction may already be in a block. In that
+            // case the retry failed only because the nonce is now used. Look the transaction up, and report
+            // success if a member has it.
             Err(error) if answer.repeated => {
                 let found = members.send_request("eth_getTransactionByHash", json!([hash])).await;
                 if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
@@ -110,8 +112,9 @@ impl Api {
     fn show_pending(&self, sent: Sent, id: Hash) -> Result<(), RpcError> {
         let (sender, nonce, hash) = (sent.signer(), sent.nonce(), *sent.tx_hash());
         self.shared.pool.note(PendingTx { tx: sent.into(), id, since: pending::time(self) });
-        // The engine removes a transaction from the pool when it executes it. If it executed this one before
-        // the insertion above, nothing would remove it, so check the account nonce.
+        // The engine removes a transaction from the pool when it executes that transaction. The engine may
+        // have executed this one before the insertion above, and the new entry would then stay in the pool.
+        // The account's nonce reveals that case, so check it and remove the entry here.
         let account = state::account(self.backend.as_ref(), sender)?.unwrap_or(Account::EMPTY);
         if nonce < account.nonce {
             self.shared.pool.forget(&hash);
@@ -156,7 +159,8 @@ impl Api {
 async fn post(queue: &Recipient<PostTxs>, txs: Vec<Tx>) -> Vec<Result<(), RpcError>> {
     let refused = match queue.send(PostTxs { txs: txs.clone(), since: None }).await {
         Ok(Ok(posted)) => return posted.receipts.into_iter().map(taken).collect(),
-        // The queue rejects a batch as a whole, so retry each transaction separately.
+        // The queue rejects a whole batch even if only one transaction is the cause. Retry each transaction
+        // separately, so that each gets its own result.
         Ok(Err(_)) if txs.len() > 1 => {
             let mut answers = Vec::with_capacity(txs.len());
             for tx in txs {

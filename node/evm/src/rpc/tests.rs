@@ -100,7 +100,7 @@ fn parsed(answer: Option<Vec<u8>>) -> Value {
     serde_json::from_slice(&answer.expect("an answer is expected")).unwrap()
 }
 
-/// The expected responses were recorded from a running geth by `the_evm_makes_the_blocks_that_geth_makes`.
+/// The test `the_evm_makes_the_blocks_that_geth_makes` recorded the expected responses from a running geth.
 #[tokio::test]
 async fn answers_are_those_of_geth() {
     let api = Node::at(BLOCKS).reads();

@@ -139,7 +139,8 @@ pub(super) fn run_again(sandbox: &mut Sandbox<'_>, tx: &TxEnv) -> Result<(), Rpc
 
 /// Adds code hashes to a prestate trace, because clients cache code by hash.
 ///
-/// In the state after the transaction, an account gets a code hash only if the transaction changed its code.
+/// In diff mode, the trace also shows the state after the transaction. In that part, an account gets a code
+/// hash only if the transaction changed the account's code.
 fn add_code_hashes(
     frame: &mut PreStateFrame,
     sandbox: &Sandbox<'_>,

@@ -21,7 +21,8 @@ enum Outcome {
     Passed,
     /// Holds a description of the mismatch.
     Failed(String),
-    /// Holds the unsupported feature that the test needs.
+    /// The test was skipped. Holds the reason: a feature that the test needs and this engine does not
+    /// support.
     Skipped(&'static str),
 }
 

@@ -36,8 +36,8 @@ fn root_of(entries: &BTreeMap<B256, Vec<u8>>) -> B256 {
     builder.root()
 }
 
-/// Maps `choice` to a small set of keys with long common prefixes, so that every kind of node is created and
-/// removed.
+/// Maps `choice` to one key out of a small set. The keys share long prefixes, so that the test creates and
+/// removes every kind of node.
 fn key(choice: u16) -> B256 {
     let mut key = B256::ZERO;
     key[0] = (choice & 0x13) as u8;
@@ -50,7 +50,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn roots_and_stored_nodes_are_those_of_the_entries(
+    fn roots_and_stored_nodes_match_a_trie_built_from_scratch(
         blocks in prop::collection::vec(
             prop::collection::vec((any::<u16>(), prop::option::weighted(0.6, 1..80usize)), 1..12), 1..12
         ),
@@ -101,7 +101,7 @@ proptest! {
 }
 
 #[test]
-fn a_damaged_node_is_named() {
+fn a_damaged_trie_node_is_reported_as_corruption() {
     let disk = Disk::default();
     let mut trie = Trie::new(EMPTY_ROOT_HASH);
     for choice in 0..16 {

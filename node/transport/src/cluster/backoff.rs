@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn pauses_double_up_to_a_second_and_success_forgets_them() {
+    async fn the_delay_doubles_up_to_a_second_and_resets_on_success() {
         let now = Instant::now();
         let mut backoff = Backoff::default();
         assert!(backoff.may_dial(now, false));

@@ -1,12 +1,14 @@
 //! Detects copied or restored disks by recording the latest boot of each peer's storage.
 //!
-//! A *storage* is a node's database, identified by a UUID. It increments its *boot number* each time it is
+//! A *storage* is a node's database, identified by a UUID. Its *boot number* increases each time it is
 //! opened. Each process also has a random *run id*.
 //!
-//! A restored disk reports a boot number that is not higher than the recorded one. Two processes on copies of
-//! one disk report the same boot number, but different run ids. In both cases a member could vote twice in
-//! one term (hazard A11). The transport therefore accepts only one process per storage: the one with the
-//! latest boot.
+//! A restarted node normally reports a higher boot number than the one that its peers have recorded. A node
+//! on a restored disk reports the same number or a lower one. Two processes on copies of one disk report the
+//! same boot number, but different run ids.
+//!
+//! With a restored or copied disk, a member could vote twice in one term (hazard A11). The transport
+//! therefore accepts only one process per storage: the one with the latest boot.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,7 +22,8 @@ use uuid::Uuid;
 
 use crate::cluster::hello::{Cause, Hello, Refusal};
 
-/// Maximum number of recorded storages. A cluster gains a storage only when a new disk is used.
+/// Maximum number of recorded storages. The records grow slowly, because a new storage appears only when a
+/// node starts on a new disk.
 pub(super) const MAX_STORAGES: usize = 4096;
 /// Maximum size of the file, in bytes.
 const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -196,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_life_of_a_storage_goes_on() {
+    fn only_the_latest_boot_of_a_storage_is_accepted() {
         let cause = |seen: &BootRecords, peer: &Hello| judge(seen, peer).map_err(|refusal| refusal.cause);
         assert_eq!(cause(&BootRecords::new(), &peer(1, 1)), Ok(true));
         assert_eq!(cause(&seen(5, 1), &peer(5, 1)), Ok(false), "the same process again");
@@ -207,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_an_end_to_how_many_storages_are_remembered() {
+    fn a_new_storage_is_refused_when_the_boot_records_are_full() {
         let full: BootRecords = (100..100 + MAX_STORAGES as u128)
             .map(|storage| (Uuid::from_u128(storage), Boot { boot: 1, run: Uuid::nil() }))
             .collect();
@@ -215,7 +218,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_seen_outlasts_the_process() {
+    async fn boot_records_are_persisted_in_the_file() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("lives.json");
         let lives = FileBootStore::new(&path);
@@ -231,7 +234,7 @@ mod tests {
 
     /// Every write to `/dev/full` fails with `ENOSPC`, which simulates a full disk.
     #[tokio::test]
-    async fn a_full_disk_leaves_what_was_there() {
+    async fn a_save_on_a_full_disk_keeps_the_previous_records() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("lives.json");
         let lives = FileBootStore::new(&path);
@@ -243,7 +246,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_save_that_fails_leaves_what_was_there() {
+    async fn a_failed_save_keeps_the_previous_records() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("lives.json");
         let lives = FileBootStore::new(&path);

@@ -1,5 +1,5 @@
-//! An established connection: the writer task and the liveness tracking that inbound and outbound connections
-//! share.
+//! Code that inbound and outbound connections share once they are established: the writer task and liveness
+//! tracking.
 
 use std::io;
 use std::pin::Pin;
@@ -114,8 +114,9 @@ pub(super) struct Liveness(Mutex<Activity>);
 struct Activity {
     /// The time of the last received byte.
     last_received: Instant,
-    /// Start of the current wait for a reply: the time of the first call or ping since the last received
-    /// byte. While a large frame is being sent, each successful write restarts the wait.
+    /// The time at which this node began to wait for a reply, or `None` if it is not waiting. Sending a call
+    /// or ping starts the wait, and receiving any byte ends it. While a large frame is being sent, each
+    /// successful write restarts the wait.
     awaiting_since: Option<Instant>,
     /// Whether a large frame is being sent.
     large: bool,
@@ -141,10 +142,10 @@ impl Liveness {
         activity.awaiting_since = None;
     }
 
-    /// Records that bytes were written.
+    /// Records that bytes were written, and restarts the wait for a reply if they belong to a large frame.
     ///
-    /// Only progress on a large frame proves that the peer is reading. A small frame fits into the socket
-    /// buffer even if the peer is dead.
+    /// Progress on a large frame proves that the peer is reading. Writing a small frame proves nothing,
+    /// because it fits into the socket buffer even if the peer is dead.
     fn sent(&self) {
         let mut activity = self.activity();
         if activity.large {

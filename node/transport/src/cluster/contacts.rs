@@ -11,7 +11,7 @@ use tracing::{debug, info};
 struct Contact {
     /// Number of open outbound connections.
     open: usize,
-    /// The last logged state, or `None` if nothing has been logged.
+    /// Whether the member was last logged as reachable or as unreachable. `None` if nothing has been logged.
     reached: Option<bool>,
 }
 
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_tls_connection_is_an_end() {
+    fn a_missing_tls_close_notify_counts_as_closed_by_the_peer() {
         assert!(was_closed(
             "peer closed connection without sending TLS close_notify: https://docs.rs/rustls"
         ));

@@ -1,8 +1,8 @@
-//! The background task of a `Link`, which owns one outbound connection.
+//! The background task of a `Link`. The task owns one outbound connection.
 //!
-//! The task receives calls from the link and sends each reply to its caller. While disconnected, it dials
-//! when a call arrives, or fails the call at once during backoff. While connected, it sends calls and pings.
-//! When the connection ends, all pending calls fail.
+//! It receives calls from the link and sends each reply to its caller. If a call arrives while there is no
+//! connection, the task dials. During the backoff after a failed dial, it fails the call at once instead.
+//! While connected, it sends calls and pings. When the connection ends, all pending calls fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,8 @@ async fn next<'a>(
 ) -> Option<(Request, mpsc::Permit<'a, Item<()>>)> {
     match out.reserve().await {
         Ok(room) => requests.recv().await.map(|request| (request, room)),
-        // The writer task has exited. Another `select!` branch reports the reason.
+        // The writer task has exited. Never complete, so that another branch of the caller's `select!`
+        // reports the reason.
         Err(_) => std::future::pending().await,
     }
 }
@@ -60,13 +61,13 @@ async fn next<'a>(
 struct Ended {
     reason: String,
     refusal: Option<Refusal>,
-    /// Whether the peer sent any frame other than a refusal after the handshake.
+    /// Whether the peer sent at least one frame once the handshake was complete. A refusal does not count.
     received_frame: bool,
 }
 
 impl<N: Net> Dialler<N> {
-    /// Connects on demand and sends calls, until the transport closes or no call arrives for
-    /// `Limits::forget`.
+    /// Connects on demand and sends calls. Returns when the transport closes, or when no call has arrived for
+    /// the duration of `Limits::forget`.
     pub(super) async fn run(self, mut requests: mpsc::Receiver<Request>) {
         let mut backoff = Backoff::default();
         let mut down = CallError::Unreachable(format!("not connected to {} yet", describe(&self.member)));

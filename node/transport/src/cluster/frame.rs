@@ -217,7 +217,7 @@ impl Decoder for Frames {
             return Err(FrameError::TooLarge { bytes: length, limit: self.limit });
         }
         if bytes.len() < 4 + length {
-            // The peer may never send the announced length, so grow the buffer only as data arrives.
+            // The peer may announce a large frame and never send it, so grow the buffer only as data arrives.
             let more = (4 + length - bytes.len()).min(bytes.len().max(RESERVE_STEP));
             bytes.reserve(more);
             return Ok(None);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn every_frame_comes_back_as_it_was_also_byte_by_byte() {
+    fn every_frame_round_trips_when_received_byte_by_byte() {
         let mut stream = BytesMut::new();
         let mut seen = vec![];
         for frame in all() {
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_looks_as_documented() {
+    fn frame_headers_match_the_documented_format() {
         let call = Frame::Call { id: 1, within: 2, body: Bytes::from_static(b"x") };
         assert_eq!(hex::encode(bytes_of(&call)), "0000000e04010000000000000002000000".to_owned() + "78");
         assert_eq!(hex::encode(bytes_of(&Frame::Refused("x".to_owned()))), "000000020278");
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_reason_is_cut_and_stays_text() {
+    fn a_long_reason_is_truncated_and_decodes_as_text() {
         let long = Frame::Refused("ü".repeat(2000));
         let Ok(Some(Frame::Refused(text))) = Frames::up_to(HELLO).decode(&mut bytes_of(&long)) else {
             panic!("a refusal is a refusal");

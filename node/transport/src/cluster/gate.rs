@@ -1,8 +1,8 @@
 //! Admission control for connections.
 //!
-//! The gate holds this node's identity, its TLS state and the latest boot of each peer's storage (see
-//! `boots`). It admits only one process per storage, and closes the connections of an older process when a
-//! newer one is admitted.
+//! The gate holds this node's identity, its TLS state and a record of each peer's latest start (see `boots`).
+//! It admits only one process per storage, that is, per node database. When it admits a newer process, it
+//! closes the connections of the older one.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -26,11 +26,12 @@ use crate::cluster::tls::Tls;
 
 /// Maximum time a handshake waits for the boot records to be saved. A hanging disk must not lock members out.
 const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
-/// A peer process counts as running if data arrived from it within this time. While it is running, a newer
-/// boot of the same storage can only come from a copied disk, and is refused.
+/// A peer process counts as running if this node has received data from it within this time. While that
+/// process is running, a second process with the same storage and a higher boot number can only be running on
+/// a copied disk. The gate therefore refuses the second process.
 ///
-/// A real restart is not refused: a process that exits closes its connections, and a failed machine stops
-/// sending.
+/// This rule does not block a real restart, because the old process then no longer counts as running. If it
+/// exited, its connections are closed. If its machine failed, it has stopped sending.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
 /// Decides which peers may connect.
@@ -170,8 +171,10 @@ impl Gate {
         Hello { cluster: *self.cluster.borrow(), class: class_number(class), ..self.own.clone() }
     }
 
-    /// Subscribes to changes of the cluster id. The receiver reports a change at once if the id already
-    /// differs from `announced_cluster`, the id that this node sent in its hello.
+    /// Subscribes to changes of the cluster id.
+    ///
+    /// `announced_cluster` is the id that this node sent in its hello. If the id has changed since then, the
+    /// receiver reports a change at once.
     pub(super) fn cluster_since(&self, announced_cluster: Option<Uuid>) -> watch::Receiver<Option<Uuid>> {
         let mut cluster = self.cluster.subscribe();
         if *cluster.borrow() != announced_cluster {
@@ -185,8 +188,8 @@ impl Gate {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Sets the callback that runs when a peer closes its last connection, which suggests that its process
-    /// exited.
+    /// Sets the callback that runs when a peer closes its last connection. Such a close suggests that the
+    /// peer's process has exited.
     pub(super) fn watch(&self, gone: Option<Gone>) {
         *self.gone.lock().unwrap_or_else(PoisonError::into_inner) = gone;
     }
@@ -220,8 +223,9 @@ impl Gate {
         seen.retain(|storage, _| open.contains_key(storage) || names(*storage).is_some());
     }
 
-    /// Refuses a peer that presents a member's storage under a different name. The peer may run on a copy of
-    /// the member's disk, so its boot must not be recorded as a restart of that member.
+    /// Refuses a peer that has a member's storage UUID but not that member's name. Such a peer may be running
+    /// on a copy of the member's disk. If it were admitted, its boot would be recorded as a restart of the
+    /// real member.
     fn compare_name(&self, peer: &Hello) -> Result<(), Refusal> {
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match names.and_then(|names| names(peer.storage)) {

@@ -68,8 +68,8 @@ impl From<FrameError> for Failure {
     }
 }
 
-/// Converts a frame error during the handshake. An oversized frame counts as malformed here, because it
-/// probably comes from a port scanner.
+/// Converts a frame error during the handshake. An oversized frame probably comes from a port scanner at this
+/// stage. It is therefore classified as malformed, a cause that is not reported to the operator.
 fn handshake_frame_error(error: FrameError) -> Failure {
     match error {
         FrameError::Io(error) => error.into(),
@@ -79,8 +79,8 @@ fn handshake_frame_error(error: FrameError) -> Failure {
     }
 }
 
-/// A future that closes a refused connection gracefully. Closing a socket with unread data resets the
-/// connection, which could discard the refusal.
+/// A future that closes a refused connection gracefully. Simply dropping a socket that has unread data resets
+/// the connection, and the peer might then never read the refusal.
 pub(super) type GracefulClose = BoxFuture<'static, ()>;
 
 /// Sends the refusal and waits up to `LINGER` for the peer to close.
@@ -164,8 +164,8 @@ impl Halves {
     }
 }
 
-/// If the peer's hello was malformed, adds advice to the refusal. The usual cause is that only one of the
-/// nodes uses TLS.
+/// If the peer's hello was malformed, adds advice to check the TLS settings. A malformed hello usually means
+/// that only one of the two nodes uses TLS.
 fn hint(failure: Failure) -> Failure {
     match failure {
         Failure::Refused(By::Us, Refusal { cause: Cause::Malformed, reason }, graceful_close) => {

@@ -65,7 +65,8 @@ impl Hello {
         Class::ALL.into_iter().find(|class| class_number(*class) == self.class)
     }
 
-    /// Converts the hello to a `Caller`, which identifies the hello's sender in its calls and replies.
+    /// Converts the hello to a `Caller`. The transport attaches that value to each call and reply from the
+    /// peer, to identify the sender.
     #[must_use]
     pub fn caller(&self) -> Caller {
         Caller {
@@ -96,7 +97,8 @@ pub enum Cause {
     Chain,
     /// The peer belongs to another cluster.
     Cluster,
-    /// The peer's name is unexpected, missing from its certificate, or the same as this node's.
+    /// The peer's name is not the expected one, is missing from the peer's certificate, or equals this node's
+    /// name.
     Name,
     /// One node rejected the other's certificate.
     Certificate,
@@ -106,7 +108,8 @@ pub enum Cause {
     Itself,
     /// Another process or member uses the same storage, so a disk was copied.
     Clone,
-    /// A later boot of the peer's storage is on record, so its disk was restored or copied.
+    /// This storage has already been seen with a higher boot number, so the peer's disk was restored or
+    /// copied.
     OlderBoot,
     /// The boot records are full.
     TooMany,
@@ -381,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_has_a_fixed_form() {
+    fn the_hello_encoding_is_stable() {
         let Frame::Hello { version, body } = hello(2).frame() else { panic!("a hello is a hello") };
         assert_eq!(Hello::read(version, &body), Ok(hello(2)));
         let golden = "01".to_owned()
@@ -398,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_comes_reading_a_hello_does_not_panic() {
+    fn decoding_a_corrupt_hello_never_panics() {
         let Frame::Hello { body, .. } = hello(2).frame() else { panic!("a hello is a hello") };
         let mut rng = StdRng::seed_from_u64(5);
         for round in 0..20_000 {

@@ -57,7 +57,8 @@ pub fn make_authority(validity: Validity) -> Result<Pair, rcgen::Error> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
-    // Certificates refer to their issuer by name, so each CA needs a unique name.
+    // Certificates refer to their issuer by name, so each CA needs a unique name. Derive it from the public
+    // key.
     let id = hex::encode(&key.public_key_raw()[1..9]);
     params.distinguished_name.push(DnType::CommonName, format!("baton cluster authority {id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

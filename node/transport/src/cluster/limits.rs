@@ -14,8 +14,11 @@ pub struct ClassLimits {
     pub in_flight: usize,
     /// Maximum number of calls per member that wait for an in-flight slot. Further calls fail at once.
     pub waiting: usize,
-    /// Maximum time without any received data while a reply is awaited. The connection is then closed. A ping
-    /// is sent after half this time, so that a slow handler does not cause a timeout.
+    /// Maximum time to wait for a reply without receiving any data. When it expires, the connection is
+    /// closed.
+    ///
+    /// After half this time, the node sends a ping. A live peer answers the ping even if its call handler is
+    /// slow, so the connection stays open.
     pub silence: Duration,
 }
 
@@ -50,13 +53,15 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Size limit for log entries, block history and snapshots: the largest value that the codec can decode.
+    /// Size limit for log entries, block history and snapshots. It equals the size of the largest value that
+    /// the codec can decode.
     ///
-    /// The limit deliberately does not depend on `block.max_bytes`. Existing blocks may have been built with
-    /// a different setting, and forced transactions may exceed it. A block above one member's limit would
-    /// never reach that member, and a block above every member's limit would halt the chain.
+    /// The limit deliberately does not depend on `block.max_bytes`, because a block can be larger than that
+    /// setting. The block may have been built with a different setting, or it may contain forced
+    /// transactions. If a block exceeded one member's transport limit, it would never reach that member. If
+    /// it exceeded every member's limit, the chain would halt.
     const MAX_BODY_BYTES: usize = MAX_ENCODED;
-    /// A call occupies one additional in-flight slot per this many bytes.
+    /// A call occupies one in-flight slot, plus one more for every `BYTES_PER_SLOT` bytes of its body.
     const BYTES_PER_SLOT: usize = 16 << 20;
 
     /// Returns the number of in-flight slots that a call of `bytes` bytes occupies. Weighting by size bounds

@@ -76,7 +76,7 @@ baton_actors::metrics! {
     /// The metrics of the cluster transport.
     pub struct Metrics {
         prefix "cluster" {
-            /// Counted after the handshake.
+            /// A connection is counted only once its handshake is complete.
             pub connections: Family<WayLabels, Gauge>
                 => "connections", "Open connections to and from members";
             pub calls: Family<CallLabels, Counter> => "calls", "Calls to members, by outcome";

@@ -51,7 +51,8 @@ pub trait Listen: Send + 'static {
     fn local_address(&self) -> io::Result<SocketAddr>;
 }
 
-/// Connect timeout for each resolved address of a host name, except the last.
+/// Connect timeout per IP address, if a host name resolves to several. It does not apply to the last address,
+/// because no other address is left to try.
 const PER_ADDRESS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Maximum wait for a DNS lookup if cached addresses are available.
@@ -59,9 +60,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The operating system's TCP stack, with a DNS cache.
 ///
-/// If the name server is down, a lookup takes five seconds, which exceeds the connect timeout. Lookups
-/// therefore run in the background and outlive a cancelled dial. When a lookup is slow or fails, the dial
-/// uses the cached addresses.
+/// If the name server is down, a lookup takes five seconds, which exceeds the connect timeout. Each lookup
+/// therefore runs in a background task, which continues even if the dial is cancelled. When a lookup is slow
+/// or fails, the dial uses the cached addresses.
 #[derive(Clone, Debug, Default)]
 pub struct Tcp {
     names: Arc<Mutex<HashMap<String, Name>>>,
@@ -155,7 +156,7 @@ impl Listen for TcpListener {
 
     async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, peer) = TcpListener::accept(self).await?;
-        // If the peer has already disconnected, the handshake reports the error.
+        // Ignore a failure here. If the peer has already disconnected, the handshake reports the error.
         let _ = stream.set_nodelay(true);
         Ok((stream, peer))
     }

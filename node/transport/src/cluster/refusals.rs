@@ -77,8 +77,8 @@ impl Refusals {
             return;
         }
         // Refusals with the same key count as repeats. The key omits the port, which changes with every
-        // connection. Unnamed peers share one key per cause. Otherwise they could flood the audit log and
-        // push older events out of it.
+        // connection. For a peer whose name is unknown, the key also omits the host. Otherwise such peers
+        // could flood the audit log from many addresses and push older events out of it.
         let host = peer_info.address.rsplit_once(':').map_or(&*peer_info.address, |(host, _)| host);
         let key = match &peer_info.name {
             Some(name) => format!("{} {} {host} {name}", by.name(), cause.name()),
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_same_refusal_is_told_once_a_minute_with_how_often_it_was() {
+    async fn a_repeated_refusal_is_reported_once_a_minute_with_a_count() {
         let mut limiter = ReportLimiter::default();
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn strangers_without_number_do_not_fill_the_memory() {
+    async fn the_report_limiter_tracks_a_bounded_number_of_keys() {
         let mut limiter = ReportLimiter::default();
         let now = Instant::now();
         let reported = (0..10_000).filter(|number| limiter.note(now, number.to_string()).is_some()).count();

@@ -79,8 +79,8 @@ impl TlsSettings {
         }
     }
 
-    /// Chooses TLS or plaintext. `addresses` are this node's bind and advertised addresses and the addresses
-    /// of its peers.
+    /// Chooses TLS or plaintext. `addresses` must contain this node's bind address, its advertised address,
+    /// and the addresses of its peers.
     ///
     /// # Errors
     ///
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_has_certificates_or_says_that_it_wants_none() {
+    fn either_all_tls_files_or_insecure_loopback_must_be_set() {
         let all = ["127.0.0.1:1", "10.0.0.1:1"];
         let chosen = |files, insecure| settings(files, insecure).choose(all);
         assert!(matches!(chosen([true; 3], false), Ok(Security::Tls(_))));

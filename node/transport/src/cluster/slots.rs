@@ -1,9 +1,11 @@
 //! Limits inbound connections so that unauthenticated clients cannot lock members out.
 //!
-//! Each inbound connection occupies a slot, and can be evicted until its handshake completes. If one source
-//! (an IPv4 address or IPv6 /64 network) has too many pending handshakes, its next connection evicts the
-//! oldest of them. If all sources together have too many, a new connection evicts the oldest one overall.
-//! Members finish the handshake within a few round trips, so eviction mostly affects idle clients.
+//! Each inbound connection occupies a slot, and can be evicted until its handshake completes. Pending
+//! handshakes are limited both per source and in total. A source is an IPv4 address or an IPv6 /64 network.
+//!
+//! If a source is at its limit, its next connection evicts that source's oldest pending handshake. If the
+//! total limit is reached, a new connection evicts the oldest pending handshake of any source. Members finish
+//! the handshake within a few round trips, so eviction mostly affects idle clients.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -41,7 +43,7 @@ pub(super) struct InboundSlot {
 }
 
 /// Returns the key for per-address limits: the IPv4 address, or the IPv6 /64 prefix. A single host can own a
-/// whole /64 network.
+/// whole /64 network, so it could evade a limit on individual IPv6 addresses.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         v4 @ IpAddr::V4(_) => v4,
@@ -172,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_finished_its_handshake_keeps_its_place() {
+    fn a_connection_is_not_evicted_after_its_handshake() {
         let places = places();
         let member = places.take(address("10.0.0.1")).unwrap();
         member.keep();
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_have_an_end_too_and_come_back() {
+    fn connections_per_address_are_limited_and_closing_frees_a_slot() {
         let places = places();
         let mut open = vec![];
         for _ in 0..8 {
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn who_makes_room_takes_none_while_it_goes() {
+    fn an_evicted_connection_releases_its_slot_at_once_and_only_once() {
         let places = places();
         let all: Vec<_> = (0..100).map(|_| places.take(address("10.0.0.1")).unwrap()).collect();
         assert_eq!(places.state().open, 3);
@@ -207,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn all_addresses_of_an_ipv6_network_are_one() {
+    fn addresses_in_one_ipv6_64_network_share_a_limit() {
         assert_eq!(network(address("2001:db8::1")), network(address("2001:db8::ffff:1:2:3")));
         assert_ne!(network(address("2001:db8::1")), network(address("2001:db8:0:1::1")));
     }

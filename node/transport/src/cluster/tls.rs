@@ -25,7 +25,7 @@ use crate::exit::{ExitCode, ExitError};
 
 /// Interval between attempts to reload files that failed to load and have not changed since.
 const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(300);
-/// A daily warning starts this many seconds before the certificate expires.
+/// The node logs a daily warning once its certificate has less than this many seconds left.
 const EXPIRY_WARNING_SECS: i64 = 14 * 24 * 3600;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -107,7 +107,8 @@ impl TlsError {
     /// Returns the process exit code for this error.
     pub(super) const fn exit_code(&self) -> ExitCode {
         match self {
-            // Shortly after a machine boots, its clock may not be synchronised yet.
+            // The machine may have just booted, and its clock may not be synchronised yet. A later start can
+            // then succeed.
             Self::NotYet { .. } => ExitCode::RetryLater,
             Self::File(_)
             | Self::Content { .. }
@@ -138,7 +139,7 @@ pub(super) struct Tls {
 
 struct State {
     loaded: Loaded,
-    /// The inodes, sizes and modification times of the files at the last failed load, and the time of that
+    /// The last failed load: the files' stamps (inode, size and modification time), and the time of the
     /// attempt.
     refused: Option<(Stamps, Instant)>,
     warned: Option<Instant>,
@@ -187,7 +188,8 @@ impl Tls {
                     state.refused = None;
                     "loaded"
                 }
-                // The operator may still be replacing the files. The next change triggers another reload.
+                // The operator may be halfway through replacing the files. Keep the old certificates until
+                // the next change triggers another reload.
                 Err(error) => {
                     warn!(%error, "cannot use the changed cluster certificates: keeping the old ones");
                     state.refused = Some((current, Instant::now()));

@@ -24,17 +24,17 @@ use super::snapshots;
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent streams per exchange protocol and connection.
 const MAX_STREAMS: usize = 16;
-/// Size limit of the gossip reader, in bytes. Its buffer may hold one complete message and the start of the
-/// next.
+/// Size limit of the gossip reader, in bytes. It is larger than the largest message, because the reader's
+/// buffer may hold one complete message and the start of the next.
 const MAX_RECEIVED: usize = MAX_PUBSUB_RPC + (1 << 20);
 /// Maximum number of gossip messages queued for one peer. Messages older than `QUEUE_FOR` are dropped.
 const QUEUE: usize = 256;
 const QUEUE_FOR: Duration = Duration::from_secs(5);
 /// How long message ids are cached to detect duplicates.
 ///
-/// This is a quarter of go-libp2p's default, because the id of every signed message is cached and a peer can
-/// send thousands of messages per second. After this time, the p2p actor still recognises validated messages
-/// by their content.
+/// The cache can grow large: it holds the id of every signed message, and a peer can send thousands of
+/// messages per second. The time is therefore only a quarter of go-libp2p's default. If a duplicate of a
+/// validated message arrives later, the p2p actor still recognises it by its content.
 const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(30);
 /// Connection limits. For comparison, ev-node keeps up to 192 connections.
 const MAX_INCOMING: u32 = 96;
@@ -186,7 +186,8 @@ pub(super) const fn acceptance(verdict: Verdict) -> MessageAcceptance {
     }
 }
 
-/// A generator of tokens, which identify the messages and requests that await the actor's response.
+/// A generator of tokens. A token identifies a gossip message or request that has been passed to the actor
+/// and awaits its response.
 #[derive(Debug, Default)]
 pub(super) struct Tokens(u64);
 
@@ -200,8 +201,8 @@ impl Tokens {
 /// Maximum number of entries in each table of messages or requests that await the actor's response.
 const MAX_TOKENS: usize = 1024;
 
-/// Removes and returns the oldest entry if the table is full. A new entry therefore always fits, even if
-/// responses from the actor were lost.
+/// Removes and returns the oldest entry if the table is full. Without eviction, entries whose responses from
+/// the actor were lost could fill the table and leave no room for new ones.
 pub(super) fn evict_if_full<T>(waiting: &mut BTreeMap<Token, T>) -> Option<T> {
     let full = waiting.len() >= MAX_TOKENS;
     full.then(|| waiting.pop_first()).flatten().map(|(_, oldest)| oldest)
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_has_the_identity_that_go_computes() {
+    fn the_message_id_matches_go_libp2p() {
         let keypair = Keypair::ed25519_from_bytes([7; 32]).expect("32 bytes are a key");
         let source = keypair.public().to_peer_id();
         let message = gossipsub::Message {

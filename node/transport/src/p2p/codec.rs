@@ -59,7 +59,8 @@ impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
     fn split(&mut self) -> io::Result<Option<BytesMut>> {
         let framed = split_frame(&self.received).map_err(malformed)?;
         let Some(framed) = framed else {
-            // Reject an incomplete frame once it exceeds the limit plus the longest length prefix (10 bytes).
+            // The frame is incomplete. Reject it if the buffered bytes already exceed the size limit,
+            // allowing 10 bytes for the longest length prefix.
             let too_long = self.received.len() > self.limit + 10;
             return if too_long { Err(malformed("a frame is too long")) } else { Ok(None) };
         };
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_ends_with_the_stream_or_where_there_is_no_more() {
+    fn a_reply_ends_at_the_end_of_the_stream_or_at_not_found() {
         let all = items(5, 100_000);
         assert_eq!(read(&written(all.clone())).expect("well formed"), all);
         let mut ended = items(2, 10);
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_breaks_off_is_a_short_answer_or_none() {
+    fn a_truncated_stream_yields_its_complete_items_or_an_error() {
         let bytes = written(items(3, 100));
         assert_eq!(read(&bytes[..bytes.len() - 1]).expect("two are whole"), items(2, 100));
         for cut in [0, 1, 50] {
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_is_refused_before_it_is_read() {
+    fn oversized_or_malformed_exchange_messages_are_refused() {
         let mut frame = vec![];
         frame.extend_from_slice(&[0xff, 0xff, 0xff, 0x7f]);
         assert_eq!(read(&frame).expect_err("too long").kind(), io::ErrorKind::InvalidData);
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn no_answer_resets_the_stream() {
+    fn an_empty_reply_resets_the_stream() {
         let mut stream = Cursor::new(vec![]);
         assert!(block_on(Codec.write_response(&PROTOCOL, &mut stream, vec![])).is_err());
     }

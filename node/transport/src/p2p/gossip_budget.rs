@@ -88,7 +88,8 @@ impl GossipBudget {
             self.peers.retain(|_, share| share.messages.load(Ordering::Relaxed) > 0);
         }
         let of_peer = Arc::clone(self.peers.entry(peer).or_default());
-        // The capacity of the event channel already limits the total number of messages.
+        // Limit only the total bytes here, not the total number of messages. The capacity of the event
+        // channel already limits that number.
         let room = self.all.has_room(usize::MAX, MAX_TOTAL_BYTES, bytes)
             && of_peer.has_room(MAX_PEER_MESSAGES, MAX_PEER_BYTES, bytes);
         if !room {
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_of_whom_nothing_waits_are_forgotten() {
+    fn peers_without_pending_gossip_are_pruned() {
         let mut waiting = GossipBudget::default();
         let held = waiting.take(PeerId::random(), vec![1]);
         for _ in 0..10 * PRUNE_THRESHOLD {

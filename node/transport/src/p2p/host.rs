@@ -266,7 +266,8 @@ impl Host {
         }
     }
 
-    /// Sends an exchange reply. If the reply budget is exhausted, drops the request, which ends its stream.
+    /// Sends an exchange reply. If the reply budget is exhausted, drops the request instead. That ends the
+    /// request's stream without a reply.
     fn answer(&mut self, question: PendingExchange, answer: Vec<HeaderResponse>) {
         let PendingExchange { service, id, peer, channel } = question;
         let bytes = answer.iter().map(|response| response.body.len()).sum();
@@ -377,7 +378,8 @@ impl Host {
     fn discover(&mut self) {
         let key = RecordKey::new(&rendezvous_key(&self.chain_id));
         let Some(kad) = self.swarm.behaviour_mut().kad.as_mut() else { return };
-        // Bootstrapping fails while no peer is known. A later attempt succeeds once a peer has connected.
+        // Bootstrapping fails while no peer is known. Give up for now: a later call succeeds once a peer has
+        // connected.
         if kad.bootstrap().is_err() {
             return;
         }
@@ -395,7 +397,7 @@ impl Host {
     fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
-                // The DHT advertises external addresses to other peers.
+                // Register the address as external, so that the DHT advertises it to other peers.
                 self.swarm.add_external_address(address.clone());
                 self.emit(Event::Listening(self.with_id(address)));
             }
@@ -458,8 +460,8 @@ impl Host {
                     self.metrics.shed.inc();
                     return self.report(&message_id, &propagation_source, Verdict::Ignore);
                 };
-                // If the table is full, evict the oldest message. The actor's verdict on it was lost or is
-                // too late to matter.
+                // If the table is full, evict the oldest message. The actor's verdict on that message has
+                // either been lost or would arrive too late to matter.
                 if let Some((id, from)) = evict_if_full(&mut self.gossip) {
                     self.metrics.forgotten.inc();
                     self.report(&id, &from, Verdict::Ignore);

@@ -1,7 +1,7 @@
 //! The libp2p protocol for state snapshots.
 //!
-//! Each stream carries one request and one reply, each delimited by the end of the stream. All reads have a
-//! size limit.
+//! Each stream carries one request and one reply. There is no length prefix: a message ends when its sender
+//! closes its side of the stream. All reads have a size limit.
 
 use std::io;
 use std::time::Duration;
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_or_malformed_is_refused() {
+    fn oversized_or_malformed_snapshot_messages_are_refused() {
         let read = |bytes: Vec<u8>| {
             let read = block_on(Codec.read_request(&PROTOCOL, &mut Cursor::new(bytes)));
             read.expect_err("no request").kind()

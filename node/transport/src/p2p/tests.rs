@@ -132,7 +132,7 @@ impl Swarm {
 /// Two header-only hosts serve each other. A host that also needs block data does not consider a header-only
 /// host a usable source.
 #[tokio::test]
-async fn a_host_of_headers_hears_serves_and_asks_for_no_data() {
+async fn a_header_only_host_exchanges_headers_but_no_block_data() {
     let light =
         |seed| Swarm::with(Config { headers_only: true, ..config() }, "chain", seed, Metrics::default());
     let (mut one, mut other, mut whole) = (light(21).await, light(22).await, Swarm::on("chain", 23).await);
@@ -175,7 +175,7 @@ fn headers(text: &'static [u8]) -> (Service, Bytes) {
 }
 
 #[tokio::test]
-async fn gossip_goes_on_where_it_was_accepted_and_in_order() {
+async fn only_accepted_gossip_is_relayed_and_it_stays_in_order() {
     let (mut one, mut middle, mut last) =
         (Swarm::on("c", 1).await, Swarm::on("c", 2).await, Swarm::on("c", 3).await);
     one.connect(&mut middle).await;
@@ -192,7 +192,7 @@ async fn gossip_goes_on_where_it_was_accepted_and_in_order() {
 }
 
 #[tokio::test]
-async fn the_largest_message_that_ev_node_takes_is_carried() {
+async fn gossip_carries_the_largest_message_that_ev_node_accepts() {
     let (mut one, mut other) = (Swarm::on("c", 1).await, Swarm::on("c", 2).await);
     one.connect(&mut other).await;
     let largest = Bytes::from(vec![7; MAX_PUBSUB_RPC - 1024]);
@@ -202,7 +202,7 @@ async fn the_largest_message_that_ev_node_takes_is_carried() {
 }
 
 #[tokio::test]
-async fn a_question_is_answered_reset_or_not_understood() {
+async fn a_request_gets_a_reply_or_fails_as_closed_or_unsupported() {
     let (mut client, mut server) = (Swarm::on("c", 1).await, Swarm::on("c", 2).await);
     client.connect(&mut server).await;
     let request = HeaderRequest::Range { from: Height(7), amount: 3 };
@@ -329,8 +329,8 @@ async fn topics_of_other_chains_are_not_stored_per_peer() {
                     _ => {}
                 },
                 event = hostile.select_next_some() => {
-                    // The hostile swarm has received the other swarm's subscriptions, so gossip between the
-                    // two is established.
+                    // The hostile swarm has received the victim's subscriptions, so the two now exchange
+                    // gossip. It can start subscribing to foreign topics.
                     if matches!(event, SwarmEvent::Behaviour(gossipsub::Event::Subscribed { .. })) {
                         for number in 0..1_000 {
                             let foreign = gossipsub::IdentTopic::new(format!("{number} of somebody else"));
@@ -348,7 +348,7 @@ async fn topics_of_other_chains_are_not_stored_per_peer() {
 }
 
 #[tokio::test]
-async fn a_peer_that_says_ever_new_addresses_fills_no_table() {
+async fn the_dht_stores_a_bounded_number_of_addresses_per_peer() {
     let (_commands, commands) = mpsc::channel(1);
     let (events, mut heard) = mpsc::channel(1024);
     let mut host = Host::new(
@@ -415,7 +415,7 @@ async fn a_banned_peer_is_disconnected_and_refused_until_unbanned() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_taken_is_named() {
+async fn a_used_or_unsupported_listen_address_is_an_error() {
     let taken = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let listen = format!("/ip4/127.0.0.1/tcp/{}", taken.local_addr().unwrap().port());
     let config = Config { listen: listen.parse().unwrap(), ..config() };
@@ -427,7 +427,7 @@ async fn an_address_that_is_taken_is_named() {
 }
 
 #[tokio::test]
-async fn nodes_of_a_chain_find_each_other_through_one_that_both_know() {
+async fn nodes_of_a_chain_discover_each_other_through_a_common_peer() {
     async fn discovering(seed: u8) -> Swarm {
         let key = FileKey::from_seed(&[seed; 32]);
         let parts =

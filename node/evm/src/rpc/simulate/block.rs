@@ -104,7 +104,8 @@ impl Simulation<'_> {
                 let reason = refused(error, &tx, &env).message;
                 RpcError::new(code, format!("err: {reason} (supplied gas {})", tx.gas_limit))
             };
-            // Check the nonce here, because geth checks it first and `revm` checks fees first.
+            // Check the nonce before `revm` does. If both the nonce and the fees are wrong, geth reports the
+            // nonce, whereas `revm` would report the fees.
             if self.validates && nonce != next {
                 let (tx, state) = (nonce, next);
                 return Err(refuse(EVMError::Transaction(match nonce < next {
@@ -134,8 +135,8 @@ impl Simulation<'_> {
         Ok(rpc_block(header, hash, withdrawals, done, self.full_txs))
     }
 
-    /// Returns the EVM environment of a block. Without validation, the base fee defaults to zero so that
-    /// calls need not pay it.
+    /// Returns the EVM environment of a block. If validation is disabled, the base fee defaults to zero, so
+    /// that calls need not pay it.
     fn env(&self, planned: &Planned) -> EvmEnv {
         let (chain, parent, overrides) = (self.chain, &self.parent, &planned.overrides);
         let attributes = NextEvmEnvAttributes {
@@ -206,8 +207,8 @@ impl Simulation<'_> {
     }
 }
 
-/// Converts a call into an EVM transaction. Without validation, a missing blob fee defaults to the block's
-/// blob gas price.
+/// Converts a call into an EVM transaction. If validation is disabled, a missing blob fee defaults to the
+/// block's blob gas price.
 fn transaction(
     call: TransactionRequest,
     chain_id: u64,

@@ -109,12 +109,13 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_times_rise_and_limits_hold() {
+    fn unordered_blocks_and_exceeded_limits_are_rejected() {
         for (blocks, code) in [
             (vec![], -32602),
             (vec![block(Some(100), None, 0)], -38020),
             (vec![block(None, Some(1_000), 0)], -38021),
-            // An empty block 101 fills the gap before block 102, and already has timestamp 1012.
+            // The gap before block 102 is filled with an empty block 101, which gets timestamp 1012. Block
+            // 102 therefore needs a later timestamp.
             (vec![block(Some(102), Some(1_012), 0)], -38021),
             (vec![block(Some(357), None, 0)], -38026),
             (vec![block(None, None, 0); 257], -38026),

@@ -24,8 +24,9 @@ pub(super) struct Change {
 pub(super) struct Roots<'a> {
     backend: &'a dyn Backend,
     base: Header,
-    /// The tries, or `None` if they must be built. They are built on first use, and again after a read fails
-    /// because the engine executed a real block concurrently.
+    /// The tries, or `None` until they are first needed. A failed read resets them to `None`, and they are
+    /// then rebuilt. A read can fail if the engine executes a real block meanwhile, because that changes the
+    /// stored trie nodes.
     trees: Option<State<'a>>,
     blocks: Vec<Change>,
 }

@@ -1,7 +1,8 @@
 //! Runs Ethereum's blockchain tests, which contain both valid and invalid blocks.
 //!
-//! The engine only builds blocks and cannot import them. The runner therefore rebuilds each block from its
-//! transactions. The result must be identical for a valid block, and must differ for an invalid one.
+//! The engine only builds blocks and cannot import them. The runner therefore rebuilds each fixture block
+//! from its transactions. If the fixture block is valid, the rebuilt block must be identical to it. If it is
+//! invalid, the engine must not reproduce it.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,8 @@ use super::rig::{Accounts, BLOBS, Built, Config, ONLY_STORAGE, Rig, chain, is_bl
 use super::{Outcome, Report, outcome};
 use crate::block::Context;
 
-/// Fixture exceptions (expected validation errors) that this engine deliberately does not raise. Each is
-/// paired with the reason for skipping its tests.
+/// Validation errors that some fixtures expect, but that this engine deliberately does not raise. Tests that
+/// expect one of these errors are skipped. Each entry holds the error's name and the skip reason.
 const TOLERATED_EXCEPTIONS: [(&str, &str); 2] = [
     ("INVALID_GASLIMIT", "gas limits that differ from the parent's, which a chain of Baton does not have"),
     ("SYSTEM_CONTRACT_EMPTY", "Prague without its contracts, which is allowed, as ev-reth allows it"),

@@ -124,7 +124,8 @@ pub struct Rig {
     pub chain: Chain,
     store: Memory,
     state: State,
-    /// Whether the last built block was not written, which leaves the in-memory state ahead of the store.
+    /// Whether the last built block has not been written to the store. If so, the in-memory state is ahead of
+    /// the store, and the next build must reset it.
     ahead: bool,
     blocks: Vec<BlockRecord>,
     senders: Senders,

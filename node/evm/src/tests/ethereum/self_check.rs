@@ -102,7 +102,7 @@ fn outcome(run: Run, test: &Value) -> Outcome {
 }
 
 #[test]
-fn a_public_test_fails_whatever_is_changed_in_it() {
+fn correct_fixtures_pass_and_modified_fixtures_fail() {
     let (chain, state) = (blockchain_test(), state_test());
     assert_eq!(outcome(blocks::run, &chain), Outcome::Passed);
     assert_eq!(outcome(states::run, &state), Outcome::Passed);

@@ -65,7 +65,7 @@ async fn a_large_append_on_a_slow_line_does_not_delay_heartbeats() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_over_the_limit_of_its_class_is_not_sent() {
+async fn oversized_requests_and_replies_are_not_sent() {
     let wires = Wires::new();
     let (one, two) = two(&wires).await;
     let limit = one.cluster.limit(Class::Urgent);
@@ -83,7 +83,7 @@ async fn what_is_over_the_limit_of_its_class_is_not_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_serves_nobody_and_one_that_fails_say_so() {
+async fn a_call_is_denied_if_the_handler_is_missing_or_fails() {
     let wires = Wires::new();
     let (one, two) = two(&wires).await;
     two.cluster.serve(None);
@@ -94,7 +94,7 @@ async fn a_node_that_serves_nobody_and_one_that_fails_say_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_over_the_limit_wait_and_over_the_queue_fail_at_once() {
+async fn excess_calls_wait_in_a_queue_and_fail_at_once_if_it_is_full() {
     let wires = Wires::new();
     let narrow = |config: &mut Config| {
         config.limits.bulk = ClassLimits { in_flight: 2, waiting: 3, ..config.limits.bulk };
@@ -167,7 +167,7 @@ async fn a_timed_out_call_keeps_the_connection_and_cancels_the_work() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_the_connection_breaks_everything_on_it_ends_at_once() {
+async fn pending_calls_fail_at_once_when_the_connection_breaks() {
     let wires = Wires::new();
     let (one, two) = two(&wires).await;
     two.answer_after(Duration::from_secs(60));
@@ -209,7 +209,8 @@ async fn a_dead_connection_is_closed_after_a_timeout_and_reopened() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert!(cut.elapsed() > Duration::from_secs(1));
-    // In the worst case, a dial started just before the partition ended. That dial takes 1 s to time out.
+    // In the worst case, a dial starts just before the partition ends. That dial takes 1 s to time out, and
+    // only the next one succeeds.
     assert!(healed.elapsed() < Duration::from_millis(1100), "{:?}", healed.elapsed());
 }
 
@@ -291,7 +292,7 @@ async fn a_member_idle_for_an_hour_is_dropped_and_reconnected_on_call() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closed_transport_calls_nobody_and_leaves_nothing_behind() {
+async fn a_closed_transport_fails_calls_and_ends_connections_and_tasks() {
     let wires = Wires::new();
     let (one, two) = two(&wires).await;
     one.call(&two.member, Class::Urgent, b"x").await.unwrap();

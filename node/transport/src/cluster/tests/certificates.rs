@@ -153,7 +153,7 @@ async fn certificates_are_renewed_without_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_certificate_that_is_not_good_yet_is_used_when_it_is() {
+async fn a_future_certificate_is_loaded_once_it_becomes_valid() {
     let home = tempfile::tempdir().unwrap();
     let authority = authority();
     let own = directory(&home, "n1");
@@ -187,7 +187,8 @@ fn startup_retries_a_future_certificate_but_not_an_expired_one() {
     };
     let day = i64::try_from(DAY).unwrap();
     assert_eq!(code_at(0), None);
-    // Shortly after a machine boots, its clock may not be synchronised yet.
+    // A certificate that is not valid yet means "retry later". The machine may have just booted, and its
+    // clock may not be synchronised yet.
     assert_eq!(code_at(-2 * day), Some(ExitCode::RetryLater), "the node's begins later");
     assert_eq!(code_at(-20 * day), Some(ExitCode::RetryLater), "the authority's too");
     assert_eq!(code_at(200 * day), Some(ExitCode::Config));
@@ -233,7 +234,7 @@ async fn invalid_tls_files_fail_the_start_and_name_the_remedy() {
 }
 
 #[tokio::test]
-async fn certificates_are_read_however_they_were_saved() {
+async fn pem_files_may_have_indentation_crlf_and_a_bom() {
     let home = tempfile::tempdir().unwrap();
     let node = directory(&home, "n1");
     certify(&authority(), "n1", &node, 100);

@@ -3,8 +3,8 @@
 use super::*;
 use crate::cluster::metrics::By;
 
-/// Calls in both directions, and asserts that both nodes report each refusal with `cause` and a reason
-/// containing `named`.
+/// Makes each node call the other. Asserts that each call is refused, and that both nodes report the refusal
+/// with `cause`. The reason must contain the text `named`.
 async fn assert_refused(one: Spec, two: Spec, cause: Cause, named: &str) {
     let wires = Wires::new();
     let (one, two) = (one.start(&wires).await, two.start(&wires).await);
@@ -97,7 +97,7 @@ async fn a_second_process_with_the_same_life_is_refused_whoever_calls() {
     let refused = one.call(&clone.member, Class::Append, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     tokio::time::sleep(Duration::from_millis(10)).await;
-    // Both refusals are counted, but only the first is audited.
+    // Both refusals are counted. Only the first is audited, because the second is a repeat within a minute.
     assert_eq!(
         (one.audited_refusals(), one.refusals(By::Us, Cause::Clone)),
         (vec![(By::Us, Cause::Clone)], 2)
@@ -107,7 +107,7 @@ async fn a_second_process_with_the_same_life_is_refused_whoever_calls() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newer_life_is_refused_while_an_earlier_one_is_alive() {
+async fn a_newer_boot_is_refused_while_the_older_process_is_running() {
     let wires = Wires::new();
     let one = Spec::new(1).start(&wires).await;
     one.echo();
@@ -175,7 +175,7 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
     {
         assert!(matches!(&refused, Err(CallError::Refused(reason)) if reason.contains("n2")), "{refused:?}");
     }
-    // The real member is still admitted with the boot number that the copy claimed.
+    // The copy's boot was not recorded, so the real member is still admitted with the same boot number.
     let original = spec_at_boot(2, 6, 20).start(&wires).await;
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }
@@ -207,7 +207,7 @@ async fn boot_records_of_non_members_are_dropped_when_there_are_many() {
 }
 
 #[tokio::test]
-async fn lives_are_remembered_after_a_restart() {
+async fn an_older_boot_is_still_refused_after_this_node_restarts() {
     let home = tempfile::tempdir().unwrap();
     let lives: Arc<dyn BootStore> = Arc::new(FileBootStore::new(home.path().join("lives.json")));
     let newer = spec_at_boot(2, 6, 21).start_on_tcp().await;
@@ -227,7 +227,7 @@ async fn lives_are_remembered_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_damaged_file_of_lives_stops_the_start_and_says_what_to_do() {
+async fn a_damaged_boot_record_file_fails_the_start_and_is_named() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("lives.json");
     std::fs::write(&path, "[").unwrap();
@@ -249,7 +249,7 @@ impl BootStore for Hanging {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_that_hangs_keeps_no_member_out_and_is_counted() {
+async fn a_hanging_boot_record_save_is_counted_and_blocks_no_member() {
     let wires = Wires::new();
     let one = Spec { lives: Arc::new(Hanging), ..Spec::new(1) }.start(&wires).await;
     one.echo();
@@ -308,7 +308,7 @@ async fn joining_a_cluster_during_a_handshake_is_reported_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_join_different_clusters_part() {
+async fn nodes_that_join_different_clusters_disconnect() {
     let wires = Wires::new();
     let fresh = |number| Spec::new(number).identity(|identity| identity.cluster = None);
     let (one, two) = (fresh(1).start(&wires).await, fresh(2).start(&wires).await);
@@ -328,7 +328,7 @@ async fn nodes_that_join_different_clusters_part() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_told_once_a_minute_and_counted_always() {
+async fn every_refusal_is_counted_but_audited_only_once_a_minute() {
     let wires = Wires::new();
     let one = Spec::new(1).start(&wires).await;
     let two = Spec::new(2).identity(|identity| identity.chain_id = "other".to_owned()).start(&wires).await;

@@ -152,8 +152,8 @@ async fn a_block_size_limit_mismatch_is_reported_to_both_operators() {
     );
 }
 
-/// Every member must accept the largest possible block. Forced transactions may exceed `block.max_bytes`, and
-/// existing blocks may have been built with a different setting.
+/// Every member must accept the largest possible block, whatever its own `block.max_bytes` is. Forced
+/// transactions may exceed that setting, and existing blocks may have been built with a different value.
 #[tokio::test(start_paused = true)]
 async fn members_with_other_block_sizes_understand_each_other() {
     let wires = Wires::new();
@@ -168,7 +168,7 @@ async fn members_with_other_block_sizes_understand_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn plaintext_off_the_machine_is_refused_on_every_way() {
+async fn plaintext_cannot_bind_dial_or_accept_non_loopback_addresses() {
     let wires = Wires::new();
     // A node without TLS refuses to listen on a non-loopback address.
     let outside =
@@ -239,7 +239,7 @@ async fn a_member_that_restarts_at_its_port_is_reached_again_over_tls() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_named() {
+async fn listening_on_a_used_port_fails_and_names_the_address() {
     let one = Spec::new(1).start_on_tcp().await;
     let again = Spec::new(2).with(|config| config.listen = one.member.address.clone());
     let Err(refused) = again.listen(Tcp::default()).await else { panic!("it listens") };
@@ -262,7 +262,7 @@ async fn a_host_name_is_resolved_per_dial_and_all_addresses_are_tried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_series_has_a_name_of_its_own() {
+async fn transport_metrics_are_exported_under_their_expected_names() {
     let wires = Wires::new();
     let (one, two) = two(&wires).await;
     one.call(&two.member, Class::Urgent, b"x").await.unwrap();
