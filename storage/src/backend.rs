@@ -80,8 +80,9 @@ impl Family {
 pub struct Batch {
     /// The changes, in order. A later change to a key overrides an earlier one.
     pub operations: Vec<Operation>,
-    /// If set, the write fails unless the backend is still in this generation (see `Backend::generation`). A
-    /// reopen starts a new generation, and may lose unsynced data that the batch depends on.
+    /// If set, the write fails unless the backend is still in this generation (see `Backend::generation`).
+    /// Each reopen starts a new generation. The check is needed because a reopen may lose unsynced data that
+    /// the batch was computed from.
     pub only_in: Option<u64>,
 }
 
@@ -144,7 +145,7 @@ const REOPENED: &str = "the store was reopened before this write: retry";
 const CLOSED: &str = "the store is closed";
 
 impl StoreError {
-    /// Creates the error for an activated log entry version that this binary does not support.
+    /// Creates the error for a chain that has activated a log entry version newer than this binary supports.
     #[must_use]
     pub fn newer(version: u8, known: u8) -> Self {
         Self::Newer(format!(
@@ -196,7 +197,7 @@ impl StoreError {
 /// A function that reads a key of [`Family::Meta`].
 pub type ReadMeta<'a> = dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError> + 'a;
 
-/// A continuation that performs a pending sync.
+/// A callback that performs a sync that was delayed (see `Backend::wait_to_sync`).
 pub type SyncContinuation = Box<dyn FnOnce() + Send>;
 
 #[doc(hidden)]
@@ -294,10 +295,11 @@ pub trait Backend: Send + Sync + 'static {
         Err(StoreError::Io("this store has no views".into()))
     }
 
-    /// Lets a simulation delay a sync. Called before each sync when jobs run inline.
+    /// Lets a simulation delay a sync. Called before each sync if storage jobs run on the caller's thread
+    /// (`Completion::Inline`).
     ///
-    /// Returns `Some(go)` if the sync may start now. Returns `None` if the backend keeps `go` and calls it
-    /// later.
+    /// `go` performs the sync. To let the sync start now, the backend returns `Some(go)`. To delay the sync,
+    /// it returns `None` and calls `go` itself later.
     fn wait_to_sync(&self, go: SyncContinuation) -> Option<SyncContinuation> {
         Some(go)
     }

@@ -1,10 +1,11 @@
 //! Lets a full node resume from a state snapshot without the blocks below it.
 //!
-//! The *base* is the block after which the snapshot was taken. The store first records the base as expected.
-//! When that block arrives, it becomes the tip, and all bodies below it count as pruned.
+//! The *base* is the last block that the snapshot's state includes. The store first records the base's height
+//! and hash as the *expected base*. When the block itself arrives, it becomes the tip, and all bodies below
+//! it count as pruned.
 //!
-//! The expected base is written before the engine's state is replaced. A crash therefore leaves either the
-//! old state with the old tip, or the new state with its base.
+//! The expected base is written before the engine's state is replaced. After a crash, the store therefore has
+//! either the old state with the old tip, or the new state with a record of its base.
 
 use std::sync::{Arc, PoisonError};
 
@@ -22,7 +23,7 @@ use crate::records::{HeaderRecord, body_key, meta, number_key};
 use crate::verdict;
 use crate::writer::{AppliedEvent, Writer, put_signature};
 
-/// The block after which a state snapshot was taken.
+/// The last block that a state snapshot includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Base {
     pub height: Height,
@@ -44,9 +45,9 @@ impl Reader {
 
     /// Returns `true` if the store resumed from a base and the links between its blocks are still unverified.
     ///
-    /// A *link* is the hash of the previous block's data, which each block's data includes. The data below
-    /// the base is unknown, so the node has no trusted link to start from. The links become trusted once a
-    /// later block matches data that the proposer signed.
+    /// Each block's data includes the hash of the previous block's data. That hash is called a *link*. A node
+    /// that resumes from a base lacks the data of the lower blocks, so it cannot verify the first link. The
+    /// links become trusted once the data of a later block matches data that the proposer signed.
     #[must_use]
     pub fn has_unproven_links(&self) -> bool {
         self.with_bases(|bases, tip| bases.last().is_some_and(|base| base.height <= tip))
@@ -64,8 +65,8 @@ impl Reader {
 }
 
 impl Writer {
-    /// Durably records that the engine is about to load the state after `base`. Does nothing if `base` is not
-    /// above the tip.
+    /// Durably records `base` as the expected base. Call this before the engine loads the snapshot. Does
+    /// nothing if `base` is not above the tip.
     ///
     /// # Errors
     ///
@@ -79,7 +80,8 @@ impl Writer {
         .await
     }
 
-    /// Durably discards all expected bases except the one at `engine`, the height of the engine's state.
+    /// Durably discards the expected bases whose snapshots the engine does not hold. `engine` is the height
+    /// of the engine's state, so a base at that height is kept.
     ///
     /// # Errors
     ///
@@ -228,9 +230,9 @@ mod tests {
         (store, writer)
     }
 
-    /// A changed encoding is a new store format and needs a migration step.
+    /// If this test fails, the store format has changed, and the change needs a migration step.
     #[test]
-    fn an_expected_block_has_fixed_bytes() {
+    fn the_encoding_of_bases_is_stable() {
         let bases = vec![Base { height: Height(300), hash: Hash([7; 32]) }];
         let bytes = encode(&bases);
         let golden = [&[1, 1, 0xfb, 0x2c, 1][..], &[7; 32]].concat();
@@ -262,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_block_than_the_expected_one_does_not_enter() {
+    async fn a_block_other_than_the_expected_base_is_refused() {
         let (store, writer) = store(&Disk::new()).await;
         writer.expect_base(base(40)).await.expect("no hook");
         let refused = writer.follow_base(&block(41), Bytes::new(), &FollowRecord::default());
@@ -271,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_snapshot_that_is_refused_leaves_the_block_before_it() {
+    async fn settling_keeps_only_the_base_at_the_engines_height() {
         let (store, writer) = store(&Disk::new()).await;
         writer.expect_base(base(40)).await.expect("no hook");
         writer.expect_base(base(80)).await.expect("no hook");

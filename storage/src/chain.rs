@@ -35,7 +35,8 @@ pub(crate) struct Chain {
     pub(crate) missing: Vec<(Height, Height)>,
     /// The height up to which bodies are permanently removed.
     pub(crate) pruned: Height,
-    /// The blocks of the state snapshots that this node resumes from, newest last.
+    /// The bases of the state snapshots that this node resumes from, newest last. A base is the last block
+    /// that a snapshot includes.
     pub(crate) bases: Vec<Base>,
     pub(crate) recent: Recent,
     /// The active log entry version.
@@ -157,7 +158,8 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Checks that the highest stored header is at the tip's height. Both are written in the same batch.
+    /// Checks that the highest stored header is at the tip's height. The header and the tip are written in
+    /// the same batch, so a mismatch means corruption.
     fn check(&self, backend: &dyn Backend) -> Result<(), StoreError> {
         let all = (Bound::Unbounded, Bound::Unbounded);
         let newest = backend.scan(Family::Headers, all, Direction::Reverse, 1)?;
@@ -261,8 +263,8 @@ pub(crate) fn wanted_hash(backend: &dyn Backend, height: Height) -> Result<Hash,
     Ok(Hash(hash))
 }
 
-/// Returns the positions of the last `WINDOW` blocks, in ascending order. If a block's header is not stored,
-/// its position is taken from `snapshot`.
+/// Returns the positions (height, hash, time, term) of the last `WINDOW` blocks, in ascending order. If a
+/// block's header is not stored, its position is taken from `snapshot`.
 pub(crate) fn window(
     backend: &dyn Backend,
     tip: Tip,
@@ -275,8 +277,9 @@ pub(crate) fn window(
     for (key, value) in backend.scan(Family::Headers, all, Direction::Reverse, newest)? {
         let height = Height(key_number("header", &key)?);
         let record: HeaderRecord = decode("header", &value)?;
-        // A backfilled header does not reveal its term. The index still has the correct term, because it
-        // keeps the position that the snapshot provided.
+        // Read the position from the index, because a header does not contain its term. The index has the
+        // correct term even for a backfilled block, because backfilling keeps the position that the snapshot
+        // provided.
         if let Some(place) = place(backend, record.hash)? {
             places.insert(height, place);
         }

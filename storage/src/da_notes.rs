@@ -1,8 +1,8 @@
 //! DA notes record whether a submission to DA is pending and which heights must be reposted (ADR 22).
 //!
-//! Headers and data are posted in separate *lanes*, each with its own notes. A `Submitted` log entry normally
-//! records a newly posted range of blocks. If the log has already recorded that range, the entry carries a
-//! note instead.
+//! Headers and data are posted in separate *lanes*, each with its own notes. Notes have no log entry type of
+//! their own, so they reuse `Submitted`. A `Submitted` entry normally records a newly posted range of blocks.
+//! If the entry names a range that is already recorded, it is read as a note instead.
 //!
 //! Notes are not included in snapshots. After installing a snapshot, a member has no notes until the next
 //! submission. It cannot know whether a submission is pending, so it waits instead of risking a duplicate
@@ -65,7 +65,7 @@ impl DaNotes {
         }
     }
 
-    /// Applies the note carried by a range that is already recorded.
+    /// Applies the note in a `Submitted` entry. The entry's range must already be recorded.
     pub(crate) fn note(&mut self, range: &Submitted) {
         let notes = self.lane_mut(range.lane);
         match range.note() {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_stays_so_until_it_is_on_da_again() {
+    fn lost_heights_stay_recorded_until_they_are_reposted() {
         let mut notes = DaNotes::default();
         assert_eq!(note(&mut notes, 1, 10, DaNote::Lost), [(1, 10)]);
         assert_eq!(note(&mut notes, 1, 3, DaNote::Moved(DaHeight(7))), [(4, 10)]);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_submission_is_under_way_until_its_lane_comes_further() {
+    fn a_submission_is_pending_until_its_lane_advances() {
         let mut notes = DaNotes::default();
         notes.submitted(LANE);
         assert_eq!(notes.lane(LANE).submitting, Submitting::Unknown, "an older version said nothing before");
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn notes_keep_their_bytes() {
+    fn the_encoding_of_da_notes_is_stable() {
         let mut notes = DaNotes::default();
         note(&mut notes, 4, 4, DaNote::Submitting(DaHeight(7)));
         note(&mut notes, 1, 3, DaNote::Lost);

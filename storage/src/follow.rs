@@ -19,16 +19,19 @@ use crate::jobs::Kind;
 use crate::records::{Applied, decode, key_number, meta, number_key};
 use crate::writer::Writer;
 
-/// The sync progress of a full or light node. It is written in the same batch as the blocks, so it is never
-/// ahead of them.
+/// The sync progress of a full or light node. It is written in the same batch as the blocks, so a crash
+/// cannot keep the progress and lose the blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowRecord {
     /// The DA height at which to resume reading. The store has recorded all blobs below this height.
     pub cursor: DaHeight,
     /// The signer of the chain's headers. The key is empty until the first block arrives.
     pub signer: Signer,
-    /// The DA height above which each header must come in an envelope, a blob format with a second signature.
-    /// `None` until the first envelope is seen. Stored under a separate key, which older versions ignore.
+    /// The DA height of the first header envelope, or `None` if none has been seen. An envelope is a blob
+    /// format that adds a second signature to a header. Headers posted above this height must use that
+    /// format.
+    ///
+    /// The value is stored under a separate key, which older versions of baton ignore.
     #[serde(skip)]
     pub strict_from: Option<DaHeight>,
     /// Whether the node stores only headers. Stored under a separate key and never changed.
@@ -60,7 +63,7 @@ pub struct LeftOut {
     pub from: DaHeight,
     /// The last DA height of that epoch.
     pub to: DaHeight,
-    /// The height of the block by which the chain had to contain the transactions.
+    /// The height of the last block that could have included the transactions on time.
     pub height: Height,
     /// The DA height of that block.
     pub da_height: DaHeight,
@@ -286,9 +289,9 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// A changed encoding is a new store format and needs a migration step.
+    /// If this test fails, the store format has changed, and the change needs a migration step.
     #[test]
-    fn what_a_following_node_keeps_has_fixed_bytes() {
+    fn the_encoding_of_a_full_nodes_records_is_stable() {
         let signer = Signer { address: Bytes::from_static(&[1, 2]), pub_key: Bytes::from_static(&[3]) };
         let record = FollowRecord { cursor: DaHeight(7), signer: signer.clone(), ..FollowRecord::default() };
         let bytes = encode(&record);

@@ -26,7 +26,8 @@ pub struct Head {
     /// The header of the tip; `None` before the first block.
     pub(crate) header: Option<Header>,
     pub(crate) tip: Tip,
-    /// The positions of the last `verdict::WINDOW` blocks. All members need them to reach the same verdicts.
+    /// The positions (height, hash, time, term) of the last `verdict::WINDOW` blocks. Whether a log entry is
+    /// accepted can depend on these positions, so all members must know them.
     pub(crate) window: Vec<Tip>,
     pub(crate) da: DaProgress,
     pub(crate) forced: ForcedPosition,
@@ -45,7 +46,8 @@ const fn first_command_version() -> u8 {
 
 /// Tag byte of an encoded head that includes the active log entry version.
 ///
-/// The tag is omitted while the first version is active, so that older binaries can still read the head.
+/// While the first log entry version is active, the head is encoded without a tag, so that older binaries can
+/// still read it.
 const WITH_COMMAND_VERSION: u8 = 2;
 
 /// Tag byte of an encoded head that includes both the version and a pause reason. Pauses require log entry
@@ -118,8 +120,9 @@ impl Head {
         self.log.map(Into::into)
     }
 
-    /// Returns the *replay horizon*: the lowest height whose body the member that built this head could serve
-    /// at the time. A member that installs the head need not fetch lower blocks to rebuild its replay window.
+    /// Returns the *replay horizon*. When this head was built, the member that built it could serve block
+    /// bodies from this height upwards. A member that installs the head need not fetch lower blocks to
+    /// rebuild its replay window.
     #[must_use]
     pub const fn replay_horizon(&self) -> Height {
         self.replay_horizon

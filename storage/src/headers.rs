@@ -1,7 +1,7 @@
 //! The write path of a light node, which stores signed headers but no block bodies.
 //!
-//! Headers pass the same compare-and-set on the tip as full blocks, except for the checks that need a body.
-//! Readers see all bodies up to the tip as missing.
+//! A header must extend the tip under the same rules as a full block (see `verdict`). Only the checks that
+//! need a body are skipped. Readers see all bodies up to the tip as missing.
 
 use std::sync::{Arc, PoisonError};
 

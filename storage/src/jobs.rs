@@ -1,7 +1,8 @@
 //! The write queue of a store, with group commit.
 //!
 //! Callers submit jobs, each a batch with a completion callback. All queued jobs form a group, which is
-//! written as one batch and synced at most once. Groups run on the storage thread, or inline in simulations.
+//! written as one batch and synced at most once. Groups run on the storage thread. In simulations they run
+//! *inline*, on the caller's thread.
 //!
 //! After the first error, every job fails with that error until the store is reopened.
 
@@ -35,10 +36,11 @@ pub enum Completion {
     Inline,
 }
 
-/// The purpose of a job, which determines its backpressure and its fail points.
+/// The purpose of a job. It determines whether the job waits for a free slot, and which fail points the job
+/// triggers in tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A vote. It does not wait for a free slot, but it stays behind the jobs already queued.
+    /// A vote. It is queued even if no slot is free, but it does not overtake the jobs already queued.
     Vote,
     /// An append of log entries.
     Append,
@@ -239,7 +241,7 @@ impl Jobs {
     /// Clears the failed state after the backend has been reopened.
     pub(crate) fn clear_failure(&self) {
         let mut queue = lock(&self.runner.queue);
-        // The hint may refer to log entries that the reopen lost.
+        // Discard the hint. It holds a commit position, which may refer to log entries that the reopen lost.
         queue.hint = None;
         *lock(&self.runner.trouble) = None;
         self.runner.written.send_replace(queue.pushed);
@@ -254,7 +256,7 @@ impl Jobs {
         lock(&self.runner.queue).closing = true;
         self.runner.wake.notify_one();
         if let Some(thread) = lock(&self.thread).take() {
-            // If the thread panicked, it has already reported the failure.
+            // Ignore the result. If the thread panicked, it has already reported the failure.
             let _ = thread.join();
         }
         let (left, background) = {
@@ -323,9 +325,9 @@ impl JobRunner {
             if queue.is_empty() {
                 return;
             }
-            // Write all queued jobs as one group, in order. openraft requires votes and appends to be
-            // serialized. If a vote reached the disk before the membership entry queued ahead of it, a crash
-            // would leave a node with a vote but no membership.
+            // Write all queued jobs as one group, in order. openraft requires votes and appends to reach the
+            // disk in the order in which it issued them. For example, if a vote overtook a membership entry,
+            // a crash could leave the node with a vote but no membership.
             let group = Vec::from(std::mem::take(&mut queue.jobs));
             let background = queue.take_background();
             let number = queue.pushed;
@@ -398,9 +400,9 @@ impl JobRunner {
     /// Passes the group's result to each job's callback.
     fn finish(&self, group: Vec<Job>, result: &Result<(), StoreError>) {
         if let Err(trouble) = result {
-            // Hold the queue lock, which `clear_failure` also takes. Otherwise a concurrent reopen could
-            // clear the failure between the next two steps. The store would then look healthy, with every job
-            // marked as written.
+            // Hold the queue lock while reporting the failure and updating `written`. `clear_failure` takes
+            // the same lock, so a concurrent reopen cannot clear the failure between these two steps. If it
+            // could, the store would look healthy and `written` would mark every job as written.
             let _queue = lock(&self.queue);
             self.report(trouble);
             // Wake all `until_written` callers, which then see the failure.

@@ -21,8 +21,8 @@ use crate::records::{
 
 /// Maximum number of entries in the tail. Entries that are not yet written stay regardless of this limit.
 const TAIL_ENTRIES: usize = 1024;
-/// Maximum size of the tail in bytes. The oldest entry is not counted, so that a block above this size is
-/// still replicated from memory.
+/// Maximum size of the tail in bytes. The oldest entry does not count towards the limit. A single block
+/// larger than the limit can therefore stay in the tail and be replicated from memory.
 const TAIL_BYTES: usize = 16 << 20;
 /// Number of records read from the disk per scan.
 const CHUNK: usize = 64;
@@ -118,7 +118,8 @@ impl Log {
 
     /// Returns the last synced entry or the last purged entry, whichever is later.
     pub(crate) fn durable(&self) -> Option<LogId> {
-        // Do not hold both locks at once: `reload` takes them in the opposite order.
+        // Release the `durable` lock before taking the state lock. `reload` takes the two locks in the
+        // opposite order, so holding both here could deadlock.
         let last = *lock_durable(&self.durable);
         last.max(self.lock().purged)
     }
@@ -132,8 +133,8 @@ impl Log {
 
     /// Lowers the last synced entry to `last`, after a truncation.
     ///
-    /// An append from before the truncation cannot raise the value again, because it has already completed. A
-    /// member saves the new leader's vote before it truncates, and saving a vote waits for all queued
+    /// No append from before the truncation can complete later and raise the value again. The reason is that
+    /// a member saves the new leader's vote before it truncates, and saving a vote waits for all queued
     /// appends.
     pub(crate) fn limit_durable(&self, last: Option<LogId>) {
         let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
@@ -161,8 +162,9 @@ impl Log {
                 (state.cuts, state.plan(from, to))
             };
             match self.read_planned(backend, planned, budget) {
-                // A concurrent truncation or purge is not corruption, so retry. For example, a deposed leader
-                // may still be reading entries for its followers while its log is truncated.
+                // If a truncation or purge ran during the read, the missing data does not indicate
+                // corruption, so retry. For example, a deposed leader may still be reading entries for its
+                // followers while its log is truncated.
                 Err(StoreError::Corrupt(_)) if self.lock().cuts != cuts => {}
                 read => return read,
             }
@@ -301,8 +303,8 @@ impl State {
         )
     }
 
-    /// Returns the sequence number of the job that writes an entry. Returns `None` for an entry that has left
-    /// the tail, which implies that it is written.
+    /// Returns the sequence number of the job that writes an entry. Returns `None` if the entry has left the
+    /// tail. Such an entry is always written, because unwritten entries are never evicted.
     pub(crate) fn job_of(&self, index: u64) -> Option<u64> {
         let first = self.tail.front()?.entry.log_id.index;
         let position = usize::try_from(index.checked_sub(first)?).ok()?;

@@ -97,16 +97,17 @@ impl LogStore {
         Ok(chain::header(&*self.inner.backend, height)?.is_some_and(|record| record.hash == hash))
     }
 
-    /// Like `is_committed`, but also returns `true` for a height up to the tip whose header is not stored
-    /// yet. A concurrent backfill may be storing that block, so its body must not be deleted.
+    /// Like `is_committed`, but also returns `true` if `height` is at or below the tip and no header is
+    /// stored there yet. In that case a concurrent backfill may be storing the block, so its body must not be
+    /// deleted.
     fn may_be_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         let header = chain::header(&*self.inner.backend, height)?;
         let tip = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip();
         Ok(header.map_or(height <= tip.height, |record| record.hash == hash))
     }
 
-    /// Drops one log reference per item in `bodies`. Adds a deletion to `batch` for each body that is now
-    /// unreferenced and cannot belong to a committed block.
+    /// Drops one log reference per item in `bodies`. If a body loses its last reference, adds its deletion to
+    /// `batch`, unless the body may belong to a committed block.
     fn release(
         &self,
         state: &mut State,
@@ -191,7 +192,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     /// Reads the entries in parts, because a lagging member may have hundreds of large blocks to apply.
     ///
-    /// The stream yields to the runtime between parts, which limits each apply batch to one part.
+    /// The stream yields to the runtime between parts. The state machine batches only the entries that are
+    /// ready, so it applies at most one part per batch.
     async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -237,8 +239,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// The vote is durable on return.
     ///
-    /// The job does not wait for a free queue slot, but it is written after the jobs already queued.
-    /// Otherwise a crash could keep the vote and lose the log entries that the vote was based on (ADR 3).
+    /// The job does not wait for a free queue slot, but it is written after the jobs already queued. If the
+    /// vote overtook them, a crash could keep the vote and lose the log entries that the vote was based on
+    /// (ADR 3).
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::VOTE, encode(&VoteRecord::from(*vote)));
@@ -305,10 +308,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// The truncation takes effect on return but is not synced. The sync of any later append also makes it
-    /// durable.
+    /// The truncation takes effect on return but is not synced. It becomes durable with the sync of the next
+    /// append.
     ///
-    /// Also deletes the bodies that neither a remaining entry nor a committed header references.
+    /// The bodies of the removed entries are deleted too, unless a remaining entry or a committed header
+    /// references them.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let change = |state: &mut State, batch: &mut Batch| {
             let last = last_log_id.max(state.purged);

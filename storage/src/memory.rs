@@ -172,8 +172,8 @@ impl Disk {
         self.lock().hook = hook;
     }
 
-    /// Selects the unsynced batches that survive an in-place reopen. The default is `Keep::All`. A real disk
-    /// gives no such guarantee after a failed sync.
+    /// Selects the unsynced batches that survive `Backend::reopen`. By default, all of them survive. Tests
+    /// can select fewer, because a real disk may lose unsynced writes after a failed sync.
     pub fn keep_at_reopen(&self, keep: Keep) {
         self.lock().kept_at_reopen = Some(keep);
     }
@@ -264,8 +264,8 @@ impl Disk {
         self.lock().durable.values().any(|table| !table.is_empty())
     }
 
-    /// Returns `true` if this log entry is durable. If the log has no record at `index`, checks whether the
-    /// durable applied state covers that index.
+    /// Returns `true` if this log entry is durable. If the log has no record at `index`, the entry still
+    /// counts as durable if the durable state has been applied up to that index.
     #[must_use]
     pub fn holds(&self, index: u64, entry: &(u64, Bytes)) -> bool {
         if let Some(found) = self.entry(index, true) {
@@ -296,7 +296,7 @@ impl Disk {
         decode("applied state", &bytes).ok()
     }
 
-    /// Returns the number of in-place reopens.
+    /// Returns the number of times that `Backend::reopen` has reopened this disk.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.lock().generation
@@ -544,7 +544,8 @@ impl View for Frozen {
     }
 }
 
-/// Returns `true` if the bounds enclose no keys. `BTreeMap::range` can panic on such bounds.
+/// Returns `true` if the bounds enclose no keys. Callers check this first, because `BTreeMap::range` can
+/// panic on such bounds.
 pub(crate) fn is_empty(range: &(Bound<&[u8]>, Bound<&[u8]>)) -> bool {
     match range {
         (Bound::Included(from), Bound::Included(to)) => from > to,

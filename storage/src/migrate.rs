@@ -1,8 +1,8 @@
 //! Migrates a store from an older format to the current format at startup.
 //!
-//! Each step raises the format by one and works in small pieces. A piece is written atomically with the
-//! step's progress, so an interrupted migration resumes where it stopped. Repeating a piece has no further
-//! effect.
+//! Each step raises the format version by one. A step is split into small *pieces*. Each piece is written in
+//! one batch together with the step's progress, so an interrupted migration resumes where it stopped.
+//! Repeating a piece has no further effect.
 
 use baton_messages::codec::encode;
 use bytes::Bytes;
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_format_that_nobody_can_migrate_is_damage_and_is_left_alone() {
+    fn a_format_without_a_migration_step_is_refused_without_writes() {
         let disk = old_store();
         let writes = disk.writes();
         let error = open(&disk, STEPS).expect_err("no step for format 0");

@@ -29,8 +29,8 @@ pub struct Namespaces {
 impl Namespaces {
     /// Reads the recorded namespaces of the store at `path`, and the highest block height posted to them.
     ///
-    /// The store is opened read-only and may be in use by another process. Returns `None` in the same case as
-    /// [`Store::namespaces`].
+    /// The store is opened read-only and may be in use by another process. Returns `None` if no namespaces
+    /// are recorded, like [`Store::namespaces`].
     ///
     /// # Errors
     ///
@@ -60,8 +60,9 @@ impl Store {
 
     /// Durably records the chain's namespaces. The store must not be in use concurrently.
     ///
-    /// If the header or data namespace changes, a cluster reposts those blobs starting at the first block. A
-    /// full or light node instead rereads DA from the genesis DA height.
+    /// If the header namespace changes, a cluster reposts all headers, starting at the first block. If the
+    /// data namespace changes, it reposts all data. After either change, a full or light node rereads DA from
+    /// the genesis DA height.
     ///
     /// # Errors
     ///
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn namespaces_keep_their_bytes() {
+    fn the_encoding_of_namespaces_is_stable() {
         let namespaces = Namespaces { header: "a".into(), data: "b".into(), forced: Some("c".into()) };
         let bytes = encode(&namespaces);
         assert_eq!(bytes, [1, 1, b'a', 1, b'b', 1, 1, b'c']);

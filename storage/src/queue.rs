@@ -1,11 +1,13 @@
 //! The durable queue of accepted transactions (P3).
 //!
-//! The queue is stored with a *checked height*: no block up to that height contains a queued transaction.
-//! After loading the queue, the sequencer must scan all blocks above that height, however old they are. Only
-//! then may it propose or forward a queued transaction.
+//! The queue is stored with a *checked height*. The blocks up to that height are known to contain none of the
+//! queued transactions, but a higher block might contain one. After loading the queue, the sequencer must
+//! therefore scan all higher blocks, however old they are. Only then may it propose or forward a queued
+//! transaction.
 //!
 //! The checked height is a separate record instead of a field of each entry. Older versions of baton do not
-//! update the record, so its value may be too low. A value that is too low is always safe.
+//! update the record, so its value may be too low. That is always safe, because a lower value only makes the
+//! sequencer scan more blocks.
 
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -70,9 +72,10 @@ impl QueueStore {
 
     /// Appends transactions atomically and resolves to their sequence numbers.
     ///
-    /// `checked` is the new checked height: no block up to it may contain these or any other queued
-    /// transactions. Sequence numbers are assigned during the call, before the future is polled, and always
-    /// increase.
+    /// `checked` is the new checked height. The caller must ensure that the blocks up to that height contain
+    /// neither these transactions nor any other queued ones.
+    ///
+    /// Sequence numbers always increase. They are assigned during the call, before the future is polled.
     ///
     /// The transactions are durable once the future resolves to `Ok`. If it fails or is dropped, they may or
     /// may not be in the queue after a restart.
@@ -130,8 +133,9 @@ impl QueueStore {
     ///
     /// # Errors
     ///
-    /// Returns an error if the device fails or the data is corrupt. Also fails during a reopen, because
-    /// removals made then would not reach the disk.
+    /// Returns an error if the device fails or the data is corrupt. Also fails while the store is being
+    /// reopened. At that time, the caller could not remove any of the loaded transactions, because the
+    /// removals would not reach the disk.
     pub fn load(&self) -> Result<Vec<(u64, Tx)>, StoreError> {
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(trouble);
@@ -151,8 +155,9 @@ impl QueueStore {
         }
     }
 
-    /// Returns the checked height, or `None` if none is stored. The value may be lower than the last one
-    /// recorded, but never higher.
+    /// Returns the checked height, or `None` if none is stored. Updates are written in the background, so the
+    /// result may be lower than the last value passed to `note_checked`. It is never higher than the last
+    /// value recorded.
     ///
     /// # Errors
     ///
@@ -180,12 +185,13 @@ impl QueueStore {
 
     /// Records a new checked height in the background, without syncing.
     ///
-    /// The caller must already have removed the transactions of all blocks up to `height`. No append may be
-    /// in progress.
+    /// The caller must already have removed from the queue every transaction that is in a block up to
+    /// `height`. No append may be in progress.
     pub fn note_checked(&self, height: Height) {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(height.0));
-        // This write follows the removals in the write-ahead log, so it never survives a crash without them.
+        // This write comes later in the write-ahead log than those removals. If the new height survives a
+        // crash, the removals therefore survive too.
         self.inner.jobs.background(batch);
     }
 
@@ -270,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn damage_in_the_queue_is_trouble_of_the_store() {
+    async fn a_corrupt_queue_record_marks_the_store_as_failed() {
         let damage: [fn(&Disk); 2] = [
             |disk| disk.damage_record(Family::Queue, number_key(1)),
             |disk| disk.damage_record(Family::Meta, meta::QUEUE_CHECKED),
@@ -292,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_checked_height_keeps_its_bytes() {
+    async fn the_encoding_of_the_checked_height_is_stable() {
         let store =
             Store::create_in_memory(&Disk::new(), options("queue"), Uuid::nil()).expect("an empty disk");
         assert_eq!(store.queue().append(vec![tx("a")], Height(0x0102_0304)).await, Ok(vec![0]));
@@ -301,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn removing_runs_keeps_their_neighbours() {
+    async fn removing_consecutive_transactions_keeps_their_neighbours() {
         let store = Store::create_in_memory(&Disk::new(), options("queue"), Uuid::nil()).unwrap();
         let (queue, kept) = (store.queue(), [0, 40, 43, 99]);
         let mut numbers = queue.append(vec![tx("a"); 100], Height(0)).await.unwrap();

@@ -76,10 +76,10 @@ impl Reader {
         self.chain().membership.clone()
     }
 
-    /// Returns `true` if this node is or was a member in an applied membership.
+    /// Returns `true` if any membership that this node has applied lists this node.
     ///
-    /// This includes a removed member. It excludes a node that a leader contacted but whose addition was
-    /// never committed.
+    /// The result stays `true` after the node is removed. It is `false` if a leader began to add the node but
+    /// the addition was never committed.
     ///
     /// # Errors
     ///
@@ -119,8 +119,8 @@ impl Reader {
             && !self.inner.has_other_voters(&chain.membership)
     }
 
-    /// Returns the height above which only this member can have signed blocks, as the sole voter and leader.
-    /// Returns `None` while other members may still sign.
+    /// Returns a height above which no other member can have signed a block, because this member has been the
+    /// sole voter and the leader since that height. Returns `None` while other members may still sign.
     #[must_use]
     pub fn signs_alone_above(&self) -> Option<Height> {
         let OthersSign { up_to, on } = self.chain().others_sign;
@@ -129,8 +129,8 @@ impl Reader {
 
     /// Checks whether a Raft snapshot is consistent with the genesis and the local tip.
     ///
-    /// A snapshot that does not reach beyond the applied entries passes unchecked, because it will not be
-    /// installed.
+    /// The check is skipped if this node has already applied all entries that the snapshot covers, because
+    /// such a snapshot will not be installed.
     ///
     /// # Errors
     ///
@@ -164,7 +164,7 @@ impl Reader {
         self.chain().applied.da
     }
 
-    /// Returns the forced-inclusion position after the tip.
+    /// Returns how far the chain has included the forced transactions on DA, as of the tip.
     #[must_use]
     pub fn forced(&self) -> ForcedPosition {
         self.chain().applied.forced
@@ -194,8 +194,8 @@ impl Reader {
         self.chain().left_out.clone()
     }
 
-    /// Returns the record from `left_out` if it still prevents blocks from becoming final. This is the case
-    /// while the block named in the record is above the included height.
+    /// Returns the record of omitted forced transactions (see `left_out`) if it still prevents blocks from
+    /// becoming final. It does so until the included height reaches the block named in the record.
     ///
     /// An operator can move the node past that block by temporarily disabling the forced-inclusion check.
     #[must_use]
@@ -221,8 +221,8 @@ impl Reader {
         &self.inner.genesis.chain_id
     }
 
-    /// Returns the lowest height from which all bodies up to the tip are stored. The result is above the tip
-    /// if the tip's own body is missing.
+    /// Returns the lowest height such that the store has every body from that height up to the tip. The
+    /// result is above the tip if the tip's own body is missing.
     #[must_use]
     pub fn first_height_with_body(&self) -> Height {
         self.complete_from().max(self.pruned().next())
@@ -331,7 +331,8 @@ impl Reader {
             self.inner.report_err(self.inner.backend.get(Family::Signatures, &number_key(height.0)))?;
         let Some(bytes) = found else { return Ok(None) };
         let record: SignatureRecord = self.inner.report_err(decode("signature", &bytes))?;
-        // A signature that was stored before its header may belong to a different header.
+        // A signature can be stored before any header exists at its height. Check that it belongs to the
+        // header that was committed there.
         let fits = self.hash(height)?.is_some_and(|hash| hash == record.hash);
         Ok(fits.then_some(record.signature))
     }

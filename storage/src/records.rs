@@ -58,14 +58,15 @@ pub(crate) mod meta {
     pub(crate) const WINDOW_BEGIN: &[u8] = b"window_begin";
     /// A `FollowRecord`. Present only on full and light nodes, which have no Raft log.
     pub(crate) const FOLLOW: &[u8] = b"follow";
-    /// A DA height, as a big-endian `u64`. Headers posted above it must come in an envelope, a blob format
-    /// with a second signature. Absent until the first envelope is seen.
+    /// The DA height of the first header envelope, as a big-endian `u64`. Absent until an envelope is seen.
+    /// An envelope is a blob format that adds a second signature to a header. Headers posted above this
+    /// height must use that format.
     pub(crate) const STRICT_FROM: &[u8] = b"strict_from";
     /// An empty marker, present on light nodes.
     pub(crate) const HEADERS_ONLY: &[u8] = b"headers_only";
     /// The key prefix of `Evidence` records. A one-byte index follows it.
     pub(crate) const EVIDENCE: &[u8] = b"evidence";
-    /// An empty marker, present once this node has been a member in an applied membership.
+    /// An empty marker, present once this node has applied a membership that lists it.
     pub(crate) const BELONGED: &[u8] = b"belonged";
     /// An `OthersSign`. Absent if the cluster never had another voter.
     pub(crate) const OTHERS_SIGN: &[u8] = b"others_sign";
@@ -276,9 +277,11 @@ pub(crate) struct OthersSign {
     pub(crate) up_to: Height,
     /// Whether other members may still sign new blocks.
     ///
-    /// True while there are other voters. After the last other voter is removed, the flag stays true until
-    /// the next election, because that voter may still be the leader. If this member was the leader during
-    /// the removal, the flag becomes false immediately.
+    /// The flag is true while there are other voters. When the last other voter is removed, there are two
+    /// cases:
+    ///
+    /// - If this member was the leader during the removal, the flag becomes false immediately.
+    /// - Otherwise the removed voter may still be the leader, so the flag stays true until the next election.
     pub(crate) on: bool,
 }
 
@@ -319,7 +322,8 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Checks a value's encoding. A changed encoding is a new store format and needs a migration step.
+    /// Checks a value's encoding. If the check fails, the store format has changed, and the change needs a
+    /// migration step.
     fn assert_golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, golden: &str) {
         let bytes = codec::encode(value);
         assert_eq!(hex(&bytes), golden, "{value:?}");
@@ -338,14 +342,14 @@ mod tests {
     }
 
     #[test]
-    fn votes_and_positions_keep_their_bytes() {
+    fn the_encoding_of_votes_and_log_ids_is_stable() {
         assert_golden(&VoteRecord::from(Vote::new_committed(300, MemberId(5))), "01fb2c010501");
         assert_golden(&VoteRecord::from(Vote::new(3, MemberId(5))), "01030500");
         assert_golden(&LogIdRecord::from(log_id(2, 70_000)), "0102fc70110100");
     }
 
     #[test]
-    fn log_records_keep_their_bytes() {
+    fn the_encoding_of_log_records_is_stable() {
         let entry = |payload| record_of(&Entry { log_id: log_id(2, 3), payload });
         assert_golden(&entry(EntryPayload::Blank), "010200");
         let membership = "01020101010102010161\
@@ -386,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn the_applied_state_keeps_its_bytes() {
+    fn the_encoding_of_the_applied_state_is_stable() {
         let applied = Applied {
             log: Some(LogIdRecord { term: 2, index: 3 }),
             tip: Tip { height: Height(4), hash: Hash([1; 32]), time: Timestamp(5), term: Term(2) },
@@ -406,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn openrafts_types_come_back_as_they_were() {
+    fn openraft_types_survive_a_round_trip_through_records() {
         for vote in [Vote::new(1, MemberId(2)), Vote::new_committed(3, MemberId(4))] {
             assert_eq!(Vote::from(VoteRecord::from(vote)), vote);
         }

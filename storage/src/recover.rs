@@ -117,8 +117,9 @@ impl Store {
         let id = MemberId::of(inner.identity.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, rest.own.clone())]))
             .map_err(|error| RecoverError::Membership(error.to_string()))?;
-        // Append the membership entry in a new term. Other members may hold a different entry with the same
-        // index in the last term, and two different entries must not share a log ID.
+        // Append the membership entry in a new term. In the last term, another member may already hold a
+        // different entry at the same index. Reusing that term would give two different entries the same log
+        // ID.
         let (term, index) = {
             let log = inner.log.lock();
             let (last, vote) =

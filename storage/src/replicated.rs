@@ -34,7 +34,8 @@ pub struct Replicated {
 
 impl Replicated {
     pub(crate) fn of(chain: &Chain) -> Self {
-        // The pattern lists every field, so adding one forces a decision on whether members must agree on it.
+        // The pattern lists every field of `Chain`. A new field therefore causes a compile error here, and
+        // its author must decide whether members have to agree on it.
         let Chain {
             applied: Applied { log, tip, da, forced },
             membership,
@@ -49,7 +50,8 @@ impl Replicated {
             bases: _,
             evidence: _,
             left_out: _,
-            // Not included in snapshots. A member that installs a snapshot waits for the next DA note.
+            // These fields are not included in snapshots, so they can differ between members. A member that
+            // installs a snapshot waits for the next DA note.
             da_notes: _,
             pruned: _,
         } = chain;

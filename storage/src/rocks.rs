@@ -21,8 +21,8 @@ use crate::backend::{
 use crate::memory::is_empty;
 
 const MIB: usize = 1 << 20;
-/// Minimum size in bytes of a block body stored in a blob file. Blob files keep compaction from rewriting
-/// large bodies.
+/// Minimum size in bytes at which RocksDB stores a block body in a separate blob file. This keeps compaction
+/// from rewriting large bodies.
 const MIN_BLOB_BYTES: u64 = 4 * 1024;
 
 /// The name of a marker file that exists while the database is being created.
@@ -142,7 +142,8 @@ impl Rocks {
 
 /// A guard that keeps the database open during a call.
 struct InUse<'a> {
-    // Declared first so that it is dropped before the lock guard. `close_db` then holds the last reference.
+    // Declared first so that it is dropped before the lock guard. By the time `close_db` gets the lock, it
+    // therefore holds the last reference to the database.
     db: Arc<DB>,
     _in_use_lock: RwLockReadGuard<'a, ()>,
 }
@@ -164,7 +165,8 @@ fn open(path: &Path, options: &Options) -> Result<DB, StoreError> {
 }
 
 fn options() -> Options {
-    // Manual WAL flushes, insert hints and smaller write buffers give no measurable gain.
+    // Manual WAL flushes, insert hints and smaller write buffers are not used, because they give no
+    // measurable gain.
     let mut options = Options::default();
     options.create_missing_column_families(true);
     // P4 relies on this mode: the writes that survive a power loss are a prefix of all writes.
@@ -183,8 +185,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     // Filters and indices grow with the chain, so keep them in the block cache to bound their memory.
-    // Partition them so that a read loads only a few kilobytes. Without partitions, each takes half a
-    // megabyte, and they would evict each other from the cache.
+    // Partition them so that a read loads only a few kilobytes. An unpartitioned filter or index takes half a
+    // megabyte, and entries of that size would keep evicting each other from the cache.
     table.set_cache_index_and_filter_blocks(true);
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
@@ -238,8 +240,8 @@ fn get(db: &DB, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>
     Ok(value.map(Bytes::from))
 }
 
-/// Returns an upper bound for an operation's size in a write batch. Batches are preallocated, because growing
-/// one would copy a whole block.
+/// Returns an upper bound for an operation's size in a write batch. The bound is used to preallocate the
+/// batch, because a reallocation could copy a whole block body.
 fn bytes_of(operation: &Operation) -> usize {
     const FRAME: usize = 24;
     match operation {
@@ -327,8 +329,8 @@ impl Backend for Rocks {
         read(&Frozen { rocks: self, db: &db, snapshot: db.snapshot() })
     }
 
-    /// RocksDB flushes and syncs the memtables that it recovers from the write-ahead log. All visible data is
-    /// therefore durable afterwards, even if the last sync failed.
+    /// While reopening, RocksDB replays the write-ahead log and writes the recovered data to synced table
+    /// files. All data that is visible after the reopen is therefore durable, even if the last sync failed.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
         let _lock = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
         if self.closed.load(Ordering::Relaxed) {
@@ -453,7 +455,7 @@ mod tests {
     /// One call hangs on the device while an unrelated failure triggers a reopen. New reads must fail instead
     /// of blocking.
     #[test]
-    fn nobody_waits_for_a_store_that_waits_for_its_device() {
+    fn reads_fail_at_once_while_a_reopen_waits_for_a_hung_call() {
         let _lock = TEST_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
         let directory = tempfile::tempdir().expect("a directory");
         let rocks = Arc::new(Rocks::open(directory.path()).expect("it opens"));

@@ -59,8 +59,8 @@ impl SeedableRandom {
     fn next() -> Self {
         match SEED.get() {
             Some(seed) => {
-                // Give each generator its own seed. The golden-ratio increment cycles through all `u64`
-                // values.
+                // Advance the seed so that the next generator gets a different one. The increment is the
+                // usual golden-ratio constant, which visits all `u64` values before a seed repeats.
                 SEED.set(Some(seed.wrapping_add(0x9e37_79b9_7f4a_7c15)));
                 Self(Source::Seeded(Box::new(SmallRng::seed_from_u64(seed))))
             }

@@ -1,11 +1,12 @@
 //! Creates and stores snapshots of the engine's state, including snapshots fetched from peers.
 //!
-//! A snapshot is a folder with a `manifest`, numbered chunks, and `next`, the signed header that commits to
-//! the state. A dedicated thread writes the chunks from a point-in-time view of the store, so block execution
-//! continues.
+//! A snapshot is a folder that contains numbered chunks, a `manifest` file and a `next` file. `next` is the
+//! signed header of the following block, which commits to the snapshot's state root. A dedicated thread
+//! writes the chunks from a point-in-time view of the store, so block execution can continue meanwhile.
 //!
-//! A new snapshot moves from `Writing` to `Written` and then waits until its block is final. Writing `next`
-//! completes it. A folder without `next` is incomplete.
+//! A new snapshot is in the state `Writing` until its chunks and manifest are on disk. It then stays in the
+//! state `Written` until its block is final. Finally, `next` is written, which completes the snapshot. A
+//! folder without `next` is incomplete.
 
 mod directory;
 mod memory;
@@ -31,7 +32,7 @@ use crate::jobs::Completion;
 use crate::reader::Reader;
 use crate::state::{ChunkWriter, StateExport};
 
-/// Default chunk size in bytes. The last record of a chunk may take it over this size.
+/// Default chunk size in bytes. A chunk may be larger, because its last record is never split.
 const CHUNK: usize = 1 << 20;
 
 const MANIFEST: &str = "manifest";
@@ -245,7 +246,8 @@ impl Snapshots {
                     *self.creation() = CreationState::Idle;
                     return Err(error.into());
                 }
-                // If the thread ends without signalling, it has passed its error to `written`.
+                // Ignore a receive error. It means that the thread ended before the view existed, and the
+                // thread has then already passed its error to `written`.
                 let _ = is_view_ready.recv();
             }
         }
@@ -466,7 +468,8 @@ impl Snapshots {
         self.files.remove(height)
     }
 
-    /// Removes all snapshots except the pending one and the newest `keep` complete ones.
+    /// Removes old and incomplete snapshots. Keeps only the newest `keep` complete snapshots and the pending
+    /// snapshot.
     fn remove_old(&self) -> Result<(), SnapshotError> {
         let mut complete = 0;
         for height in self.files.heights()?.into_iter().rev() {

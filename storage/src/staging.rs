@@ -1,11 +1,12 @@
 //! The staging area, where a state snapshot is assembled and verified before it replaces the engine's state.
 //!
-//! The area mirrors the engine's four column families under a reserved key prefix in `Family::Bodies`. A
-//! separate column family would prevent older versions of baton from opening the store.
+//! The area mirrors the engine's four column families under a reserved key prefix in `Family::Bodies`. It has
+//! no column family of its own, because an additional family would prevent older versions of baton from
+//! opening the store.
 //!
 //! The staged state replaces the engine's state only after its root has been verified. The replacement takes
-//! several batches. A crash between them leaves an empty engine, which then executes from genesis or installs
-//! the snapshot again.
+//! several batches. If the node crashes between them, the engine restarts with an empty state. The node then
+//! executes the chain from genesis or installs the snapshot again.
 
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -19,15 +20,16 @@ use crate::records::meta;
 use crate::state::tag;
 use crate::store::Inner;
 
-/// The key prefix of staged records. It cannot collide with a body's key, because no block reaches this
-/// height.
+/// The key prefix of staged records. A body's key starts with its height, and no block reaches the height
+/// that these bytes encode. The two kinds of keys therefore cannot collide.
 const PREFIX: [u8; 8] = [0xff; 8];
 
 /// Limits for one batch of a replacement, in bytes and in records.
 const PART_BYTES: usize = 1 << 20;
 const PART_RECORDS: usize = 8192;
 
-/// The key in `Family::KvMeta` that names the app that owns the state. A replacement preserves this key.
+/// The key in `Family::KvMeta` whose value is the name of the app that owns the state. A replacement
+/// preserves this key.
 pub const OWNER: &[u8] = b"app";
 
 /// A handle to a store's staging area. Clones share the same area.
@@ -125,7 +127,7 @@ impl Staging {
         }
         self.inner.report_err(self.backend().write(batch))?;
         if last.is_none() {
-            // The engine reloads its position when the generation changes (see `Backend::generation`).
+            // Change the generation, which makes the engine reload its position (see `Backend::generation`).
             self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         }
         Ok(last.map(|after| Replacement { generation, after }))
@@ -318,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_staged_state_takes_the_place_of_the_engines_whole() {
+    fn a_staged_state_completely_replaces_the_engines_state() {
         let (_, store) = store();
         let engine = store.backend();
         set(&*engine, &OLD);

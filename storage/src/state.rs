@@ -54,8 +54,8 @@ pub struct StateExport {
     pub ranges: Vec<KeyRange>,
     /// The engine's metadata, written after the ranges.
     ///
-    /// These records must be identical on all nodes at the same height. Identical snapshots let a node fetch
-    /// chunks from several peers in turn.
+    /// These records must be identical on all nodes at the same height. The nodes then produce identical
+    /// snapshots, so the chunks of one snapshot can be fetched from different peers.
     pub records: Vec<Record>,
 }
 
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_keeps_its_bytes_and_gives_its_records_back() {
+    fn a_chunk_has_a_stable_encoding_and_decodes_to_its_records() {
         let chunk = chunk();
         assert_eq!(&chunk[..], b"\x01\0\0\0\0\x01\0\0\0\x05kvalue\x03\0\0\0\0\0\0\0\0");
         let records = records_in(&chunk).expect("it was just written");

@@ -38,8 +38,8 @@ impl StateMachine {
 
     /// Waits until an entry is in the write-ahead log.
     ///
-    /// On the leader, openraft may apply an entry before the local append is written. The applied state must
-    /// never precede its entry in the write-ahead log (P4).
+    /// On the leader, openraft may apply an entry before the local append is written. The entry must reach
+    /// the write-ahead log first. Otherwise a crash could keep the applied state and lose the entry (P4).
     async fn until_logged(&self, index: u64) -> Result<(), StoreError> {
         let inner = &self.writer.inner;
         let job = inner.log.lock().job_of(index);
@@ -64,7 +64,8 @@ fn snapshot(head: Head) -> Result<Snapshot, StoreError> {
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = Box<Head>;
 
-    /// The snapshot is not synced, but it precedes any later log purge in the write-ahead log.
+    /// The snapshot is not synced. That is safe because any later log purge follows the snapshot in the
+    /// write-ahead log, so a crash cannot keep the purge and lose the snapshot.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.writer.build_head().and_then(snapshot).map_err(io_error)
     }
@@ -118,8 +119,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.clone()
     }
 
-    /// The snapshot is durable on return, because the leader then counts its entries as stored on this
-    /// member.
+    /// The snapshot is durable on return. This is required because, after the installation, the leader counts
+    /// the entries that the snapshot covers as stored on this member.
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, head: Box<Head>) -> Result<(), io::Error> {
         if head.meta().map_err(io_error)? != *meta {
             return Err(io::Error::new(

@@ -52,8 +52,8 @@ pub struct OpenOptions {
 /// An error from opening or creating a store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// The directory holds no store. Opening never creates one, so that an empty directory cannot form a
-    /// cluster.
+    /// The directory holds no store. Opening never creates a store, so that a node whose directory is empty
+    /// cannot form a new cluster.
     #[error("there is no store in {0}: run `baton init` first")]
     NotInitialised(PathBuf),
     /// A store cannot be created because one already exists.
@@ -112,8 +112,8 @@ pub enum ClusterError {
         /// The requested cluster.
         asked: Uuid,
     },
-    /// This node cannot form a cluster, because a leader has already added it to one. That cluster exists
-    /// even if none of its members replies.
+    /// This node cannot form a cluster, because a leader has already added it to one. This applies even if no
+    /// member of that cluster replies.
     #[error(
         "this node was added to cluster {0} and cannot form another one: if all members of that cluster are lost, \
          give this node a new home"
@@ -165,8 +165,9 @@ pub(crate) struct Inner {
 impl Inner {
     /// Passes `result` through, and marks the store as failed if it is an error.
     ///
-    /// Errors caused by a reopen are not recorded. The original failure is already known, and the reopen may
-    /// have succeeded by now.
+    /// Errors that are caused by a reopen are not recorded. The failure that triggered the reopen is already
+    /// known. Also, the reopen may have succeeded by now, and recording the error would mark a healthy store
+    /// as failed.
     pub(crate) fn report_err<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result
             && !error.is_reopening()
@@ -223,7 +224,8 @@ impl Inner {
         }
     }
 
-    /// Syncs all earlier writes, so that the snapshot that a member resumes from survives a crash (B13).
+    /// Syncs all earlier writes. This makes an installed Raft snapshot durable, so that the member can resume
+    /// from it after a crash (hazard B13).
     pub(crate) async fn make_head_durable(&self) -> Result<(), StoreError> {
         let durable = !planted(Mutation::HeadWithoutSync);
         self.jobs.run(Kind::Other, Batch::default(), durable).await
@@ -388,8 +390,8 @@ impl Store {
     /// Binds the store permanently to a cluster that this node forms, and returns the cluster's ID. The
     /// change is durable on return.
     ///
-    /// The ID is `fresh`, unless this node already started forming a cluster before a crash. In that case the
-    /// earlier ID is kept.
+    /// Normally the argument `fresh` becomes the cluster's ID. If this node already started forming a cluster
+    /// before a crash, the earlier ID is kept instead.
     ///
     /// # Errors
     ///
@@ -434,8 +436,8 @@ impl Store {
         self.inner.jobs.run(Kind::Other, Batch::default(), true).await
     }
 
-    /// Returns `true` if the log has been applied up to the index of `id`. In that case, the applied state is
-    /// synced first.
+    /// Returns `true` if the log has been applied up to the index of `id`. Before returning `true`, it syncs
+    /// the store, so that the applied state survives a crash.
     ///
     /// # Errors
     ///

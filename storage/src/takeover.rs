@@ -65,8 +65,8 @@ impl Writer {
     ///
     /// The change is atomic and durable on return. The store must be reopened before any further use.
     ///
-    /// `guard_term` is the highest term in which the member's guard has signed. The cluster's terms start
-    /// above it, because the guard refuses older terms (P2).
+    /// `guard_term` is the highest term recorded in the member's double-sign guard. The guard refuses to sign
+    /// in older terms, so the new cluster starts with a term above `guard_term` (P2).
     ///
     /// # Errors
     ///
@@ -124,7 +124,8 @@ impl Writer {
         if inner.backend.get(Family::Signatures, &crate::records::number_key(height.0))?.is_none() {
             return Err(TakeOverError::Unsigned(height));
         }
-        // Reject further `follow` writes. The batch may reach the disk even if the takeover reports an error.
+        // Reject further `follow` writes before the batch is written. Waiting for success would be unsafe,
+        // because the batch may reach the disk even if the takeover reports an error.
         inner.taken_over.store(true, Ordering::Relaxed);
         // Use the log ID that openraft gives the first entry of a newly initialized log.
         let first = log_id(0, 0);

@@ -1,8 +1,8 @@
 //! The rules that accept or refuse a committed log entry. The outcome is the entry's *verdict*.
 //!
-//! A block entry is a compare-and-set on the tip (P1, hazard E1). Every rule is a pure function of the
-//! preceding log and does not use the disk, the clock or the engine (P5). An entry at a given log index
-//! therefore always gets the same verdict on every member.
+//! A block entry is a compare-and-set on the tip: the block is accepted only if its parent is the current tip
+//! (P1, hazard E1). Every rule is a pure function of the preceding log and does not use the disk, the clock
+//! or the engine (P5). An entry at a given log index therefore always gets the same verdict on every member.
 
 use baton_messages::chain::{Block, Header};
 use baton_messages::command::{
@@ -12,7 +12,7 @@ use baton_messages::genesis::Genesis;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, Term, Tip};
 
-/// Size of the verdict window: the number of most recent blocks, including the tip.
+/// Size of the verdict window in blocks. The window consists of the most recent blocks, including the tip.
 ///
 /// Inside the window, a repeated block is recognised as already committed, and a signature's header hash is
 /// checked. Snapshots include the positions (height, hash, time, term) of these blocks, so every member knows
@@ -164,12 +164,15 @@ pub fn agrees_with_itself(block: &Block) -> bool {
 
 /// Returns `true` if a block's data matches the `last_data_hash` in the next block, `above`.
 ///
-/// A header does not commit to all of the metadata, so two different bodies can match one header. Only one of
-/// them was committed, and the DA blobs must contain exactly those bytes (P7).
+/// The block's own header is not enough to verify its data. A header does not commit to all of the metadata,
+/// so two different bodies can match one header. Only one of them was committed, and the DA blobs must
+/// contain exactly those bytes (P7).
 ///
-/// The check passes if `above` has no `last_data_hash`. It also passes for an empty block. The data of an
-/// empty block is never posted to DA, so ev-node's full nodes construct that data themselves. Their version
-/// can differ from the committed one.
+/// The check is skipped in two cases:
+///
+/// - `above` has no `last_data_hash`.
+/// - The block is empty. The data of an empty block is never posted to DA, so ev-node's full nodes construct
+///   it themselves. Their version can differ from the committed one.
 ///
 /// No verdict depends on this function.
 #[must_use]
@@ -181,9 +184,11 @@ pub fn agrees_with_above(block: &Block, above: &Block) -> bool {
 
 /// Decides whether to record a signature, which must be for a committed header.
 ///
-/// `existing` is the position of the block with the signature's hash, if the verdict window contains it. A
-/// signature for a height below the window always gets the verdict `Recorded`. The store still discards it if
-/// it does not match the stored header.
+/// `existing` is the position of the block with the signature's hash, if the verdict window contains it.
+///
+/// Below the window, not every member knows the header's hash. A signature for such a height therefore always
+/// gets the verdict `Recorded`. Despite that verdict, the store discards the signature if it does not match
+/// the stored header.
 #[must_use]
 pub fn signature(tip: &Tip, existing: Option<Tip>, signature: &HeaderSignature) -> Verdict {
     let committed = if in_window(tip.height, signature.height) {

@@ -135,9 +135,11 @@ impl Writer {
     /// Applies committed log entries and returns their verdicts. Each block entry is a compare-and-set on the
     /// tip.
     ///
-    /// All changes are written in one batch, which is visible on return but not synced. The entries must
-    /// already be in the write-ahead log. This ensures that the applied state never survives a crash without
-    /// its entries. If the batch is lost, the entries are applied again (P4).
+    /// All changes are written in one batch, which is visible on return but not synced. If a crash loses the
+    /// batch, the entries are applied again (P4).
+    ///
+    /// The entries must already be in the write-ahead log. Otherwise a crash could keep the applied state and
+    /// lose the entries.
     ///
     /// # Errors
     ///
@@ -194,8 +196,8 @@ impl Writer {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.applied, chain.command_version, chain.others_sign)
         };
-        // Skip the check if the store belongs to no cluster, because openraft's test suite applies entries
-        // that are not consecutive.
+        // Check that the entries are consecutive, but only if the store belongs to a cluster. openraft's test
+        // suite uses stores without a cluster, and it applies entries that are not consecutive.
         if inner.cluster.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
             check_consecutive(applied.log, entries)?;
         }
@@ -326,14 +328,15 @@ impl Writer {
 
     /// Builds a snapshot of the applied state and stores it as the current snapshot.
     ///
-    /// The write is not synced, but it precedes any later log purge in the write-ahead log.
+    /// The write is not synced. That is safe because any later log purge follows the snapshot in the
+    /// write-ahead log, so a crash cannot keep the purge and lose the snapshot.
     ///
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn build_head(&self) -> Result<Head, StoreError> {
-        // Mark the store as failed on an error. This may be the only read that reaches a corrupt record, and
-        // the build would otherwise be retried forever.
+        // Mark the store as failed on an error. The build may hit a corrupt record that no other read
+        // touches. If the failure were not reported here, the build would be retried forever.
         self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
@@ -575,8 +578,9 @@ impl Writer {
         batch.put(Family::Headers, number_key(height.0), encode(&record));
         batch.put(Family::Bodies, body_key(height, found), encode(block.data()));
         if chain::place(backend, found)?.is_none() {
-            // The block's term is unknown, so store zero. The term is read only for blocks inside the verdict
-            // window (`verdict::WINDOW`).
+            // The block's term is unknown, so store zero. That is harmless, because the term is read only for
+            // blocks inside the verdict window (`verdict::WINDOW`). The snapshot has already provided the
+            // positions of those blocks.
             let place = Tip { height, hash: found, time: block.header().time, term: Term(0) };
             batch.put(Family::Index, found.to_bytes(), encode(&place));
         }
@@ -657,7 +661,7 @@ impl Draft<'_> {
         match &entry.payload {
             EntryPayload::Blank => {
                 // A blank entry is the first entry of a new leader. Other members, including a removed
-                // leader, may have signed the blocks before it.
+                // leader, may have signed any block up to the current tip, so record the tip's height.
                 if self.others_sign.on {
                     self.others_sign = OthersSign { up_to: self.applied.tip.height, on: false };
                 }
@@ -720,9 +724,12 @@ impl Draft<'_> {
 
     /// Applies the DA note that `range` carries (see `DaNote`).
     ///
-    /// A `Moved` note replaces the stored DA heights of the range. Its range must start where a recorded
-    /// range starts. This function does not read the stored ranges, because they lack the changes of the
-    /// current batch. The result would otherwise depend on how the log is split into batches.
+    /// A `Moved` note replaces the stored DA heights of the blocks in `range`. The note's range must start at
+    /// the same height as a recorded range.
+    ///
+    /// This function deliberately does not read the stored ranges. They do not yet include the changes of the
+    /// current batch. If the function read them, its result would depend on how the log is split into
+    /// batches.
     fn note_da(&mut self, range: &Submitted) {
         self.change_notes(|notes| notes.note(range));
         if let DaNote::Moved(_) = range.note() {

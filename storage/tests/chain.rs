@@ -80,7 +80,7 @@ fn a_late_signature_below_the_window_must_match_its_header() {
 }
 
 #[test]
-fn a_range_answers_for_every_height_in_it() {
+fn every_block_in_a_submitted_range_has_its_da_height() {
     let (_, store, _) = store_with_blocks(6);
     let (writer, reader) = (store.writer(no_notify()), store.reader());
     let range = |index, lane, from, to, at| {
@@ -116,7 +116,7 @@ fn da_progress_begins_below_the_first_height() {
 }
 
 #[test]
-fn everybody_is_told_what_a_batch_came_to() {
+fn an_applied_batch_emits_one_event_with_its_outcome() {
     let store = create(&Disk::new());
     let (notify, events) = listener();
     let writer = store.writer(notify);
@@ -253,10 +253,11 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reopen(&disk).reader().signs_alone_above(), Some(Height(3)));
 }
 
-/// A member that signs alone must check its guard against every block from then on. Otherwise, with an
-/// outdated copy of the guard, it could sign those heights again (A15).
+/// A member must know from which height it is the only signer, because it must check its guard against every
+/// block above that height. Without that check, a member with an outdated copy of the guard could sign those
+/// heights again (hazard A15).
 #[tokio::test]
-async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
+async fn a_leader_that_removes_the_last_other_voter_signs_alone_at_once() {
     let (_, _, chain) = store_with_blocks(3);
     let store = create(&Disk::new());
     let own = MemberId::of(store.identity().storage);
@@ -273,7 +274,7 @@ async fn who_removes_the_last_other_voter_itself_signs_alone_at_once() {
 }
 
 #[tokio::test]
-async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
+async fn rests_on_makes_the_applied_state_durable() {
     let (_, _, chain) = store_with_blocks(3);
     let disk = Disk::new();
     let store = create(&disk);
@@ -287,7 +288,7 @@ async fn what_is_said_to_rest_on_an_entry_survives_a_crash() {
 }
 
 #[tokio::test]
-async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
+async fn a_backfill_is_atomic_and_accepts_only_the_next_missing_block() {
     let (_, leader, chain) = store_with_blocks(5);
     let head = leader.writer(no_notify()).build_head().unwrap();
     let store = create(&Disk::new());
@@ -316,7 +317,7 @@ async fn only_the_wanted_block_is_filled_in_and_all_of_a_call_or_none() {
 }
 
 #[tokio::test]
-async fn a_backfill_that_does_not_meet_the_blocks_below_is_damage() {
+async fn a_backfill_that_conflicts_with_lower_blocks_is_corruption() {
     let (_, leader, chain) = store_with_blocks(4);
     let head = leader.writer(no_notify()).build_head().unwrap();
     let store = create(&Disk::new());
@@ -392,7 +393,7 @@ async fn openrafts_snapshot_carries_the_head() {
 
 /// A member with blocks 1 to 3 installs a snapshot at height 10 and then prunes up to height 6.
 #[tokio::test]
-async fn pruned_bodies_are_gone_and_nobody_fetches_them() {
+async fn pruned_bodies_are_deleted_and_not_backfilled() {
     let (_, leader, chain) = store_with_blocks(10);
     let head = leader.writer(no_notify()).build_head().unwrap();
     let disk = Disk::new();

@@ -57,7 +57,7 @@ async fn a_crashed_cluster_formation_resumes_but_a_joiner_forms_none() {
 }
 
 #[tokio::test]
-async fn a_store_that_fails_belongs_to_no_cluster() {
+async fn a_failed_join_leaves_the_store_without_a_cluster() {
     let disk = Disk::new();
     let store = create(&disk);
     disk.crash(Keep::None);
@@ -175,8 +175,8 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
     std::iter::once(membership).chain(commands).collect()
 }
 
-/// Panics if a field has the same value as in an empty store, because the test could not detect the loss of
-/// that field.
+/// Panics if a field has the same value as in an empty store. If a snapshot lost such a field, the test would
+/// not notice.
 fn expect_nothing_empty(state: &Replicated) {
     let empty = create(&Disk::new()).reader().replicated();
     let Replicated { log, tip, da, forced, command_version, pause, membership } = state;

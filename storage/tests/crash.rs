@@ -93,7 +93,8 @@ struct Model {
     committed: u64,
     purged: u64,
     queue: BTreeMap<u64, Tx>,
-    /// All known sequence numbers assigned by the queue, whether acknowledged or not.
+    /// The sequence numbers that the queue is known to have assigned. This includes the numbers of
+    /// unacknowledged transactions that survived a crash.
     numbers: BTreeSet<u64>,
     removed: BTreeSet<u64>,
 }
@@ -271,7 +272,8 @@ async fn check(node: &mut Node, model: &mut Model) {
     for (number, tx) in &model.queue {
         assert_eq!(queued.get(number), Some(tx), "an accepted transaction survives");
     }
-    // Unacknowledged writes may have survived, and unsynced removals may have been undone.
+    // Update the model from the store. Unacknowledged writes may have survived the crash, and unsynced
+    // removals may have been undone.
     model.numbers.extend(queued.keys());
     model.queue = queued;
 

@@ -29,7 +29,8 @@ fn apply(store: &Store, entries: &[baton_storage::raft_types::Entry]) -> Vec<Ver
     store.writer(no_notify()).commit(entries).unwrap()
 }
 
-/// A lagging follower may have hundreds of blocks to apply at once, while a new leader needs it for a quorum.
+/// A lagging follower may have hundreds of blocks to apply at once. It must read them in small parts to stay
+/// responsive, because a new leader may need this follower for a quorum.
 #[tokio::test]
 async fn what_is_applied_is_read_a_few_large_blocks_at_a_time() {
     static LARGE: [u8; 3 << 20] = [7; 3 << 20];
@@ -81,7 +82,7 @@ async fn truncation_keeps_the_body_of_a_committed_block() {
 }
 
 #[tokio::test]
-async fn a_purge_takes_the_bodies_of_refused_blocks_only() {
+async fn a_purge_deletes_only_the_bodies_of_refused_blocks() {
     let disk = Disk::new();
     let store = create(&disk);
     let mut log = store.log();
@@ -411,7 +412,7 @@ async fn closing_finishes_what_is_queued_and_refuses_the_rest() {
 /// must therefore return the error from `append` itself. Otherwise openraft would try to apply entries that
 /// cannot be read.
 #[tokio::test]
-async fn a_store_in_trouble_takes_no_entries_that_nobody_could_read() {
+async fn a_failed_store_rejects_an_append_immediately() {
     let disk = Disk::new();
     let store = create(&disk);
     disk.set_hook(Some(Arc::new(|effect| match effect {

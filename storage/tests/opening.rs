@@ -41,7 +41,7 @@ fn a_store_is_made_once() {
 }
 
 #[test]
-fn a_store_whose_making_was_cut_short_is_none_and_is_made_anew() {
+fn a_partly_created_store_cannot_be_opened_but_can_be_recreated() {
     let directory = tempfile::tempdir().unwrap();
     let options = on_disk(&directory);
     std::fs::create_dir(&options.path).unwrap();
@@ -97,7 +97,7 @@ fn a_newer_format_is_refused() {
 }
 
 #[test]
-fn what_cannot_be_read_is_damage() {
+fn an_undecodable_record_is_reported_as_damage() {
     for (key, value) in [("identity", "\u{1}x"), ("format", "abc"), ("applied", "zzz"), ("vote", "\u{7}")] {
         let disk = Disk::new();
         create(&disk);
@@ -161,7 +161,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 /// The key-value engine writes directly to the backend. After a failed write, RocksDB rejects all writes
 /// until it is reopened. The store must therefore report the failure, so that its owner reopens it.
 #[test]
-fn what_fails_for_the_engine_is_trouble_of_the_store() {
+fn a_failed_engine_write_marks_the_store_as_failed() {
     let disk = Disk::new();
     let store = create(&disk);
     disk.set_hook(Some(Arc::new(|effect| match effect {
@@ -198,7 +198,7 @@ fn a_file_in_the_way_is_an_error_and_not_a_panic() {
 }
 
 #[test]
-fn a_damaged_file_is_damage() {
+fn a_corrupt_rocksdb_manifest_is_reported_as_damage() {
     let directory = tempfile::tempdir().unwrap();
     let options = on_disk(&directory);
     Store::create(options.clone(), STORAGE).unwrap().close();
@@ -239,10 +239,11 @@ async fn everything_synced_is_there_after_a_restart_of_rocksdb() {
     assert_eq!(store.queue().load().unwrap(), [(0, Tx(Bytes::from_static(b"waiting")))]);
 }
 
-/// A single response can reveal several pairs of conflicting headers. The later pairs then arrive while the
+/// Concurrent calls of `keep_evidence` must not overwrite each other's records. Such calls occur when a
+/// single response reveals several pairs of conflicting headers. The later pairs then arrive while the
 /// storage thread is still writing the first.
 #[tokio::test]
-async fn concurrently_found_evidence_and_the_envelope_start_survive() {
+async fn concurrent_evidence_and_strict_from_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::create(on_disk(&directory), STORAGE).unwrap();
     let writer = store.writer(no_notify());

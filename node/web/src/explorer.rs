@@ -28,8 +28,8 @@ pub use routes::router;
 
 /// An app's extension of the explorer. Without an extension, transactions are shown as raw bytes.
 pub trait Explorer: Send + Sync + 'static {
-    /// Describes a block and its transactions, starting at transaction index `from`. Returning `None` selects
-    /// the default rendering.
+    /// Describes a block and its transactions, starting at transaction index `from`. If this returns `None`,
+    /// the explorer lists the raw transactions.
     fn block<'a>(&'a self, block: &'a Block, from: usize) -> BoxFuture<'a, Option<Part>> {
         let _ = (block, from);
         ready(None).boxed()
@@ -174,7 +174,8 @@ impl Cell {
     }
 }
 
-/// Joins arbitrary bytes into a path, percent-encoding each segment.
+/// Builds the path of a sheet from segments, which may contain arbitrary bytes. Each segment is
+/// percent-encoded.
 #[must_use]
 pub fn path(parts: &[&[u8]]) -> String {
     let parts = parts.iter().map(|part| percent_encode(part, NON_ALPHANUMERIC).to_string());
@@ -214,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_text_only_where_they_are() {
+    fn printable_bytes_are_shown_as_text_and_others_as_hex() {
         assert_eq!(shown("a=<b>ä".as_bytes(), 20), Cell::text("a=<b>ä"));
         assert_eq!(shown("ääää".as_bytes(), 2), Cell::text("ää…"));
         assert_eq!(shown(b"a\x00b", 20), Cell::code("0x610062"));
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_holds_any_name() {
+    fn path_segments_are_percent_encoded() {
         assert_eq!(path(&[b"key", b"a/b?"]), "key/a%2Fb%3F");
     }
 }

@@ -8,9 +8,9 @@
 //! transaction's progress as JSON. Followers accept transactions too. If a node cannot report a definite
 //! outcome, its response identifies the leader.
 //!
-//! A response can include a height, `since`, up to which no block contains the transaction. A client that
-//! retries passes it back as `since=HEIGHT`. The node can then rule out a duplicate by checking only the
-//! later blocks.
+//! A response can include a height called `since`. It means that the transaction is not in any block at or
+//! below that height. A client that retries passes the height back as `since=HEIGHT`. The node then needs to
+//! check only the higher blocks to rule out a duplicate.
 
 use std::fmt;
 use std::ops::Deref;
@@ -74,10 +74,11 @@ pub struct Config {
     pub max_tx_bytes: usize,
     /// Maximum body size of `POST /tx/batch`.
     pub max_batch_bytes: usize,
-    /// Maximum number of transactions in a `POST /tx/batch`. The sequencer serves no other request while it
-    /// checks a batch for duplicates.
+    /// Maximum number of transactions in a `POST /tx/batch`. The limit exists because the sequencer serves no
+    /// other request while it checks a batch for duplicates.
     pub max_batch_txs: usize,
-    /// Timeout that applies separately to receiving a request body and to accepting its transactions.
+    /// Timeout for receiving a request body. The same timeout then applies again to accepting the body's
+    /// transactions.
     pub request_timeout: Duration,
     /// Timeout for `wait` if the request has no `timeout` parameter.
     pub default_wait: Duration,
@@ -146,8 +147,9 @@ pub struct KvHttp {
     pub gather: Option<Arc<PostBatcher>>,
     /// Reports when a transaction is committed or executed.
     pub await_tx: Recipient<AwaitTx>,
-    /// Interval at which the reaper moves transactions from the engine's in-memory pool to the sequencer.
-    /// Until then, the sequencer does not know them. `None` if new transactions go directly to the sequencer.
+    /// Interval at which the reaper moves transactions from the engine's in-memory pool to the sequencer. The
+    /// sequencer does not know a transaction until it has been moved. `None` if new transactions go directly
+    /// to the sequencer.
     pub pooled: Option<Duration>,
     /// Reports the current leader. `None` if no other node can be the leader.
     pub cluster: Option<Recipient<GetCluster>>,
@@ -478,14 +480,14 @@ async fn post_tx(
     };
     let receipt = receipts.into_iter().next().unwrap_or_else(|| Receipt::Queued(tx.hash()));
     let (Receipt::Queued(hash) | Receipt::InChain(hash, _) | Receipt::Dropped(hash, _)) = receipt;
-    // The transaction now counts against the queue's limit, so it no longer needs to count against
-    // `max_body_bytes`.
+    // Release the body's share of `max_body_bytes`. The transaction now counts against the queue's limit
+    // instead.
     drop((tx, held));
     debug!(%hash, "accepted a transaction");
     match wait {
         None => accepted(since),
-        // This future is large. Without the box, it would also enlarge the future of every request that does
-        // not wait.
+        // Box this future, because it is large. Unboxed, it would be part of the handler's future and would
+        // also cost memory in requests that do not wait.
         Some(wait) => Box::pin(api.wait_and_respond(hash, wait, timeout, receipt, since)).await,
     }
 }
@@ -586,8 +588,8 @@ async fn get_store(api: Admitted, method: Method) -> Response {
     }
 }
 
-/// Handles `GET /stats`. `injected_txs` counts from process start, and the other counters from the first
-/// block.
+/// Handles `GET /stats`. `injected_txs` counts the transactions accepted since this process started. The
+/// other counters cover the whole chain.
 async fn get_stats(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
@@ -607,7 +609,8 @@ async fn get_stats(api: Admitted, method: Method) -> Response {
 
 /// Decodes the first `key` parameter of a query string.
 ///
-/// Keys are arbitrary bytes, which the usual lossy UTF-8 decoding would corrupt.
+/// The query is parsed by hand because a key may contain arbitrary bytes. The usual parser decodes values as
+/// lossy UTF-8, which would corrupt such a key.
 fn key_of(query: &str) -> Vec<u8> {
     let decode =
         |text: &str| -> Vec<u8> { percent_encoding::percent_decode_str(&text.replace('+', " ")).collect() };

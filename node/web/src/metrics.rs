@@ -1,7 +1,7 @@
 //! The node's Prometheus metrics.
 //!
-//! A metric keeps ev-node's name if it has the same meaning. Other metrics are named `evnode_<actor>_…`.
-//! Every series has the label `chain_id`.
+//! If ev-node has a metric with the same meaning, Baton uses ev-node's name for it. Other metrics are named
+//! `evnode_<actor>_…`. Every series has the label `chain_id`.
 //!
 //! Actors update their own counters. The node's status, the store's statistics and the process metrics are
 //! collected at scrape time.

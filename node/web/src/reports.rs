@@ -107,7 +107,7 @@ mod tests {
     const NOW: Sample = Sample { height: 9, txs: 40 };
 
     #[test]
-    fn a_minute_of_a_member_shows_blocks_transactions_lag_and_da() {
+    fn a_members_summary_shows_blocks_transactions_lag_and_da() {
         let report = Report { status: node_status(), reasons: vec![] };
         let leader = Some("n1".to_owned());
         let expected = Minute { blocks: 4, txs: 30, lag: Some(0), waits_for_da: Some(9), leader };
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_of_a_full_node_shows_how_far_it_is_behind() {
+    fn a_full_nodes_summary_shows_its_lag() {
         let mut report = Report { status: node_status(), reasons: vec![] };
         let sync = Some(SyncView { highest: Height(12), ..SyncView::default() });
         report.status.follow = Some(FollowView { sync, ..FollowView::default() });

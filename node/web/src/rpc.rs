@@ -48,7 +48,8 @@ use crate::body::{Budget, Unread};
 use crate::explorer::{self, Source};
 use crate::metrics;
 
-/// Minimum response size in bytes for compression, as in ev-node. The client must request compression.
+/// Minimum response size in bytes for compression, as in ev-node. A response is compressed only if the client
+/// requests it.
 const COMPRESS_FROM: usize = 1024;
 
 baton_actors::metrics! {
@@ -276,8 +277,9 @@ async fn bounded(State(limiter): State<CallLimiter>, request: Request, next: Nex
 
 /// Buffers a response so that its body has a known size.
 ///
-/// `connectrpc` holds the whole body in memory but does not report its size. Only bodies of known size count
-/// against the budget for unread responses ([`Unsent`](crate::body::Unsent)).
+/// The server limits the total size of unread responses ([`Unsent`](crate::body::Unsent)), but it can count
+/// only bodies of known size. `connectrpc` does not report the size, although it already holds the whole body
+/// in memory.
 async fn with_known_size(answer: Response) -> Response {
     let (head, body) = answer.into_parts();
     let Ok(body) = body.collect().await else {
@@ -352,8 +354,9 @@ struct StatusQuery {
 
 /// Handles `/status`.
 ///
-/// The body's `recent` field is the version of the event and DA submission lists. A client can pass it back
-/// as `?recent=`. The two lists are omitted if that version is still current.
+/// The body includes two lists: recent events and recent DA submissions. Its `recent` field is a version
+/// number for both lists. A client can pass that number back as `?recent=`. If the lists have not changed
+/// since that version, the response omits them.
 async fn status(
     State(plain): State<StatusState>,
     seen: Result<Query<StatusQuery>, QueryRejection>,

@@ -143,7 +143,7 @@ mod tests {
     use crate::admin::status::tests::node_status;
 
     #[test]
-    fn only_the_process_that_is_meant_gives_signs_of_life() {
+    fn the_watchdog_applies_only_to_the_process_that_systemd_names() {
         let text = |text: &str| Some(text.to_owned());
         assert_eq!(watchdog(text("30000000"), text("7"), 7), Some(Duration::from_secs(30)));
         assert_eq!(watchdog(text("30000000"), None, 7), Some(Duration::from_secs(30)));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_manager_gets_signs_of_life_while_the_actors_answer() {
+    async fn watchdog_pings_are_sent_while_the_actors_reply() {
         use actix::Actor;
         struct Board;
         impl Actor for Board {

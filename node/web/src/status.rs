@@ -57,7 +57,8 @@ pub struct Board {
     config: Config,
     links: Links,
     store: Store,
-    /// The start time and result of the latest query, which may still be running.
+    /// The latest query of the actors: its start time, and a shared future for its result. The query may
+    /// still be running.
     last: Option<(Instant, Shared<LocalBoxFuture<'static, NodeStatus>>)>,
 }
 
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_board_says_what_the_actors_say() {
+    async fn the_status_contains_the_reply_of_each_actor() {
         let status = query_board(false, store()).await;
         assert_eq!(status.raft.map(|raft| raft.term), Some(Term(3)));
         assert_eq!(status.supervisor.map(|supervisor| supervisor.executed), Some(Height(7)));
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_silent_actor_is_a_missing_part_and_no_more() {
+    async fn a_silent_actor_omits_only_its_own_part_of_the_status() {
         let status = query_board(true, store()).await;
         assert_eq!(status.raft, None);
         assert_eq!(status.supervisor.map(|supervisor| supervisor.executed), Some(Height(7)));
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_who_ask_at_once_ask_the_actors_once() {
+    async fn concurrent_requests_share_one_query_of_the_actors() {
         let asked = Rc::new(Cell::new(0));
         let count = asked.clone();
         let all = async move {
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_store_that_fails_is_trouble_beside_everything_else() {
+    async fn a_store_failure_is_reported_with_the_rest_of_the_status() {
         let store = store();
         store.close();
         let failed = store.reader().header(Height(1)).unwrap_err();

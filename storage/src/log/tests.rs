@@ -97,7 +97,7 @@ fn what_is_cut_off_while_it_is_read_is_no_damage() {
 }
 
 #[test]
-fn a_body_that_is_gone_without_a_truncation_is_damage() {
+fn a_missing_body_without_a_truncation_is_corruption() {
     let device = written(3);
     let log = Log::load(&*device).expect("it loads");
     let disk = device.clone();

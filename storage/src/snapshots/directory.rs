@@ -58,7 +58,7 @@ impl SnapshotFiles for Directory {
         let Some(folders) = absent(fs::read_dir(&self.path))? else { return Ok(vec![]) };
         let mut heights = vec![];
         for folder in folders {
-            // Ignore entries with non-numeric names, which baton did not create.
+            // Ignore entries with non-numeric names, because baton did not create them.
             heights.extend(folder?.file_name().to_str().and_then(|name| name.parse().ok()).map(Height));
         }
         heights.sort_unstable();

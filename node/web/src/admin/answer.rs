@@ -23,7 +23,7 @@ const MAX_TEXT_BYTES: usize = 256;
 /// Maximum number of names in one command.
 const MAX_NAMES: usize = 16;
 
-/// The outcome recorded in the audit event that precedes a command's execution.
+/// The placeholder outcome in a command's first audit event, which is written before the command runs.
 pub(super) const OUTCOME_REQUESTED: &str = "asked";
 /// The default reason for a pause or hand-off.
 pub(super) const BY_OPERATOR: &str = "requested by an operator";
@@ -232,7 +232,8 @@ where
     })
 }
 
-/// Checks the number and length of a command's strings, which end up in audit events and the Raft log.
+/// Checks the number and length of a command's strings. They are limited because they are written to audit
+/// events and to the Raft log.
 fn check_limits(command: &Command) -> Result<(), Refusal> {
     let texts: Vec<&String> = match command {
         Command::Status

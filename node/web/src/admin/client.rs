@@ -16,7 +16,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 /// Response timeout for read-only commands, which return immediately unless the node is frozen.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum response size in bytes. A status can list every member with all its reasons for being ineligible.
+/// Maximum response size in bytes. It is larger than the request limit, because a status can list every
+/// member with all its reasons for being ineligible.
 const MAX_RESPONSE_BYTES: u64 = 16 * MAX_LINE_BYTES as u64;
 
 /// A failure to get a response from the node.

@@ -72,7 +72,8 @@ pub enum Command {
     /// Change the membership.
     Change {
         change: Change,
-        /// The membership's expected config version. The change is rejected if the current version differs.
+        /// The config version that the operator expects the current membership to have. The change is
+        /// rejected if the actual version differs.
         #[serde(default)]
         version: Option<u64>,
         /// Allow the change even if it leaves exactly two voters, or involves a member that has not caught
@@ -218,9 +219,9 @@ pub enum Answer {
     },
     /// The dry run succeeded. The membership is unchanged.
     WouldChange(PlannedChange),
-    /// The engine has captured its state after a block and is writing the snapshot.
+    /// The engine has captured its state and is writing the snapshot.
     SnapshotBegun {
-        /// The block's height.
+        /// The height of the last block that the captured state includes.
         height: u64,
     },
     /// The membership was changed.
@@ -378,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_with_words_nobody_knows_is_refused() {
+    fn a_request_with_an_unknown_command_or_field_is_refused() {
         for line in [
             r#"{"v":1,"command":"reboot"}"#,
             r#"{"v":1,"command":"status","more":1}"#,
@@ -394,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_says_everything_that_was_asked() {
+    fn the_audit_text_includes_every_argument_of_a_change() {
         let change = Change::Replace { old: "b".to_owned(), new: "d".to_owned() };
         let command = Command::Change { change, version: Some(7), force: true, dry_run: false };
         assert_eq!(command.words(), "replace b d (version 7) by force");
@@ -402,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn who_should_be_asked_is_part_of_the_refusal() {
+    fn a_not_leader_refusal_names_the_leader() {
         let leader = LeaderHint { name: "node2".to_owned(), ..LeaderHint::default() };
         for refusal in [
             Refusal::from(ChangeError::NotLeader(Some(leader.clone()))),

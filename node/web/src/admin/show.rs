@@ -177,7 +177,7 @@ mod tests {
     use crate::admin::status::{status, tests::node_status};
 
     #[test]
-    fn the_page_says_who_leads_and_how_everybody_is() {
+    fn the_output_shows_the_leader_and_the_state_of_each_member() {
         let page = page(&status("n1", &node_status()));
         let note = Note::TwoVoters;
         let wanted = format!(
@@ -199,7 +199,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
-    fn a_removed_member_does_not_say_that_the_chain_stands() {
+    fn a_removed_member_omits_the_quorum_warning() {
         let mut status = status("n1", &node_status());
         status.spare_voters = None;
         assert_eq!(notes(&status), [Note::NoQuorum(2)]);
@@ -208,7 +208,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
-    fn what_is_not_in_order_is_named_below() {
+    fn each_problem_gets_a_warning_below_the_table() {
         let mut status = status("n1", &node_status());
         status.pause = Some("engine: hangs".to_owned());
         status.spare_voters = None;
@@ -251,7 +251,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
-    fn trouble_with_da_is_in_the_head() {
+    fn a_da_error_is_shown_in_the_summary() {
         let mut status = status("n1", &node_status());
         status.da = Da { included: 5, waiting: 4, trouble: Some("DA refuses connections".to_owned()) };
         let page = page(&status);
@@ -260,7 +260,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
-    fn a_pause_and_a_bare_quorum_are_named() {
+    fn a_pause_and_a_lack_of_spare_voters_get_warnings() {
         let mut status = status("n1", &node_status());
         status.paused = Some("a look".to_owned());
         status.members[2].voter = true;
@@ -269,7 +269,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
-    fn a_dead_member_is_not_shown_as_it_was() {
+    fn a_member_with_a_stale_report_is_shown_as_silent() {
         let mut status = status("n1", &node_status());
         status.members[1].producing = true;
         status.members[1].told_ms_ago = Some(5_000);
@@ -279,7 +279,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
-    fn a_node_without_a_cluster_has_a_page_too() {
+    fn the_status_of_a_node_without_a_cluster_can_be_shown() {
         let status = Status { node: "n9".to_owned(), ..Status::default() };
         let page = page(&status);
         assert!(page.lines().any(|line| line.starts_with("asked ") && line.ends_with("n9")), "{page}");

@@ -79,7 +79,7 @@ impl Admin {
     /// Binds the socket, replacing a stale socket left by an earlier process.
     ///
     /// The caller must open the store first. The store's lock guarantees that no other node is using this
-    /// home.
+    /// home, so an existing socket is always stale.
     ///
     /// # Errors
     ///
@@ -257,7 +257,8 @@ fn bind(path: &Path) -> io::Result<UnixListener> {
 
 /// A socket path that fits the operating system's length limit.
 ///
-/// A longer path is shortened by opening its directory and addressing that through `/proc/self/fd`.
+/// If the original path is too long, its directory is opened, and the path is replaced with
+/// `/proc/self/fd/<descriptor>/<file name>`.
 #[derive(Debug)]
 pub(super) struct ShortPath {
     path: PathBuf,

@@ -21,7 +21,8 @@ pub struct Status {
     pub term: Option<u64>,
     /// The cluster ID. `None` until the node joins a cluster.
     pub cluster: Option<String>,
-    /// The membership's config version. The `--version` option of a membership change is compared with it.
+    /// The membership's config version. A membership change with the `--version` option is rejected unless
+    /// the option equals this value.
     pub version: u64,
     /// Whether a membership change is in progress (joint consensus).
     pub joint: bool,
@@ -54,7 +55,7 @@ pub struct Status {
 /// Progress of DA inclusion.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Da {
-    /// The height up to which the log records all headers and data as included.
+    /// All headers and data up to this height are on DA, as recorded in the Raft log.
     pub included: u64,
     /// Number of blocks above `included`.
     pub waiting: u64,
@@ -282,7 +283,8 @@ fn lines(view: &ClusterView, status: &NodeStatus, leader: Option<MemberId>) -> V
     let own = status.raft.as_ref().map(|raft| raft.id);
     let paused = status.supervisor.as_ref().is_some_and(|supervisor| supervisor.paused.is_some());
     let mut lines: Vec<_> = view.members.iter().map(|member| line(member, leader, paused)).collect();
-    // This node's local state is newer than the last report that it sent to the other members.
+    // Fill this node's own row from its local state, which is newer than the last report that it sent to the
+    // other members.
     for (line, member) in lines.iter_mut().zip(&view.members) {
         if Some(member.id) != own {
             continue;
@@ -424,7 +426,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn members_stand_in_order_with_what_is_known_of_each() {
+    fn members_are_listed_in_order_with_their_role_and_lag() {
         let status = status("n1", &node_status());
         let rows: Vec<_> = status.members.iter().map(|line| (&*line.name, &*line.role, line.lag)).collect();
         assert_eq!(rows, [("n1", "leader", Some(0)), ("n2", "voter", Some(2)), ("n3", "learner", None)]);
@@ -436,14 +438,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_leads_and_is_paused_is_not_shown_as_producing() {
+    fn a_paused_leader_is_not_shown_as_producing() {
         let mut node = node_status();
         node.supervisor.as_mut().unwrap().pause = Some("no quorum acknowledges it".to_owned());
         assert!(!status("n1", &node).members[0].producing);
     }
 
     #[test]
-    fn the_leader_is_whom_raft_names_with_the_addresses_it_told() {
+    fn the_leader_comes_from_raft_and_has_its_advertised_addresses() {
         let leader = leader(&node_status()).unwrap();
         assert_eq!((&*leader.name, &*leader.address, &*leader.rpc), ("n1", "h1:5001", "h1:7331"));
         let mut other = node_status();
@@ -530,7 +532,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_node_that_belongs_to_nothing_yet_says_so() {
+    fn a_node_without_a_cluster_reports_no_leader_and_no_members() {
         let status = status("n9", &NodeStatus::default());
         assert_eq!((status.cluster, status.leader, status.members.len()), (None, None, 0));
     }

@@ -230,7 +230,7 @@ fn uid() -> u32 {
 }
 
 #[test]
-fn commands_reach_their_part_and_every_change_is_on_record() {
+fn commands_reach_their_actor_and_every_change_is_audited() {
     run(|| async {
         let socket = TestSocket::of(parts(), |_| {});
         let Answer::Status(status) = socket.ask(Command::Status).await else { panic!("no status") };
@@ -290,7 +290,7 @@ fn a_dry_run_changes_nothing_and_is_not_audited() {
 }
 
 #[test]
-fn who_does_not_lead_says_whom_to_ask() {
+fn a_follower_refuses_commands_and_names_the_leader() {
     run(|| async {
         let leader = LeaderHint { name: "n2".to_owned(), rpc: "h2:7331".to_owned(), ..LeaderHint::default() };
         let mut parts = parts();
@@ -338,7 +338,7 @@ fn a_node_needed_for_quorum_stops_only_with_force() {
 }
 
 #[test]
-fn another_user_is_turned_away_and_put_on_record() {
+fn an_unauthorised_user_is_refused_and_audited() {
     run(|| async {
         let socket = TestSocket::of(parts(), |config| config.users = vec![u32::MAX]);
         assert!(socket.raw(b"").await.contains("forbidden"));
@@ -348,7 +348,7 @@ fn another_user_is_turned_away_and_put_on_record() {
 }
 
 #[test]
-fn the_socket_is_for_its_owner_and_gone_after_the_end() {
+fn the_socket_is_owner_only_and_is_removed_at_shutdown() {
     run(|| async {
         let mut socket = TestSocket::of(parts(), |_| {});
         assert_eq!(std::fs::metadata(&socket.path).unwrap().permissions().mode() & 0o777, 0o600);
@@ -361,7 +361,7 @@ fn the_socket_is_for_its_owner_and_gone_after_the_end() {
 }
 
 #[test]
-fn a_socket_that_was_left_is_replaced_and_any_other_file_is_not() {
+fn a_stale_socket_is_replaced_but_a_regular_file_is_not() {
     run(|| async {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("admin.sock");
@@ -391,7 +391,7 @@ fn a_home_with_a_long_path_has_a_socket_too() {
 }
 
 #[test]
-fn what_is_no_request_is_refused_with_a_reason() {
+fn a_malformed_request_is_refused_with_a_reason() {
     run(|| async {
         let socket = TestSocket::of(parts(), |_| {});
         let longest = MAX_LINE_BYTES.to_string();
@@ -413,7 +413,7 @@ fn what_is_no_request_is_refused_with_a_reason() {
 }
 
 #[test]
-fn silence_and_crowds_are_bounded() {
+fn slow_clients_time_out_and_excess_connections_are_refused() {
     run(|| async {
         let socket = TestSocket::of(parts(), |config| config.connections = 2);
         let begun = tokio::time::Instant::now();

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::Source;
 
-/// Maximum number of sheets built concurrently. Further requests wait until their request timeout.
+/// Maximum number of sheets built concurrently. Further requests wait for their turn, or until they time out.
 const MAX_CONCURRENT_SHEETS: usize = 2;
 
 #[derive(Clone)]

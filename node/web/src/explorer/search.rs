@@ -14,12 +14,13 @@ const SCAN_TIME_LIMIT: Duration = Duration::from_millis(300);
 /// The result of scanning blocks for a transaction.
 enum Searched {
     Found(Place),
-    /// The transaction is not at this height or above. Lower blocks have not been scanned.
+    /// The scan stopped at this height without finding the transaction. Lower blocks have not been scanned.
     Until(Height),
 }
 
 impl Source {
-    /// Resolves a search term. `before` resumes an earlier scan below that height.
+    /// Resolves a search term. If `before` is set, an earlier scan for a transaction continues with the
+    /// blocks below that height.
     pub(super) async fn find(&self, text: &str, before: Option<Height>) -> Result<Sheet, StoreError> {
         let go = |go: String| Ok(Sheet { go: Some(go), ..Sheet::default() });
         let text = text.trim();

@@ -15,7 +15,7 @@ const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream")
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const NO_SNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 
-/// Header with a height up to which no block contains the accepted transaction.
+/// Header with the `since` height. The accepted transaction is not in any block at or below that height.
 const SINCE: HeaderName = HeaderName::from_static("baton-since");
 /// Header with the leader's name.
 const LEADER: HeaderName = HeaderName::from_static("baton-leader");
@@ -138,7 +138,8 @@ impl Answer {
         }
         if let Some(leader) = &self.leader {
             response.headers_mut().insert(TERM, leader.term.into());
-            // A name that is not a valid header value appears only in the body.
+            // If the leader's name is not a valid header value, omit the header. The body still contains the
+            // name.
             if let Ok(name) = HeaderValue::from_str(&leader.name) {
                 response.headers_mut().insert(LEADER, name);
             }
@@ -170,8 +171,8 @@ pub(super) fn error_text(status: StatusCode, text: &'static str) -> Response {
     (status, headers, format!("{text}\n")).into_response()
 }
 
-/// Builds the response for a stored value. Any client can store a value, so browsers must not render it as
-/// HTML.
+/// Builds the response for a stored value. The headers prevent browsers from rendering the value as HTML,
+/// because any client can store a value.
 pub(super) fn value(bytes: Bytes) -> Response {
     let content = if std::str::from_utf8(&bytes).is_ok() { TEXT } else { BINARY };
     let headers = [(header::CONTENT_TYPE, content), (header::X_CONTENT_TYPE_OPTIONS, NO_SNIFF)];

@@ -13,8 +13,9 @@ type Reply = Result<Result<Posted, SubmitError>, MailboxError>;
 
 /// Collects the posts that arrive during one pass of the runtime's scheduler.
 ///
-/// `Config::max_requests` bounds the size of a batch. No timer delays a post. Several batches may be in
-/// flight at once, because sending them one at a time is not measurably faster.
+/// A batch is sent right after that pass, without waiting for a timer. Its size is bounded by
+/// `Config::max_requests`. Several batches may be in flight at once, because waiting for the previous batch
+/// gives no measurable gain.
 #[derive(Debug)]
 pub struct PostBatcher {
     sequencer: Recipient<PostEach>,

@@ -11,8 +11,9 @@ use baton_storage::Reader;
 /// The leader's reaper later moves them from the pool to the sequencer. A follower runs no reaper, so it
 /// rejects all posts.
 ///
-/// A transaction that is already in the chain is not added to the pool. Its block could leave the replay
-/// window before the reaper submits the transaction, which would then be committed twice (P3).
+/// A transaction that is already in the chain is not added to the pool. While the duplicate waited in the
+/// pool, the block with the original could leave the replay window. The sequencer would then no longer
+/// recognise the duplicate, and the transaction would be committed twice (P3).
 #[derive(Clone, Debug)]
 pub struct PoolIntake {
     /// The engine's pool.
@@ -59,8 +60,8 @@ impl Handler<PostTxs> for PoolIntake {
             if let Some(since) = since.filter(|since| !fresh.is_empty() && since.next() < found.window) {
                 return Err(SubmitError::TooOld { since, window: found.window });
             }
-            // A transaction may have been committed since the lookup above. The pool learns of that when the
-            // engine executes the block.
+            // One of these transactions may have been committed since the lookup above. That is harmless,
+            // because the pool learns of the commit when the engine executes the block.
             let pooled = match fresh.is_empty() {
                 true => vec![],
                 false => pool.send(SubmitTxs { txs: fresh }).await.map_err(gone)??,

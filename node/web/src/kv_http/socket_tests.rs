@@ -20,11 +20,12 @@ use tokio::task::LocalSet;
 use super::{Config, KvHttp, Metrics, PostBatcher};
 use crate::rpc::serve::{self, Limits, Listener};
 
-/// A fake sequencer that records all transactions and rejects the transaction `full`.
+/// A fake sequencer that records all transactions. It replies with `QueueFull` if a transaction's content is
+/// `full`.
 #[derive(Clone)]
 struct Sequencer {
     received: Rc<RefCell<Vec<Tx>>>,
-    /// Each reply needs a permit, so a test can delay replies by holding the only one.
+    /// A semaphore with one permit, which each reply needs. A test delays the replies by holding the permit.
     syncs: Arc<Semaphore>,
 }
 
@@ -117,7 +118,7 @@ const LAST: &str = "GET /last HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\
 /// Reads all responses until the server closes the connection.
 async fn replies(mut stream: TcpStream) -> String {
     let mut all = vec![];
-    // The server may close the connection with a reset.
+    // Ignore a read error, because the server may close the connection with a reset.
     let _ = stream.read_to_end(&mut all).await;
     String::from_utf8_lossy(&all).into_owned()
 }

@@ -284,7 +284,7 @@ async fn the_counters_have_testapps_names() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_answers_how_far_the_transaction_came() {
+async fn the_response_reports_the_stage_that_was_waited_for() {
     local(async {
         let fixture = Fixture::usual().await;
         let (status, accepted) = fixture.json("POST", "/tx?wait=accepted", "s=v").await;
@@ -374,7 +374,7 @@ async fn a_body_over_the_limit_is_refused_and_not_cut_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_never_ends_or_breaks_is_given_up() {
+async fn a_stalled_body_gets_408_and_a_broken_body_gets_400() {
     local(async {
         let fixture = Fixture::usual().await;
         let endless = Body::from_stream(futures::stream::pending::<Result<Bytes, std::io::Error>>());
@@ -402,7 +402,7 @@ async fn a_wait_that_runs_out_says_that_the_transaction_stays_queued() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_does_not_answer_leaves_the_outcome_open() {
+async fn a_silent_sequencer_results_in_504_with_status_unknown() {
     local(async {
         let fixture = Fixture::new(|_| None, |_| None).await;
         let (status, answer) = fixture.json("POST", "/tx", "s=v").await;
@@ -412,7 +412,7 @@ async fn a_node_that_does_not_answer_leaves_the_outcome_open() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_waited_for_says_why() {
+async fn each_wait_error_has_a_status_and_a_reason() {
     local(async {
         let cases = [
             (AwaitError::Dropped("too big".into()), 422, "dropped"),
@@ -431,7 +431,7 @@ async fn what_cannot_be_waited_for_says_why() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repetition_names_the_height_of_the_first_answer() {
+async fn the_since_height_is_returned_and_passed_on_with_a_retry() {
     local(async {
         let fixture = Fixture::usual().await;
         let (_, headers, _) = fixture.send("POST", "/tx", "s=v").await;
@@ -448,7 +448,7 @@ async fn a_repetition_names_the_height_of_the_first_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeat_older_than_the_window_gets_409_and_blocks_to_check() {
+async fn a_retry_older_than_the_replay_window_gets_409_with_a_reason() {
     local(async {
         let too_old = |_: &PostTxs| Some(Err(SubmitError::TooOld { since: Height(3), window: Height(9) }));
         let fixture = Fixture::new(too_old, |_| None).await;
@@ -463,7 +463,7 @@ async fn a_repeat_older_than_the_window_gets_409_and_blocks_to_check() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_answer_that_is_not_final_says_who_leads() {
+async fn responses_without_a_definite_outcome_name_the_leader() {
     local(async {
         let leader = LeaderHint {
             id: MemberId(0xab),
@@ -530,7 +530,7 @@ async fn more_requests_than_the_limit_are_refused() {
 }
 
 #[test]
-fn listings_without_end_leave_room_for_transactions() {
+fn stalled_listings_do_not_block_transactions() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
     runtime.unwrap().block_on(local(async {
         let fixture = Fixture::with_max_requests(20, queued, applied).await;

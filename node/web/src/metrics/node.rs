@@ -65,8 +65,8 @@ impl Gauges<'_> {
     }
 }
 
-/// Replaces the numbers in a readiness reason with an ellipsis. The reason is a label value, so every new
-/// number would otherwise create a new series.
+/// Replaces the numbers in a readiness reason with an ellipsis. The reason is used as a label value. If it
+/// kept its numbers, every change of a number would create a new series.
 fn without_numbers(reason: &str) -> String {
     let word = |word: &str| {
         if word.starts_with(|first: char| first.is_ascii_digit()) { "…" } else { word }.to_owned()

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::explorer::{Explorer, Queue};
 
-/// Timeout for the journal's reply. The journal may be blocked on disk I/O.
+/// Timeout for the journal's reply. It is needed because the journal may be blocked on disk I/O.
 const JOURNAL_REPLIES_WITHIN: Duration = Duration::from_millis(250);
 /// Number of DA submissions in `/status`. `/da/submissions` lists all retained submissions.
 const SUBMISSIONS: usize = 10;

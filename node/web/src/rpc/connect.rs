@@ -24,8 +24,8 @@ use tracing::{debug, error};
 
 use super::service::Service;
 
-/// Size of the largest response that is compressed, in bytes. The limit exists because `connectrpc`
-/// compresses on the thread that also sends Raft's heartbeats.
+/// Size of the largest response that is compressed, in bytes. `connectrpc` compresses on the thread that also
+/// sends Raft's heartbeats, so compressing a larger response could delay them.
 const COMPRESS_TO: usize = 256 << 10;
 
 /// The supported RPC methods.
@@ -119,8 +119,8 @@ impl Services {
         }
     }
 
-    /// Runs a method that reads the store on a blocking thread, so that a slow disk does not delay other
-    /// requests.
+    /// Runs a method that reads the store. The method runs on a blocking thread, so that a slow disk does not
+    /// delay other requests.
     async fn read<Q, A>(
         &self,
         body: &[u8],
@@ -210,7 +210,8 @@ fn decode<Q: Message + Default + DeserializeOwned>(
     format: CodecFormat,
 ) -> Result<Q, ConnectError> {
     let decoded = match format {
-        // serde also accepts a JSON array for a struct, but Go's protojson requires an object.
+        // Reject any JSON value other than an object, as Go's protojson does. serde alone would also decode a
+        // struct from an array.
         CodecFormat::Json if !body.trim_ascii_start().starts_with(b"{") => {
             Err("not a JSON object".to_owned())
         }

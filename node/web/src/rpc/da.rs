@@ -35,7 +35,7 @@ pub(super) struct Visualiser {
     pub(super) condition: Condition,
     /// The header namespace and the data namespace.
     pub(super) namespaces: [Namespace; 2],
-    /// Limits these unauthenticated routes to one blob fetch at a time.
+    /// Allows only one blob fetch at a time, because any client can call these routes without authentication.
     pub(super) fetch_permits: Arc<Semaphore>,
 }
 

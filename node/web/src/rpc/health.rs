@@ -24,8 +24,9 @@ pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
 use crate::admin::status::{leader, status as cluster_status};
 
-/// Timeout for the reply of the status board, the actor that collects the node's status. It exceeds the
-/// board's own timeout, so that a partial status still arrives when another actor hangs.
+/// Timeout for the reply of the status board, the actor that collects the node's status. It is longer than
+/// the time that the board waits for the other actors. If one of them hangs, the board's partial status
+/// therefore still arrives in time.
 const BOARD_REPLIES_WITHIN: Duration = Duration::from_secs(3);
 
 /// Queries the node's status and evaluates its readiness.
@@ -46,8 +47,8 @@ impl fmt::Debug for Condition {
     }
 }
 
-/// Time in milliseconds without a report after which the leader counts as lost. The leader reports once per
-/// heartbeat interval.
+/// A follower considers its leader lost after this many milliseconds without a report from it. The leader
+/// reports once per heartbeat interval.
 const LEADER_SILENT_MS: u64 = 3_000;
 
 /// The node's status and readiness.
@@ -87,9 +88,14 @@ impl Condition {
 
 /// Returns the reasons why the node is not ready. The list is empty if it is ready.
 ///
-/// A member is ready if its store works and holds a block, a leader is known, and the member is eligible. A
-/// leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as not
-/// producing.
+/// A member is ready if all of these hold:
+///
+/// - Its store works and contains at least one block.
+/// - It knows a leader.
+/// - It is eligible.
+///
+/// A leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as
+/// not producing.
 #[must_use]
 fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> Vec<Unready> {
     let mut reasons = Vec::new();
@@ -412,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_of_engine_and_disk_is_all_named() {
+    fn engine_and_disk_problems_are_both_reported() {
         let why = ["engine: hangs".to_owned(), "disk: full".to_owned()];
         let status = supervised(|view| view.eligibility = Eligibility { reasons: why.to_vec() });
         assert_eq!(reasons(&status), why.map(Unready::Ineligible));
@@ -456,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_witness_is_ready_without_an_engine_and_not_without_a_disk() {
+    fn a_witness_is_ready_without_an_engine_but_not_with_a_full_disk() {
         let why = ["witness: no engine", "execution: unknown"];
         let mut status = follower();
         let supervisor = status.supervisor.as_mut().unwrap();
@@ -467,13 +473,13 @@ mod tests {
     }
 
     #[test]
-    fn trouble_of_the_store_is_named() {
+    fn a_store_error_is_a_reason_for_not_being_ready() {
         let status = NodeStatus { store_trouble: Some("i/o".to_owned()), ..leader() };
         assert_eq!(reasons(&status), [Unready::Storage("i/o".to_owned())]);
     }
 
     #[test]
-    fn parts_that_do_not_answer_are_named() {
+    fn actors_that_do_not_reply_are_reported() {
         let status = NodeStatus { raft: None, supervisor: None, ..leader() };
         assert_eq!(reasons(&status), [Unready::NoReply("raft"), Unready::NoReply("the supervisor")]);
     }
@@ -508,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_with_grant_and_quorum_is_one_for_clients() {
+    fn the_leader_check_requires_a_grant_and_a_quorum() {
         assert_eq!(not_leading(&leader()), None);
         assert!(matches!(not_leading(&follower()), Some(NotLeading::Other(leader)) if leader.name == "n1"));
         let status = supervised(|view| view.grant = None);

@@ -1,7 +1,8 @@
 //! `GET /`: the status page, a live view of the cluster.
 //!
 //! The files in `node/web/src/page` are combined into one document. Its content security policy allows only
-//! the page's own script and style, identified by hash, and requests to the serving node.
+//! the page's own script and style, which are identified by their hashes. The policy also restricts the
+//! page's requests to the node that serves it.
 
 use std::sync::LazyLock;
 
@@ -43,7 +44,8 @@ static PAGE: LazyLock<Page> = LazyLock::new(|| {
         "base-uri 'none'".to_owned(),
         "form-action 'none'".to_owned(),
         "frame-ancestors 'none'".to_owned(),
-        // Prevents the script from inserting text from the node as markup.
+        // Prevents the script from inserting strings as HTML, so that text received from the node cannot
+        // become markup.
         "require-trusted-types-for 'script'".to_owned(),
         "trusted-types 'none'".to_owned(),
     ];

@@ -49,8 +49,8 @@ pub struct Limits {
     /// Maximum total size of the responses that clients have not read yet. Further large responses are
     /// replaced with 503.
     ///
-    /// One connection may use at most a quarter of this budget. Each connection also has a small allowance
-    /// outside the budget.
+    /// One connection may use at most a quarter of this budget. Small responses still get through when the
+    /// budget is used up, because each connection also has a small allowance of its own.
     pub answers: usize,
     /// Maximum number of concurrent RPC calls. Further calls fail with `unavailable`.
     pub calls: usize,
@@ -96,7 +96,8 @@ impl Limits {
 
 /// Raises the process's soft limit of open files to the hard limit, and returns the resulting limit.
 ///
-/// Shells and service managers default to 1024, for compatibility with programs that use `select`.
+/// The soft limit is usually only 1024. Shells and service managers keep it that low for compatibility with
+/// programs that use `select`.
 pub fn raise_open_files() -> u64 {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -246,8 +247,8 @@ impl Listener {
 
 /// Binds like `TcpListener::bind`, but with a longer accept queue.
 ///
-/// With the default length of 128, most clients in a large burst would wait a second for a TCP
-/// retransmission.
+/// The default queue holds 128 connections, so a large burst of clients would overflow it. Most of these
+/// clients would then wait a second for a TCP retransmission.
 async fn listen(address: &str) -> io::Result<TcpListener> {
     let mut refused = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
     for address in tokio::net::lookup_host(address).await? {
@@ -335,8 +336,8 @@ async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot:
     tokio::pin!(connection);
     let mut last = None;
     loop {
-        // Wake up regularly to check for unread responses. A client that keeps sending requests is never
-        // idle, so it could otherwise keep the connection without reading any response.
+        // Wake up regularly to check for unread responses. The idle timeout alone is not enough, because a
+        // client that keeps sending requests is never idle, even if it reads no response.
         let due = last.unwrap_or_else(|| idle_timer.due().min(Instant::now() + limits.idle / 4));
         tokio::select! {
             biased;

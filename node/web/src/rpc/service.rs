@@ -9,8 +9,9 @@
 //!
 //! A light node stores only headers, so it returns blocks without data.
 //!
-//! Only signed blocks are served, so "newest block" means the newest signed block. A block's signature is
-//! recorded with the next block, or shortly afterwards in a separate log entry.
+//! Only signed blocks are served, so "newest block" means the newest signed block. The tip may not be signed
+//! yet, because a block's signature reaches the Raft log later than the block. The signature arrives with the
+//! next block or, after a short delay, in a separate log entry.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -37,8 +38,8 @@ use super::health::Condition;
 use super::index::Index;
 use super::view::{View, retrieve};
 
-/// Timeout for querying the engine's position. On timeout, `GetState` returns the state after the block
-/// before the tip.
+/// Timeout for querying the engine's position. On timeout, `GetState` returns the state that resulted from
+/// the tip's parent block.
 const ENGINE_REPLIES_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for querying the p2p actor.
 const NETWORK_REPLIES_WITHIN: Duration = Duration::from_secs(2);
@@ -58,7 +59,7 @@ pub struct Chain {
     pub engine_position: Option<Recipient<GetPosition>>,
 }
 
-/// The lookup result for the head or tail of a p2p store.
+/// The result of looking up the newest or the oldest entry of a store in `GetP2PStoreInfo`.
 type Entry = Result<Option<P2pStoreEntry>, ConnectError>;
 
 /// Implements the RPC methods.
@@ -125,8 +126,9 @@ impl Service {
 
     /// Handles `GetState`.
     ///
-    /// Returns the state after the tip if the engine has executed the tip. Otherwise returns the state after
-    /// the previous block, whose root is in the tip's header.
+    /// If the engine has executed the tip, returns the resulting state. Otherwise returns the state that
+    /// resulted from the tip's parent block. The root of that state is known without the engine, because it
+    /// is in the tip's header.
     pub(super) fn state(
         &self,
         _: Empty,
@@ -267,7 +269,8 @@ impl Service {
 
     /// Handles `Livez`, the equivalent of `/health/live`.
     ///
-    /// ev-node has not had this service since v1.2, but its client on crates.io still calls it.
+    /// ev-node has not had this service since v1.2. Baton keeps it because ev-node's client on crates.io
+    /// still calls it.
     pub(super) async fn livez(&self, _: Empty) -> GetHealthResponse {
         let alive = self.condition.ask().await.is_some();
         GetHealthResponse::of(if alive { HealthStatus::Pass } else { HealthStatus::Fail })

@@ -11,7 +11,7 @@ use baton_storage::Store;
 
 use super::ask;
 
-/// The board's timeout, and the settings that it includes in the status.
+/// The board's configuration. All fields except the timeout are copied into the status.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Timeout for each actor's reply. The actors are queried concurrently.

@@ -12,7 +12,8 @@ use super::reason::Unready;
 
 /// Returns the reasons why the node is not ready. The list is empty if it is ready.
 ///
-/// The node is ready if it executes blocks, is close to the highest known header, and has a recent tip.
+/// The node is ready if it executes blocks and its tip is recent. The tip must also be at most `max_behind`
+/// blocks below the highest known header.
 pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) -> Vec<Unready> {
     let mut reasons = vec![];
     match &follow.observer {
@@ -70,8 +71,8 @@ pub(super) fn status(follow: &FollowView) -> Value {
     })
 }
 
-/// Returns the reasons why a restored sequencer is not producing yet. Such a node first follows the chain in
-/// `catch-up` mode. The list is empty in all other modes.
+/// Returns the reasons why a sequencer that is being restored is not producing yet. Before it produces, such
+/// a node follows the chain in `catch-up` mode. The list is empty in all other modes.
 fn not_producing(follow: &FollowView, waits: &[String]) -> Vec<Unready> {
     match (follow.mode, waits) {
         ("catch-up", []) => vec![Unready::CatchingUp("looking for the newest block of the chain".to_owned())],
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_do_not_answer_are_named_on_a_following_node_too() {
+    fn a_full_node_reports_actors_that_do_not_reply() {
         let silent = FollowView { observer: None, sync: None, ..follow() };
         assert_eq!(reasons(&silent), [Unready::NoReply("the observer"), Unready::NoReply("the syncer")]);
     }

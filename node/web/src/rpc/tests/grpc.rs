@@ -30,7 +30,7 @@ where
 }
 
 #[tokio::test]
-async fn grpc_over_h2c_answers_what_the_store_holds() {
+async fn grpc_over_h2c_returns_the_stored_data() {
     Setup::new(log())
         .run(async |node| {
             let request = GetBlockRequest { identifier: Some(Identifier::Height(2)) };

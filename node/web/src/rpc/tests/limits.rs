@@ -77,10 +77,11 @@ async fn excess_connections_get_503_until_a_slot_is_free() {
 }
 
 #[tokio::test]
-async fn many_clients_may_come_at_once() {
+async fn a_burst_of_connections_fits_into_the_accept_queue() {
     let most = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
     let clients = most.trim().parse::<usize>().unwrap().min(500);
-    // The listener never accepts, so all clients must fit into the accept queue.
+    // The test never calls `serve`, so no connection is accepted. All clients must therefore fit into the
+    // accept queue.
     let listener = Listener::bind("127.0.0.1:0", Limits::default(), Metrics::default()).await.unwrap();
     let address = listener.local_addr();
     let mut waiting = vec![];
@@ -174,7 +175,7 @@ async fn garbage_on_the_port_does_no_harm() {
 }
 
 #[tokio::test]
-async fn a_taken_port_is_named() {
+async fn the_error_for_a_port_in_use_names_the_address() {
     let first = Listener::bind("127.0.0.1:0", Limits::default(), Metrics::default()).await.unwrap();
     let address = first.local_addr().to_string();
     let error = Listener::bind(&address, Limits::default(), Metrics::default()).await.unwrap_err();
@@ -203,7 +204,7 @@ async fn ask_and_read_nothing(address: SocketAddr, streams: u32) -> TcpStream {
 }
 
 #[tokio::test]
-async fn answers_that_strangers_leave_unread_become_nobody_elses_503() {
+async fn unread_responses_are_bounded_and_do_not_block_small_ones() {
     const LARGE: usize = 1 << 20;
     let requests = Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let large = {
@@ -245,7 +246,7 @@ async fn answers_that_strangers_leave_unread_become_nobody_elses_503() {
 }
 
 #[tokio::test]
-async fn a_stop_lets_the_request_under_way_end() {
+async fn shutdown_lets_an_in_flight_request_finish() {
     let (began, may_end) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let slow = {
         let (began, may_end) = (Arc::clone(&began), Arc::clone(&may_end));
@@ -271,7 +272,7 @@ async fn a_stop_lets_the_request_under_way_end() {
 }
 
 #[test]
-fn connections_leave_files_for_the_store() {
+fn the_connection_limit_leaves_file_descriptors_for_the_store() {
     let of = |open_files| Limits::default().within(open_files).connections;
     assert_eq!((of(u64::MAX), of(20_000), of(4_096)), (1024, 1024, 1024));
     assert_eq!((of(1_024), of(256), of(0)), (64, 16, 16));

@@ -74,7 +74,7 @@ async fn a_search_finds_heights_blocks_and_transactions() {
 }
 
 #[tokio::test]
-async fn a_node_that_posts_nothing_answers_as_ev_node_does() {
+async fn da_routes_of_a_node_that_never_posts_match_ev_node() {
     Setup::new(log())
         .run(async |node| {
             for (path, part, value) in [

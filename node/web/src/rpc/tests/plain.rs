@@ -79,7 +79,7 @@ async fn a_node_whose_actors_are_silent_still_answers() {
 }
 
 #[tokio::test]
-async fn only_the_leader_calls_itself_so_and_the_others_name_it() {
+async fn the_leader_check_fails_on_a_follower_and_names_the_leader() {
     leading()
         .run(async |node| {
             assert_eq!(node.get("/health/leader").await, (200, "LEADER\n".to_owned()));
@@ -109,7 +109,7 @@ async fn only_the_leader_calls_itself_so_and_the_others_name_it() {
 }
 
 #[tokio::test]
-async fn status_says_everything() {
+async fn status_reports_the_tip_da_raft_and_queue() {
     leading()
         .run(async |node| {
             let (status, body) = node.get("/status").await;
@@ -154,7 +154,7 @@ async fn other_methods_and_paths_are_refused() {
 }
 
 #[tokio::test]
-async fn metrics_say_what_the_node_knows_and_every_name_once() {
+async fn metrics_report_the_nodes_state_without_duplicate_names() {
     leading().run(async |node| {
         let (_, answer) = node.json("StoreService/GetBlock", json!({"height": "9"})).await;
         assert_eq!(answer["code"], json!("internal"));
@@ -190,7 +190,7 @@ async fn metrics_say_what_the_node_knows_and_every_name_once() {
 }
 
 #[tokio::test]
-async fn a_reason_is_a_series_while_it_holds() {
+async fn a_readiness_reason_is_exported_as_an_escaped_label() {
     let mut setup = leading();
     setup.status.supervisor.as_mut().unwrap().pause = Some("say \"DA\"".to_owned());
     setup

@@ -67,7 +67,8 @@ async fn a_block_is_answered_as_ev_node_answers_it() {
         .await;
 }
 
-/// The server limits the total size of unread responses, but it can count only responses of known size.
+/// Every response must have a known size. Otherwise the server could not count it against the limit for
+/// unread responses.
 #[tokio::test]
 async fn an_answer_has_a_size() {
     Setup::new(log())
@@ -123,7 +124,7 @@ async fn a_block_is_found_by_its_hash_and_by_ev_nodes_index_hash() {
 }
 
 #[tokio::test]
-async fn an_empty_blocks_data_is_where_its_header_is() {
+async fn an_empty_block_has_the_same_da_height_for_header_and_data() {
     Setup::new(log())
         .run(async |node| {
             let (_, answer) = node.json("StoreService/GetBlock", json!({"height": "1"})).await;
@@ -215,7 +216,7 @@ async fn the_state_is_that_of_the_last_executed_block() {
 }
 
 #[tokio::test]
-async fn the_stores_for_peers_and_the_configuration_are_answered() {
+async fn p2p_store_info_namespaces_and_signer_info_are_served() {
     Setup::new(log())
         .run(async |node| {
             let (_, answer) = node.json("StoreService/GetP2PStoreInfo", json!({})).await;
@@ -297,7 +298,7 @@ async fn requests_and_answers_may_be_compressed() {
 }
 
 #[tokio::test]
-async fn bad_calls_get_a_clear_answer_and_harm_nobody() {
+async fn invalid_calls_get_an_error_and_the_server_keeps_serving() {
     let mut setup = Setup::new(log());
     setup.limits.body = 1000;
     setup
@@ -331,7 +332,7 @@ async fn bad_calls_get_a_clear_answer_and_harm_nobody() {
 }
 
 #[tokio::test]
-async fn a_call_too_many_is_turned_away() {
+async fn a_call_above_the_concurrency_limit_is_refused() {
     let mut setup = Setup::new(log());
     setup.limits.calls = 0;
     setup
@@ -344,7 +345,7 @@ async fn a_call_too_many_is_turned_away() {
 }
 
 #[tokio::test]
-async fn a_store_that_fails_is_unavailable_and_the_rest_answers() {
+async fn a_failed_store_affects_only_the_calls_that_read_it() {
     let setup = Setup::new(log());
     let store = setup.store.clone();
     setup
@@ -364,7 +365,7 @@ async fn a_store_that_fails_is_unavailable_and_the_rest_answers() {
 }
 
 #[tokio::test]
-async fn a_body_that_never_ends_is_given_up() {
+async fn an_incomplete_request_body_times_out() {
     let mut setup = Setup::new(log());
     setup.limits.request = Duration::from_millis(200);
     setup
@@ -381,7 +382,7 @@ async fn a_body_that_never_ends_is_given_up() {
 }
 
 #[tokio::test]
-async fn calls_that_trickle_in_hold_up_nobody() {
+async fn slow_request_bodies_do_not_block_other_calls() {
     let mut setup = Setup::new(log());
     setup.limits.calls = 1;
     setup
@@ -401,7 +402,7 @@ async fn calls_that_trickle_in_hold_up_nobody() {
 }
 
 #[tokio::test]
-async fn an_error_does_not_repeat_at_length_what_it_was_sent() {
+async fn an_error_message_truncates_a_long_key() {
     Setup::new(log())
         .run(async |node| {
             let (status, answer) =
