@@ -67,7 +67,7 @@ async fn the_survivor_votes_alone_in_a_new_cluster_and_keeps_its_log() {
 }
 
 #[tokio::test]
-async fn who_is_no_member_or_lacks_blocks_cannot_go_on() {
+async fn recovery_is_refused_without_a_cluster_or_a_membership() {
     let store = create(&Disk::new());
     assert_eq!(store.rest(), Err(RecoverError::NoCluster));
     store.join_cluster(OLD).await.unwrap();

@@ -49,7 +49,7 @@ async fn take_over(store: &Store, block: &Block) -> Result<(), TakeOverError> {
 }
 
 #[tokio::test]
-async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
+async fn a_takeover_turns_a_full_nodes_store_into_a_sole_voters_store() {
     let (disk, store, chain) = followed(5, true).await;
     take_over(&store, &chain[4]).await.unwrap();
     // The complete takeover survives a power loss.
@@ -77,8 +77,8 @@ async fn a_store_that_followed_goes_on_as_that_of_a_sole_voter() {
     assert!(matches!(verdicts[0], Verdict::Committed(tip) if tip.height == Height(6)), "{verdicts:?}");
 }
 
-/// The guard file may be left over from before this store was created. The guard refuses terms below its last
-/// one, so the new cluster must start above that term.
+/// The guard file may be older than this store, so it may record a term that the store has never seen. The
+/// guard refuses to sign in any lower term. The new cluster therefore starts above the guard's term.
 #[tokio::test]
 async fn terms_begin_above_the_one_in_which_the_guard_signed_last() {
     let (disk, store, chain) = followed(5, true).await;
@@ -136,7 +136,7 @@ async fn a_store_with_a_possibly_written_takeover_stops_following() {
 }
 
 #[tokio::test]
-async fn only_the_last_block_of_a_chain_that_is_whole_is_taken_over() {
+async fn a_takeover_requires_the_signed_tip_of_an_unforked_chain() {
     let (_, store, chain) = followed(5, true).await;
     let refused = take_over(&store, &chain[3]).await;
     assert!(matches!(refused, Err(TakeOverError::OtherTip { .. })), "{refused:?}");
@@ -161,7 +161,7 @@ async fn only_the_last_block_of_a_chain_that_is_whole_is_taken_over() {
 }
 
 #[tokio::test]
-async fn a_store_that_does_not_follow_or_has_a_log_is_left_alone() {
+async fn a_takeover_is_refused_unless_the_store_belongs_to_a_full_node() {
     let disk = Disk::new();
     let store = create(&disk);
     let chain = blocks(1);

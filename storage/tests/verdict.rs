@@ -123,7 +123,7 @@ fn a_block_that_stands_already_is_committed_with_its_own_place() {
 }
 
 #[test]
-fn a_position_of_forced_inclusion_never_goes_back() {
+fn the_forced_inclusion_position_never_decreases() {
     let at = |da_height, tx_index| ForcedPosition { da_height: DaHeight(da_height), tx_index };
     let entry = changed(|_, _| {});
     let commit = decide(&entry);
@@ -138,7 +138,7 @@ fn a_position_of_forced_inclusion_never_goes_back() {
 }
 
 #[test]
-fn the_position_is_compared_once_every_voter_can() {
+fn the_forced_position_is_checked_only_after_its_version_is_active() {
     for (version, refused) in [(FORCED_VERSION - 1, false), (FORCED_VERSION, true)] {
         let store = create(&Disk::new());
         let chain = blocks(2);

@@ -8,8 +8,8 @@ use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
 /// Enables `signs_ahead`, and removes the signature from every fifth proposal.
 ///
 /// A proposal normally carries an earlier block's signature into the log. The simulated signer takes no time,
-/// so that signature is always ready. Removing it imitates a slow signer: two signatures are then not in the
-/// log yet.
+/// so that signature is always ready. Removing the signature imitates a slow signer. The leader then signs
+/// the next block while the removed signature is still missing from the log.
 pub fn sign_ahead(wiring: &mut Wiring) {
     wiring.settings.executor.signs_ahead = true;
     let inner = wiring.proposals.take();

@@ -24,8 +24,8 @@ pub enum Sender {
     Refused,
 }
 
-/// An app under simulation. It provides the engine of all members and full nodes, the clients' transactions,
-/// and a final check of the state.
+/// An app under simulation. The app provides three things: the engine that members and full nodes run, the
+/// transactions that clients send, and a final check of the state.
 pub trait SimApp: Send + Sync + 'static {
     /// Opens the engine on `state`, which is initially empty. Called again after each crash, with the
     /// surviving state.

@@ -1,7 +1,7 @@
 //! Campaigns: runs of many seeded histories on several threads.
 //!
-//! A campaign proceeds in chunks of seeds and can be resumed after an interruption. It collects coverage and
-//! failures.
+//! A campaign proceeds in chunks of seeds and can be resumed after an interruption. It counts the situations
+//! that the histories reach, and collects the seeds that fail.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_works_takes_processor_time() {
+    fn measured_cpu_time_grows_while_the_process_computes() {
         let before = processor_ms();
         let mut hash = baton_messages::types::Hash::default();
         while processor_ms() < before + 20 {
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_taken_up_and_not_run_again() {
+    fn a_saved_campaign_resumes_without_repeating_completed_chunks() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("campaign.json");
         let mut campaign = Campaign::take_up(&path, "v1", Form::USUAL, 0..60).expect("there is none");

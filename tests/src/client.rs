@@ -31,8 +31,9 @@ struct Attempt {
 #[derive(Debug, Default)]
 struct Records {
     attempts: BTreeMap<Hash, Attempt>,
-    /// The node and the transactions of each sitting. A sitting is a client's session with one node during
-    /// one boot. The client submits each transaction after the previous one was accepted.
+    /// The node and the transactions of each sitting. A sitting is a client's session with one node, and ends
+    /// at the latest when that node stops. Within a sitting, the client submits a transaction only once the
+    /// previous one was accepted.
     sittings: BTreeMap<u64, (usize, Vec<Hash>)>,
     /// The positions reported to clients, in the order of the replies.
     places: Vec<Place>,
@@ -115,7 +116,7 @@ impl Oracle {
         records.sittings.retain(|_, (at, _)| *at != node);
     }
 
-    /// Returns the transactions that a node has accepted, and whose commit no client has seen yet.
+    /// Returns the transactions that `node` has accepted but that no client has yet seen committed.
     pub(crate) fn accepted_by(&self, node: usize) -> Vec<Hash> {
         let is_open = |attempt: &Attempt| attempt.ack == Ack::Accepted && attempt.accepted_by.contains(&node);
         self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()

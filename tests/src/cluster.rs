@@ -99,7 +99,8 @@ pub type AdjustNode = Rc<dyn Fn(usize, &mut baton::wiring::Wiring)>;
 /// The transport between members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Way {
-    /// In-memory calls that can be delayed or lost. This is fast to simulate, and supports one-way cuts.
+    /// In-memory calls that can be delayed or lost. They are fast to simulate, and a link can be cut in only
+    /// one direction.
     #[default]
     Calls,
     /// The real transport over simulated TCP.
@@ -125,8 +126,8 @@ pub struct ClusterPlan {
     pub fsync: Duration,
     /// Index of the initial member that is a witness.
     pub witness: Option<usize>,
-    /// Whether the nodes get the instrumentation that histories need: scripted engines, checks on proposals
-    /// and acknowledgements, and a copy of the disk at each start.
+    /// Whether the nodes get the instrumentation that histories need. Each engine is then controlled by a
+    /// script, proposals and acknowledgements are checked, and each disk is copied whenever its node starts.
     pub observed: bool,
     /// The newest log entry version that each node supports, by node index. This simulates other releases of
     /// Baton.
@@ -526,8 +527,8 @@ impl Cluster {
         self.restart_with(index, Cut::Never);
     }
 
-    /// Like `restart`, but the node loses power at the point that `cut` selects. `lost_power` reports when
-    /// that has happened.
+    /// Like `restart`, but schedules a power failure for the node. `cut` selects the operation, such as a
+    /// disk write, before which the power fails. `lost_power` lists the node once the power has failed.
     pub fn restart_with(&mut self, index: usize, cut: Cut) {
         let host = self.hosts[index].clone();
         host.prepare(Power::new(cut));
@@ -544,7 +545,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the nodes that have lost power but still count as running.
+    /// Returns the nodes whose power has failed, but on which `crash` has not been called yet.
     #[must_use]
     pub fn lost_power(&self) -> Vec<usize> {
         self.up().filter(|index| self.hosts[*index].power().is_off()).collect()

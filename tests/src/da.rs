@@ -1,5 +1,5 @@
-//! An in-memory DA layer that panics on protocol violations and can simulate outages, delays and false
-//! errors.
+//! An in-memory DA layer that panics on protocol violations. It can simulate outages, delays and *false
+//! errors*, in which a submission returns an error although its blobs are included.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -221,12 +221,14 @@ impl Ledger {
             .collect()
     }
 
-    /// Inserts a DA block of unchecked third-party blobs before all other blocks.
+    /// Inserts a DA block at the lowest DA height. Its blobs simulate posts of a third party, and are not
+    /// checked.
     pub fn prepend(&self, blobs: Vec<Blob>) {
         self.lock().blocks.insert(0, blobs);
     }
 
-    /// Appends a DA block of unchecked third-party blobs, and returns its DA height.
+    /// Appends a DA block and returns its DA height. Its blobs simulate posts of a third party, and are not
+    /// checked.
     pub fn append(&self, blobs: Vec<Blob>) -> DaHeight {
         let mut inner = self.lock();
         inner.blocks.push(blobs);

@@ -47,7 +47,7 @@ pub struct Script {
 
 /// Prefix of transactions that every `FakeEngine` rejects in its filter.
 pub(crate) const REJECTED: &str = "rejected:";
-/// Number of transactions per block that a picky engine takes.
+/// Number of transactions per block that the engine accepts while `Script::picky` is set.
 const PICKY_TXS: usize = 2;
 
 /// Names of the engine calls that a running node can make.
@@ -110,8 +110,9 @@ impl Script {
         self.state().pool.push(Tx(Bytes::copy_from_slice(text.as_bytes())));
     }
 
-    /// Records the included height that the store reports. Only the highest value is kept: a reopened store
-    /// may report a lower height, but an earlier `SetFinal` request is still valid.
+    /// Records the included height that the store reports. Only the highest value is kept. A reopened store
+    /// may report a lower height than before, but a `SetFinal` request that was sent for the earlier height
+    /// is still valid.
     pub(crate) fn saw_included(&self, height: Height) {
         let mut state = self.state();
         state.included = state.included.max(height);
@@ -258,8 +259,9 @@ impl Execution for FakeEngine {
         Ok(executed)
     }
 
-    /// Executes a block with a hint, which is the block as the leader's engine built it. Without a matching
-    /// hint, simulates building the block, which doubles the latency.
+    /// Executes a block, using a hint if there is one. A hint is the block as the leader's engine built it.
+    /// Without a matching hint, this engine pretends to build the block itself, so the call takes twice as
+    /// long.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,

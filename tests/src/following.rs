@@ -57,8 +57,8 @@ pub struct FollowPlan {
     /// Number of blocks between snapshots of the engine's state. With `None`, snapshots are not written,
     /// imported or served.
     pub snapshots_every: Option<u64>,
-    /// A network to join, and the node's name in it. Starts a peer-to-peer actor without seed peers, and
-    /// overrides `peering`.
+    /// A network to join, and the node's name in that network. If this is set, `peering` is ignored, and the
+    /// node runs a peer-to-peer actor without seed peers.
     pub network: Option<(P2pNet, &'static str)>,
 }
 

@@ -58,7 +58,7 @@ pub use triggers::{Strike, Trigger};
 /// A cluster configuration and a schedule of deeds (faults and operator actions).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// The seed for all remaining randomness: delays, losses, timeouts and load.
+    /// The seed for the random choices that are made during the run: delays, losses, timeouts and load.
     pub seed: u64,
     /// The requested cluster size.
     #[serde(default)]
@@ -127,7 +127,7 @@ pub struct Tuning {
     pub append_bytes: Option<u64>,
 }
 
-/// Limits that a history may reach. The defaults are too high to be reached in twenty seconds.
+/// Capacity limits of a node. The defaults are so high that a history of twenty seconds never reaches them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// Number of blocks in the replay window.
@@ -177,10 +177,10 @@ pub enum What {
     /// A node crashes just before an upcoming effect, such as a disk write, and restarts later. `among`
     /// selects the kind of effect. `after` selects the occurrence: 1 is the next one.
     CrashAt { node: Who, among: Among, after: u64, left: Left, down_ms: u64 },
-    /// All nodes lose power at once, and restart `apart_ms` after each other.
+    /// All nodes lose power at once. They restart one by one, at intervals of `apart_ms`.
     Blackout { left: Left, down_ms: u64, apart_ms: u64 },
-    /// Every node is cut off from all other nodes. No election can succeed, so the leader can resume
-    /// afterwards.
+    /// Every node is cut off from all other nodes. No election can succeed during this time, so the same
+    /// leader can continue when the links are restored.
     Apart { for_ms: u64 },
     /// The nodes in `away` are cut off from all other nodes, in both directions.
     Partition { away: Vec<Who>, for_ms: u64 },
@@ -240,13 +240,13 @@ pub enum What {
     /// The leader's actors receive requests with an outdated grant or an uncommitted block, and must refuse
     /// them all.
     Stale,
-    /// Waits until the event `trigger` occurs on any member. The fault `strike` hits that member `after_ms`
-    /// later.
+    /// Waits until the event `trigger` occurs on any member. After a further `after_ms`, the fault `strike`
+    /// is applied to that member.
     On { trigger: Trigger, after_ms: u64, strike: Strike, for_ms: u64 },
     /// The replies of one port of a node arrive `by_ms` late.
     Delay { node: Who, port: Port, by_ms: u64, for_ms: u64 },
-    /// A client posts `txs` transactions in one request. Each is padded with `bytes` bytes, unless the app
-    /// generates its own transactions.
+    /// A client posts `txs` transactions in one request. Each transaction is padded with `bytes` bytes. An
+    /// app that generates its own transactions ignores the padding.
     Burst { node: Who, txs: u64, bytes: u64 },
     /// Users force `txs` transactions through DA at once.
     ForcedBurst { txs: u64, bytes: u64 },
@@ -462,8 +462,9 @@ impl History {
 
     /// Like [`Self::run_with`], but also changes the wiring of the full node, if the history has one.
     ///
-    /// An engine with its own state roots needs this method. Otherwise the full node would run the key-value
-    /// app and reject the chain.
+    /// Use this method to test an engine whose state roots differ from those of the key-value app. The full
+    /// node must run the same engine as the members. Otherwise it would run the key-value app and reject the
+    /// chain.
     #[must_use]
     pub fn run_with_full(
         &self,

@@ -3,8 +3,8 @@
 //! The expensive step of signing is one curve multiplication per nonce. This key reuses a single nonce, so it
 //! multiplies only once. Nonce reuse reveals the private key, which is harmless in a simulation.
 //!
-//! The key also registers its signatures as valid with `keys::vouch`, so that simulated nodes skip their
-//! verification. All other signatures are verified as usual.
+//! The key also registers each of its signatures as valid with `keys::vouch`. Simulated nodes do not verify a
+//! registered signature, which saves more time. All other signatures are verified as usual.
 
 use std::fmt;
 
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn its_signatures_verify_where_nobody_vouches_for_them() {
+    fn signatures_pass_real_ed25519_verification() {
         for seed in [0, 1, u64::MAX] {
             let key = SimKey::of(seed);
             assert_eq!(key.public(), FileKey::from_seed(&secret(seed)).public());

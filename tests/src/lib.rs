@@ -2,8 +2,8 @@
 //!
 //! The actors, openraft and the storage logic are the real ones. Everything outside the process is replaced
 //! by a strict fake: the disk, the guard file, the DA layer, the clock and the clients. A simulated power
-//! failure can strike between any two side effects. It loses unsynced data and can tear a write to the guard
-//! file.
+//! failure can strike just before any disk write, sync or DA submission. The failure loses unsynced data, and
+//! can leave the guard file partly written.
 //!
 //! ```
 //! use sim::{Node, Plan, sim_run};

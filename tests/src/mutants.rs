@@ -1,6 +1,7 @@
 //! Mutation testing: shows that the simulation finds planted bugs.
 //!
-//! Each mutation runs with the regular seeds until a promise breaks.
+//! A *mutation* is one planted bug. For each mutation, the histories of the regular seeds are run until one
+//! of them breaks a promise.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -39,7 +40,7 @@ pub struct Hunt {
     /// The first seed that broke a promise, and the violation. The seed is `None` if a short history or the
     /// thread-order test found the bug.
     pub found: Option<(Option<u64>, Broken)>,
-    /// Earlier seeds whose runs the bug changed without breaking a promise.
+    /// The seeds that were tried without success, although the bug changed their runs.
     pub unnoticed: Vec<u64>,
 }
 
@@ -83,8 +84,8 @@ pub fn found_before<'a>(document: &'a str) -> BTreeMap<&'a str, u64> {
     document.lines().filter_map(row).collect()
 }
 
-/// Runs the mutation's short history, if there is one. Returns the violation, provided that the history
-/// passes without the bug.
+/// Runs the mutation's short history, if there is one. Returns the violation only if the history fails with
+/// the bug and passes without it.
 fn found_by_short(mutation: Mutation) -> Option<Broken> {
     let (_, text) = SHORT_HISTORIES.iter().find(|(name, _)| *name == mutation.name())?;
     let history: History = serde_json::from_str(text).expect("a history of this version");
@@ -108,8 +109,9 @@ fn found_by_order(mutation: Mutation) -> Option<Broken> {
 /// Searches for a run in which `mutation` breaks a promise. Tries the mutation's short history first, then
 /// the thread-order test (`broken_order`), then `seeds`.
 ///
-/// Seeds that also fail without the mutation are ignored. If `compares` is set, the result lists the seeds
-/// whose runs the bug changed without breaking a promise. This doubles the run time.
+/// Seeds that also fail without the mutation are ignored. If `compares` is set, every seed is also run
+/// without the mutation, which doubles the run time. The result then lists the seeds for which the two runs
+/// differ but break no promise.
 #[must_use]
 pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: bool) -> Hunt {
     let mut unnoticed = vec![];
@@ -196,8 +198,8 @@ pub fn table(hunts: &[Hunt]) -> String {
     text
 }
 
-/// Formats a Markdown table of the seeds whose runs a bug changed without breaking a promise. Returns an
-/// empty string if there are none.
+/// Formats a Markdown table of the runs that a bug changed but in which no promise was broken. Returns an
+/// empty string if there are no such runs.
 ///
 /// Bugs that were never found come first, because they indicate a missing check. Their rows include the
 /// output of `difference`.
@@ -232,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_the_table_is_looked_for_there_first() {
+    fn the_seed_that_found_a_mutation_is_parsed_from_the_table() {
         let broken = Broken { promise: "I6".to_owned(), at_ms: 1, text: "I6: time".to_owned() };
         let hunts = [
             Hunt { mutation: Mutation::EqualTime, found: Some((Some(7), broken)), unnoticed: vec![] },

@@ -24,7 +24,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// The latest boot that a member has seen of each peer, by storage ID.
+/// For each peer's storage ID, the latest boot of that peer that a member has seen.
 pub type SeenLives = Arc<Mutex<BootRecords>>;
 
 /// Network conditions: latency, loss and duplication.
@@ -231,7 +231,8 @@ impl Net {
 
     /// Connects a member to the network. Must be called in the member's `LocalSet`.
     ///
-    /// `boot` is the member's boot number. `seen` holds the peer boots that it has seen.
+    /// `boot` is the member's boot number. `seen` holds the latest boot of each peer that the member has
+    /// seen.
     #[must_use]
     pub fn attach(
         &self,

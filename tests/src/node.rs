@@ -227,7 +227,7 @@ impl Machine {
     }
 }
 
-/// Maximum forward jump of a simulated node's clock (hazard A19).
+/// Limit on how far a node's block timestamps can jump ahead when its wall clock jumps (hazard A19).
 pub const MAX_CLOCK_DRIFT: Duration = Duration::from_secs(5);
 
 /// Default size of the replay window, in blocks.
@@ -281,7 +281,7 @@ pub struct Plan {
     pub transport: Option<Arc<dyn Transport>>,
     /// Number of log entries between Raft snapshots.
     pub snapshot_after: u64,
-    /// Number of log entries retained before a Raft snapshot.
+    /// Number of log entries that are kept although a Raft snapshot covers them.
     pub keep_entries: u64,
     /// Whether the node is a witness, which has no engine, key or DA connection.
     pub witness: bool,
@@ -664,9 +664,9 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             } else {
                 0
             },
-            // The timeout is short, so that the executor often has a proposal with an unknown outcome while
-            // it keeps its grant. A faulty executor would then propose a second block for the same height
-            // (A6).
+            // This timeout is short on purpose. The executor then often stops waiting for a proposal while it
+            // still has its grant, and does not know whether the block was committed. A faulty executor would
+            // propose a second block for the same height, which the checks detect (A6).
             reply_within: Duration::from_secs(2),
             retry_after: Duration::from_millis(100),
             record_signature_after: plan.block_time * 3,
@@ -707,8 +707,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             da_limit: da_block_time * 25,
             da_every: Duration::from_secs(1),
             witness: plan.witness,
-            // Members must agree on certain settings. A witness needs none of them, so its settings hash
-            // differs.
+            // Members compare a hash of the settings that they must agree on. A witness uses none of these
+            // settings, so its hash differs from that of the other members.
             settings: if plan.witness { Hash::of(b"no settings") } else { Hash::default() },
             ..supervisor::Config::default()
         },

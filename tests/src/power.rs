@@ -1,5 +1,7 @@
-//! A simulated power switch. Every side effect of a node passes through it, so the power can fail at any
-//! effect.
+//! A simulated power switch.
+//!
+//! An *effect* is a node's action on the outside world, such as a disk write, a guard write or a DA
+//! submission. Every effect passes through the switch, so the power can fail just before any of them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +18,8 @@ pub enum Cut {
     AtEffect(u64),
 }
 
-/// A shared flag that every effect sets, to trigger the next round of invariant checks.
+/// A shared flag that is set by every effect. When the simulation finds the flag set, it checks the promises
+/// again.
 #[derive(Clone, Debug, Default)]
 pub struct Touched(Arc<AtomicBool>);
 
@@ -45,7 +48,8 @@ struct State {
     failed: u64,
     /// Whether scheduled power failures are cancelled.
     disarmed: bool,
-    /// A scheduled power failure: a prefix of effect names, and a countdown of matching effects.
+    /// A scheduled power failure, as a prefix and a count. Each effect whose name starts with the prefix
+    /// decrements the count. The power fails when the count reaches zero.
     next_cut: Option<(&'static str, u64)>,
 }
 

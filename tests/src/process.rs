@@ -1,8 +1,8 @@
-//! A harness for tests with real processes: nodes, a DA server, clients that record their replies, and final
-//! checks of the stored data.
+//! A harness for tests with real processes. It runs nodes, a DA server and clients, records the replies to
+//! the clients, and finally checks the stored data.
 //!
-//! The simulation covers interleavings. These tests cover the shipped binary with its signals, files, ports
-//! and exit codes, on a real operating system.
+//! The simulation tests the possible orders of events. These tests instead cover the shipped binary with its
+//! signals, files, ports and exit codes, on a real operating system.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::Duration;
@@ -83,6 +83,6 @@ pub const CALM_FLAGS: [&str; 6] = [
     "1400ms",
 ];
 
-/// Maximum gap between blocks, not counting the time in which the machine stalls. The typical gap is far
-/// shorter; the long test runs report it.
+/// Longest time that tests allow between two blocks. Time in which the whole machine stalls is not counted.
+/// The typical gap is far shorter, and is reported by the long-running tests.
 pub const COARSE: Duration = Duration::from_secs(5);

@@ -4,9 +4,9 @@
 //! nearly all timeouts and intervals come from settings. A clock that is 10 % fast is therefore simulated by
 //! shortening the node's configured durations accordingly, and by letting its wall clock gain 10 %.
 //!
-//! This module destructures the settings exhaustively. A new field does not compile until it is either scaled
-//! or passed through here. Durations that are constants in the actors are not scaled; `docs/testing.md` lists
-//! them.
+//! This module destructures the settings exhaustively, so that no duration is overlooked. If a setting is
+//! added, this module does not compile until it scales the new field or passes it through. Durations that are
+//! constants in the actors are not scaled; `docs/testing.md` lists them.
 
 use std::time::Duration;
 
@@ -71,7 +71,8 @@ impl Rate {
             da_submitter: self.da_submitter(da_submitter),
             syncer: self.syncer(syncer),
             supervisor: self.supervisor(supervisor),
-            // The signer has no timeouts, and the peer-to-peer timers do not affect leadership.
+            // These two are not scaled. The signer has no timeouts, and the peer-to-peer timers do not affect
+            // leadership.
             signer,
             p2p,
             inbox: inbox.map(|inbox| self.inbox(inbox)),
@@ -337,7 +338,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fast_clock_counts_more_and_its_durations_are_over_earlier() {
+    fn a_fast_clock_measures_more_time_and_its_timeouts_expire_earlier() {
         let (fast, slow) = (Rate { ppm: 100_000 }, Rate { ppm: -100_000 });
         let second = Duration::from_secs(1);
         assert_eq!((fast.counted(second).as_millis(), slow.counted(second).as_millis()), (1_100, 900));

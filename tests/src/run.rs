@@ -13,7 +13,8 @@ use tokio::task::LocalSet;
 
 use crate::rate::Rate;
 
-// rustdoc does not receive the build's `--cfg` flags, but doctests link against a library built with them.
+// Documentation builds are exempt from this check, because rustdoc does not receive the build's `--cfg`
+// flags. Doctests still work: they link against a library that was built with these flags.
 #[cfg(not(any(tokio_unstable, doc, doctest)))]
 compile_error!("the simulation needs --cfg tokio_unstable (see .cargo/config.toml; is RUSTFLAGS exported?)");
 
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_runs_true_again_shows_what_it_showed() {
+    fn correcting_a_clocks_rate_does_not_change_its_reading() {
         let shown = sim_run(1, || async {
             let clock = SimClock::showing(Timestamp(5_000_000_000)).at(Rate { ppm: 100_000 });
             tokio::time::sleep(Duration::from_secs(10)).await;
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listed_seed_belongs_to_its_test() {
+    fn listed_seeds_are_selected_by_test_name() {
         let list = "# a comment\n\none 7 why\nother 8\none 9\n";
         assert_eq!(regressions(list, "one"), [7, 9]);
         assert_eq!(regressions(list, "none"), Vec::<u64>::new());

@@ -55,8 +55,8 @@ pub fn least<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<
     while left.len() >= 2 {
         let before = left.len();
         let mut start = 0;
-        // After a removal, continue with the next chunk instead of starting over. The earlier chunks were
-        // needed before, and usually still are.
+        // When a chunk has been removed, continue with the next chunk instead of starting over. The chunks
+        // that were already tried could not be removed, and that rarely changes.
         while start < left.len() && left.len() >= 2 {
             let end = (start + size).min(left.len());
             let fewer = [&left[..start], &left[end..]].concat();
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_needed_is_left_in_order() {
+    fn shrinking_keeps_only_the_needed_items_in_order() {
         let items: Vec<u32> = (0..100).collect();
         let mut calls = 0;
         let left = least(&items, |fewer| {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_without_anything_needs_nothing() {
+    fn shrinking_returns_nothing_if_no_item_is_needed() {
         assert_eq!(least(&[1, 2, 3], |_| true), Vec::<i32>::new());
         assert_eq!(least(&[1], |fewer| !fewer.is_empty()), [1]);
         assert_eq!(least(&[] as &[i32], |_| true), Vec::<i32>::new());

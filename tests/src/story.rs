@@ -15,7 +15,7 @@ use crate::history::{Broken, Event, EventKind, Form, History, Outcome};
 pub use timeline::timeline;
 use words::{deed_text, event_text};
 
-/// Period before a failure in which routine events are listed individually.
+/// How long before a failure the event log stops summarising routine events and lists each one.
 const CLOSE_MS: u64 = 150;
 
 /// The width of a node's column.
@@ -23,7 +23,8 @@ const COLUMN: usize = 14;
 
 /// Returns the event log of a run, with one line per event and one column per node.
 ///
-/// Routine events, such as commits and signatures, are summarised until shortly before a broken promise.
+/// Routine events, such as commits and signatures, are summarised. They are listed individually only in the
+/// last moments before a broken promise.
 #[must_use]
 pub fn story(history: &History, outcome: &Outcome) -> String {
     let nodes = nodes(history, outcome);
@@ -184,8 +185,8 @@ pub fn deeds(history: &History) -> String {
 
 /// Writes the event log and the timeline to `directory`, and returns their paths.
 ///
-/// The files are named `seed-N.txt` and `seed-N.svg`. Other cluster sizes are part of the name, as in
-/// `seed-5-N.txt`.
+/// The files are named `seed-N.txt` and `seed-N.svg`. If the cluster size is not the default, the name
+/// includes it: `seed-5-N.txt` is for five voters.
 ///
 /// # Errors
 ///

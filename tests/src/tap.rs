@@ -29,7 +29,8 @@ impl<M: Message<Result: Send> + Send + 'static> Actor for Tap<M> {
     }
 }
 
-/// A reply that may never arrive. The caller then sees a closed mailbox, as it would without the tap.
+/// A reply that may be dropped. In that case the caller gets a "mailbox closed" error, just as if the actor
+/// behind the tap had dropped the request.
 struct PendingReply<T>(LocalBoxFuture<'static, Option<T>>);
 
 impl<M: Message<Result: Send> + Send + 'static> MessageResponse<Tap<M>, M> for PendingReply<M::Result> {

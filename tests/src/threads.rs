@@ -1,9 +1,10 @@
 //! Tests the ordering between the storage thread and its callers.
 //!
-//! Simulated histories run storage jobs inline, so a caller can never overtake a queued job. This module uses
-//! the real storage thread and blocks it in a sync. Meanwhile, a member starts one `Step`: it installs a
-//! snapshot or applies log entries. Then the power fails, either immediately or after the thread has advanced
-//! to its next sync. The surviving log and applied state must be consistent (P4).
+//! Simulated histories run storage jobs inline, so they cannot show whether a caller overtakes a queued job.
+//! This module therefore uses the real storage thread, and blocks it in a sync. While the thread is blocked,
+//! a member starts one `Step`: it installs a snapshot or applies log entries. Then the power fails, either
+//! immediately or once the thread has advanced to its next sync. The surviving log and applied state must be
+//! consistent (P4).
 //!
 //! The thread advances only when the test releases it, so each run is determined by its seed.
 
@@ -120,8 +121,8 @@ async fn append(log: &mut LogStore, entries: Vec<Entry>) -> io::Result<()> {
     log.append(entries, IOFlushed::signal(sender)).await
 }
 
-/// Builds the snapshot of a new leader whose log starts with `common` and then diverges, up to index
-/// `covered`.
+/// Builds the snapshot of a new leader. That leader's log starts with the entries in `common`, and continues
+/// with its own entries up to index `covered`.
 fn new_leader_snapshot(builder: &ChainBuilder, common: &[Entry], covered: u64) -> Result<Head, StoreError> {
     let mut other = ChainBuilder {
         machine: builder.machine.clone(),
@@ -292,7 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_step_overtakes_what_is_queued_for_the_storage_thread() {
+    fn no_step_overtakes_queued_storage_jobs() {
         for seed in 0..200 {
             assert_eq!(broken_order(seed), None, "seed {seed}");
         }
@@ -300,7 +301,7 @@ mod tests {
 
     #[cfg(feature = "mutations")]
     #[test]
-    fn a_snapshot_that_overtakes_the_end_of_the_log_is_found() {
+    fn a_snapshot_that_overtakes_the_log_truncation_is_detected() {
         use baton_messages::mutation::{Mutation, plant};
 
         plant(Some(Mutation::SnapshotOvertakes));

@@ -162,7 +162,8 @@ fn refused<T>(answer: Result<T, ClientError>) -> Value {
     }
 }
 
-/// Builds a JSON object without the null and empty values that protojson omits.
+/// Builds a JSON object. Null and empty values are left out, because the node's JSON encoding (protojson)
+/// omits them too.
 fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
     let is_set = |value: &Value| match value {
         Value::Null => false,

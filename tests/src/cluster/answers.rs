@@ -32,7 +32,8 @@ struct Connection {
     is_sequencer_replaced: bool,
 }
 
-/// How long a client waits for an outcome. This is longer than a history, so that a missing reply is noticed.
+/// How long a client waits for an outcome. The timeout is longer than a history. If a reply never comes, the
+/// client is therefore still waiting at the end of the run, and a check notices that.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Connection {
@@ -55,8 +56,9 @@ impl Connection {
                 oracle.sat(sitting, *index, tx);
             }
         }
-        // If the test has replaced the sequencer, the regular checks cannot see its queue, so check the limit
-        // here. Skip posts without a sitting: they may be repeats, which need no room in the queue.
+        // The regular checks cannot see the queue of a sequencer that the test has replaced, so the queue
+        // limit is checked here instead. Posts without a sitting are not checked. They may repeat a known
+        // transaction, which needs no room in the queue.
         if self.is_sequencer_replaced
             && sitting.is_some()
             && let Ok(view) = node.ports().sequencer.view.send(GetQueueView).await
@@ -109,8 +111,9 @@ impl Cluster {
     pub(crate) fn serve(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Place>>> {
         let connection = self.connection(index);
         connection.oracle.attempt(&tx);
-        // Each attempt names the chain height at the first attempt. The node needs that height, because a
-        // retry may arrive after the replay window has moved on.
+        // Every retry carries the height that the chain had at the first attempt. A late retry may arrive
+        // when the original has already left the replay window. The node needs the height to recognise that
+        // case.
         let since = Some(self.hosts[index].tip().height);
         self.begin(index, move |node| async move {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));

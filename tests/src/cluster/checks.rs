@@ -121,7 +121,8 @@ impl Checks {
         self.notes.now_ms = now_ms;
         for host in hosts.iter().filter(|host| host.is_up()) {
             self.track_restart(host);
-            // The cluster does not rely on the vote or the log of a disk that was declared lost.
+            // Skip the vote and log checks for a disk that was declared lost. The cluster no longer relies on
+            // that disk's contents.
             if !self.logs.lost.contains(&host.id()) {
                 self.votes(host, hosts);
                 self.logs(host, hosts);
@@ -207,8 +208,8 @@ impl Checks {
     fn track_restart(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         if self.tracked.get(&host.index()).is_some_and(|tracked| tracked.starts != host.starts()) {
-            // Check the previous boot's last signatures before the reset. The new boot's signatures are
-            // checked later.
+            // The previous boot may have made signatures that are not checked yet. Check them now, before the
+            // tracked state is reset. The new boot's signatures are checked later.
             self.commits(host);
             self.signatures(host, host.audited_before());
         }
@@ -221,9 +222,12 @@ impl Checks {
         }
         if tracked.starts != starts {
             tracked.starts = starts;
-            // After a restart, the guard knows only the term in its file. The previous boot may have seen a
-            // newer term, because repeating a known signature does not write the file. Forgetting the newer
-            // term is safe: the producers of older terms ended with the process.
+            // After a restart, the guard knows only the term in its file, so the expected term is reset to
+            // that one.
+            //
+            // The previous boot may have seen a newer term without saving it, because repeating a known
+            // signature does not write the file. It is safe to forget that term. The guard remembers terms in
+            // order to refuse the producers of older terms, and those producers ended with the process.
             tracked.signed_under = host.with_machine(|machine| match slot::judge(&machine.guard.slots()) {
                 Verdict::Rules { record, .. } => record.term,
                 _ => Term(0),
@@ -305,8 +309,8 @@ impl Checks {
         self.notes.note(Some(index), || EventKind::Leads { term });
     }
 
-    /// Checks that a full queue does not grow (P9). After a restart a queue may exceed its limit, because
-    /// unsynced removals are undone.
+    /// Checks that a full queue does not grow (P9). The size alone is not checked: a crash undoes unsynced
+    /// removals, so a restarted node's queue may exceed its limit.
     fn queue(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
         let tracked = self.tracked.entry(host.index()).or_default();
@@ -333,7 +337,8 @@ impl Checks {
         if tip == tracked.tip {
             return;
         }
-        // After a crash, the node applies its unsynced blocks again.
+        // The tip can decrease, because a crash loses unsynced blocks. The node then applies those blocks
+        // again.
         let mut height = if tip < tracked.tip { tip } else { tracked.tip.next() };
         while height <= tip {
             // Blocks may be unreadable if the node has lost power or has installed a snapshot.
@@ -392,7 +397,8 @@ impl Checks {
         }
     }
 
-    /// Records the node's included height, which is the highest height that its engine may make final (P7).
+    /// Records the height up to which the node knows that blocks are on DA. The node's engine must not make
+    /// any higher block final (P7).
     fn inclusions(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         let tracked = self.tracked.entry(host.index()).or_default();
@@ -444,8 +450,8 @@ impl Checks {
                             || !host.uses_machine_guard(),
                         "I11: n{index} signed {height} while its guard is at {guarded:?}"
                     );
-                    // Check this only for signatures of the current boot. Since an earlier boot, the store
-                    // may have lost data that the signer relied on.
+                    // Skip this check for signatures of an earlier boot. The signer relied on the store's
+                    // contents at that time, and the crash may have lost some of them.
                     if up_to == usize::MAX {
                         check_recoverable(host, height);
                     }
@@ -643,10 +649,10 @@ impl Checks {
     }
 }
 
-/// Checks that at most two signatures are not in the log yet (P2, L1).
+/// Checks that at most two signatures are still missing from the log (P2, L1).
 ///
-/// A crash loses such signatures, so the signer must make them again. The guard allows that for only two
-/// headers: the header that it records, and that header's parent.
+/// A crash loses the signatures that are not in the log, so the signer must make them again. The guard allows
+/// signing again for only two headers: the header that the guard records, and that header's parent.
 fn check_recoverable(host: &Host, signed: Height) {
     let Some(node) = host.node().filter(|node| node.trouble().is_none()) else { return };
     let tip = node.tip().height;

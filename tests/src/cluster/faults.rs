@@ -152,8 +152,9 @@ impl Cluster {
 
     /// Returns whether a running node has ever been a member, according to its own store.
     ///
-    /// This distinguishes a removed member from a joining node that has not yet received the log entry that
-    /// adds it.
+    /// A node can be missing from the membership for two reasons: it was removed, or it is still joining. The
+    /// result tells these cases apart, because a joining node has not yet received the log entry that adds
+    /// it.
     pub(crate) fn was_member(&self, index: usize) -> bool {
         let node = self.hosts[index].node();
         node.is_some_and(|node| node.reader().has_belonged() == Ok(true))
@@ -180,7 +181,8 @@ impl Cluster {
         let host = self.hosts[index].clone();
         let machine = host.machine().twin(host.image()?);
         let addresses = (0..self.hosts.len()).map(address).collect();
-        // Skip an empty copy. It would act as a new machine with an old name, and not as a twin.
+        // Skip an empty copy. A machine with an empty disk would not share the original's identity, only its
+        // name.
         let holds = machine.disk.holds_anything();
         holds.then(|| self.start_guest(machine, Bootstrap::Join(addresses), Some(index)))
     }
@@ -190,7 +192,8 @@ impl Cluster {
     pub(crate) fn start_stray(&mut self, like: usize) -> Option<usize> {
         let model = self.hosts[like].machine();
         let chain = ChainId { name: model.genesis.chain_id.clone(), genesis: model.genesis.hash() };
-        // A guard without a header cannot prevent any signature.
+        // Skip a guard that records no header yet. Such a guard could not prevent the standalone node from
+        // signing.
         Guard::open(&model.guard.slots(), &chain).ok()??.guarded()?;
         let machine = model.another(FIRST_GUEST + self.guests.len());
         machine.guard.replace(model.guard.slots());
@@ -214,8 +217,8 @@ impl Cluster {
         self.hosts[index].script().clone()
     }
 
-    /// Starts or stops holding back the leadership notifications to a node's supervisor. Only the last held
-    /// notification is delivered.
+    /// Starts or stops holding back the leadership notifications to a node's supervisor. When the hold ends,
+    /// only the last notification is delivered.
     pub(crate) fn hold_leadership_events(&self, index: usize, late: bool) {
         self.hosts[index].hold_leadership_events(late);
     }

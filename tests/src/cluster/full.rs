@@ -271,11 +271,11 @@ impl Cluster {
         }
     }
 
-    /// Returns whether the full node has caught up to `goal`. If the node reads DA, `goal` must also be
-    /// included.
+    /// Returns whether the full node has caught up to `goal`. If the node reads DA, it must also have found
+    /// the block `goal` on DA.
     ///
-    /// A node that has stopped at an omitted forced transaction counts as caught up, because it accepts no
-    /// further blocks.
+    /// A full node stops if it finds that the chain omits a forced transaction. Such a node counts as caught
+    /// up, because it will accept no further blocks.
     pub fn full_is_level(&self, goal: Height) -> bool {
         let Some(full) = &self.full else { return true };
         if full.left_out().is_some() {

@@ -219,7 +219,8 @@ impl Host {
         self.up.set(true);
     }
 
-    /// Cuts the power, so that the ended boot has no further effects, and drops that boot's handles.
+    /// Marks the node as stopped, and drops the handles of its boot. Also cuts the power, so that the boot
+    /// can no longer write or sign anything.
     pub(super) fn ended(&self) {
         let _ = self.tip();
         self.power.borrow().cut();
@@ -403,8 +404,8 @@ impl Host {
         }
     }
 
-    /// Starts or stops holding back the leadership notifications to the supervisor. Only the last held
-    /// notification is delivered.
+    /// Starts or stops holding back the leadership notifications to the supervisor. When the hold ends, only
+    /// the last notification is delivered.
     pub(super) fn hold_leadership_events(&self, late: bool) {
         if let Some(relay) = &*self.relay.borrow() {
             relay.do_send(HoldBack(late));

@@ -36,7 +36,7 @@ pub(super) struct Observers {
     pub(super) executions: Executions,
     /// The log that receives every signature, from any signer.
     pub(super) audit: MemoryAudit,
-    /// The slot that receives the relay between Raft and the supervisor when the node starts.
+    /// Receives the relay's address when the node starts. The relay sits between Raft and the supervisor.
     pub(super) relay: Rc<RefCell<Option<Addr<Relay>>>>,
 }
 
@@ -113,11 +113,11 @@ fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 
 /// Lets a test adjust the wiring of a node in a history.
 ///
 /// This function first puts a running DA adapter into `wiring.da`, so that the test can wrap or replace it.
-/// If the test does neither, that adapter is discarded and the node starts its own. The test's changes to the
-/// DA layer or its settings then take effect.
+/// If the test does neither, that adapter is discarded and the node starts its own. This is necessary because
+/// the test may have changed the DA layer or the DA settings, and only a new adapter uses these changes.
 ///
-/// If the test discards the simulated engine, state snapshots are disabled, because the store does not
-/// contain the state of the replacement engine.
+/// If the test replaces the simulated engine, state snapshots are disabled. Snapshots require the engine's
+/// state to be in the node's store, and the test's engine does not keep its state there.
 pub(super) fn adjust_history(wiring: &mut Wiring, adjust: impl FnOnce(&mut Wiring)) {
     let adapter = wiring.parts.da.clone().map(|layer| {
         DaPorts::of(&Da::new(layer, wiring.settings.da.clone(), wiring.metrics.da.clone()).start())

@@ -38,8 +38,8 @@ impl Handler<ProposeBlock> for Proposals {
         Box::pin(reply.map(move |answer, this, _| {
             let answer = answer.unwrap_or_else(|error| Err(ProposeError::Unknown(error.to_string())));
             if let Some((.., what)) = sibling {
-                // A producer may learn late that its term has ended. The sibling is then harmless, because
-                // Raft appends nothing.
+                // The sibling is allowed if Raft replies that the producer's term is over. A producer may
+                // learn of that late, and Raft appends nothing in this case.
                 let is_over =
                     matches!(&answer, Err(ProposeError::NotLeader { term, .. }) if *term > grant.term);
                 assert!(

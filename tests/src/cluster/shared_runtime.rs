@@ -1,7 +1,7 @@
 //! Runs all hosts on one tokio runtime, with one virtual clock.
 //!
 //! Each host has its own task set. A crash drops the set, which cancels every task at its current await
-//! point. A suspended host is not polled while its timers keep expiring, as under SIGSTOP. The clock jumps to
+//! point. A suspended host is not polled, but its timers still expire, as under SIGSTOP. The clock jumps to
 //! the next timer of any host, so idle time costs nothing to simulate.
 
 use std::collections::BTreeMap;
@@ -108,8 +108,8 @@ impl SharedRuntime {
                 time.as_mut().poll(cx).map(|()| true)
             })
             .await;
-            // Tokio defers the wake-up of a task that has yielded, and loses it when `block_on` returns.
-            // Yielding once more delivers these wake-ups.
+            // When a task yields, tokio defers its wake-up. Deferred wake-ups are lost when `block_on`
+            // returns, so yield once more to deliver them first.
             tokio::task::yield_now().await;
             came
         })

@@ -14,8 +14,8 @@ use crate::cluster::{Accepting, Cluster};
 /// How long a client waits for a reply before it switches to another node.
 const REPLY_TIMEOUT_MS: u64 = 1_000;
 
-/// Appends `bytes` dots to a transaction's text. Callers use one key for all large transactions, so that the
-/// state stays small.
+/// Appends `bytes` dots to a transaction's text. All padded transactions of one kind write to the same key of
+/// the key-value app, so the app's state stays small.
 pub(super) fn padded(text: String, bytes: u64) -> String {
     text + &".".repeat(usize::try_from(bytes).unwrap_or_default())
 }

@@ -24,9 +24,9 @@ pub enum Situation {
     TornWrite,
     /// A crash lost unsynced writes.
     LostWrites,
-    /// A proposal with an unknown outcome was committed.
+    /// A proposal was committed although its producer did not learn the outcome.
     UnknownCommitted,
-    /// A proposal with an unknown outcome was never committed.
+    /// A producer did not learn the outcome of a proposal, and the proposal was never committed.
     UnknownNever,
     /// A leader lost leadership and regained it within 100 ms.
     Flap,
@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_never_reached_is_missing_until_any_history_has() {
+    fn a_situation_is_missing_until_some_history_reaches_it() {
         let (mut all, mut one) = (Coverage::default(), Coverage::default());
         assert_eq!(all.missing(), Situation::ALL);
         one.reached(Situation::Flap);

@@ -421,8 +421,8 @@ impl Driver {
         }
         let image = self.cluster.host(index).image();
         if let What::Restore { .. } = what {
-            // Skip an empty copy. The node would act as a new machine with an old name, and not as a restored
-            // one.
+            // Skip an empty copy. With an empty disk, the node would not return with its old identity, only
+            // with its old name.
             image.as_ref().filter(|image| image.holds_anything())?;
         }
         self.crash(index, Left::All, down_ms, "down");
@@ -443,8 +443,9 @@ impl Driver {
 
     fn members(&mut self, what: &What) -> Option<()> {
         let leader = self.cluster.leader()?;
-        // Skip clusters with mixed versions: an older learner would correctly stop once the voters switch to
-        // newer entries.
+        // Do not change the membership while the nodes run different releases. A voter with the older release
+        // could become a learner. The remaining voters would then switch to the newer log entry version, and
+        // that learner would stop. This is correct behaviour, but it would fail the run.
         if self.operator.is_busy() || !self.command_versions.is_empty() {
             return None;
         }
@@ -468,8 +469,9 @@ impl Driver {
         match what {
             What::Twin { node, for_ms } => {
                 let index = self.spare(*node)?;
-                // Every member must already have seen the original node. A member that sees the twin first
-                // takes the original for the copy, until the original restarts (seed 2477).
+                // Start the twin only if every member has seen the original node. Otherwise a member could
+                // see the twin first. That member would then mistake the original for the copy until the
+                // original restarts (found by seed 2477).
                 let mut others = (0..self.cluster.len()).filter(|other| *other != index);
                 if !others
                     .all(|other| self.operator.retired.contains(&other) || self.cluster.has_met(other, index))
@@ -622,16 +624,17 @@ impl Driver {
 
     /// Checks that the target of a hand-off had executed every block (F2).
     fn check_hand_off_target(&self, to: usize, request_term: Term, starts: u64, handed: &HandedOff) {
-        // Skip the check unless the target leads the very next term. Any other leader won an ordinary
-        // election.
+        // A successful hand-off makes the target the leader of the very next term. Any other outcome comes
+        // from an ordinary election, which this check does not cover.
         if handed.to != name(to) || handed.term != Term(request_term.0 + 1) {
             return;
         }
         let Some(elected) = self.cluster.elected_in(handed.term).filter(|elected| elected.node == to) else {
             return;
         };
-        // The target may have crashed after the old leader chose it, and lost executed blocks. In that case,
-        // use the highest height of any boot. The target gets no grant until it has caught up again (P6).
+        // The target may have crashed after the old leader chose it, and the crash may have lost executed
+        // blocks. So if the target has restarted, use the highest height that it executed in any boot. The
+        // loss is harmless, because the target gets no grant until it has caught up again (P6).
         let executed = if elected.starts == starts { elected.executed } else { elected.ever_executed };
         assert!(
             executed >= elected.tip,

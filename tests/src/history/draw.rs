@@ -120,8 +120,8 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     let mut rng = SeededRng::new(seed ^ 0x6869_7374_6f72_7900);
     let shape = shape(&mut rng, form);
     let near = limits::near(seed, form);
-    // Disable forced inclusion if some voters run an older release. Their log entry version cannot record its
-    // progress.
+    // Disable forced inclusion if some voters run an older release. That release's log entries cannot record
+    // the progress of forced inclusion.
     let forced_ms = if shape.older.is_empty() {
         near.as_ref().map_or(0, |near| near.forced_ms).max(forced_ms(seed))
     } else {
@@ -167,11 +167,11 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
 }
 
-/// Draws rare faults and operator actions. Any history can get them, whichever kinds of faults it has
-/// selected. They use their own random generators.
+/// Draws rare faults and operator actions. These are independent of the kinds of faults that the history has
+/// selected, and use their own random generators.
 ///
-/// Examples are faults of all nodes at once, and a leader whose engine takes 400 to 1 000 ms per call. That
-/// delay is about the time that a signature needs to reach the log.
+/// One example is a fault that affects all nodes at once. Another is a leader whose engine takes 400 to 1 000
+/// ms per call, which is about as long as a signature needs to reach the log.
 fn rare_deeds(seed: u64) -> Vec<Deed> {
     let mut rng = SeededRng::new(seed ^ 0x6576_6572_7977_6865);
     let mut deeds = vec![];
@@ -273,14 +273,15 @@ fn shape(rng: &mut SeededRng, form: Form) -> Shape {
     }
 }
 
-/// Draws the interval of engine state snapshots, or zero. About one history in six has these snapshots, and a
-/// member that is far behind then catches up from one.
+/// Draws the number of blocks between two snapshots of the engine state. Zero disables these snapshots. About
+/// one history in six has them, so that a member that is far behind can catch up from a snapshot.
 fn snapshots_every(seed: u64) -> u64 {
     let mut rng = SeededRng::new(seed ^ 0x736e_6170_7368_6f74);
     if rng.percent(16) { rng.log_uniform(10, 40) } else { 0 }
 }
 
-/// Draws the interval of forced transactions, or zero. One history in five has forced inclusion.
+/// Draws the time between two forced transactions. Zero disables forced inclusion. One history in five has
+/// forced inclusion.
 fn forced_ms(seed: u64) -> u64 {
     let mut rng = SeededRng::new(seed ^ 0x666f_7263_6564);
     if rng.percent(20) { rng.log_uniform(100, 1_500) } else { 0 }
@@ -417,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_follows_from_its_seed_and_from_nothing_else() {
+    fn a_history_depends_only_on_its_seed() {
         for seed in 0..50 {
             assert_eq!(of(seed), of(seed));
         }
@@ -425,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_deed_comes_within_a_few_hundred_seeds() {
+    fn every_kind_of_deed_occurs_within_a_few_hundred_seeds() {
         let mut names = std::collections::BTreeSet::new();
         for seed in 0..400 {
             for deed in of(seed).deeds {
@@ -439,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_survives_being_written_down() {
+    fn a_history_survives_a_json_round_trip() {
         let before = of(3);
         let text = serde_json::to_string(&before).expect("plain data");
         assert_eq!(serde_json::from_str::<History>(&text).expect("the same"), before);

@@ -119,8 +119,8 @@ pub(super) struct Driver {
     /// Scheduled actions, keyed by due time and insertion order.
     pub(super) scheduled: BTreeMap<(u64, u64), Action>,
     order: u64,
-    /// Nodes that will lose power at an upcoming effect. Each value holds the unsynced writes that survive,
-    /// and the downtime in milliseconds.
+    /// Nodes with a scheduled power failure. Each value holds the unsynced writes that will survive, and the
+    /// downtime in milliseconds.
     pub(super) pending_crashes: BTreeMap<usize, (Left, u64)>,
     pub(super) handing_off: Vec<HandingOff>,
     pub(super) pending_verdicts: Vec<PendingVerdicts>,
@@ -130,8 +130,8 @@ pub(super) struct Driver {
     /// The rate of the slowest clock.
     slowest: Rate,
     pub(super) voters: usize,
-    /// The newest log entry version that each node supports from its next start. Empty unless the history
-    /// mixes versions.
+    /// The newest log entry version that each node supports. A change takes effect at the node's next start.
+    /// The map is empty unless the history mixes versions.
     pub(super) command_versions: BTreeMap<usize, u8>,
     /// Number of machines that have joined.
     pub(super) joined: usize,
@@ -246,8 +246,8 @@ impl Driver {
         self.note(None, EventKind::RestEnds);
     }
 
-    /// Applies all due deeds and background work. Then advances time until more work is due or a node has an
-    /// effect.
+    /// Applies all due deeds and runs the background work. Then advances time until more work is due, or
+    /// until a node has an effect such as a disk write or a signature.
     pub(super) fn turn(&mut self, deeds: &mut std::iter::Peekable<std::slice::Iter<'_, Deed>>, end_ms: u64) {
         let now = self.now_ms();
         while let Some(deed) = deeds.next_if(|deed| deed.at_ms <= now) {
@@ -266,8 +266,8 @@ impl Driver {
         later.min(operator).min(self.clients.next_ms()).min(self.users.next_ms())
     }
 
-    /// Runs the due background work: crashes after power losses, triggers, scheduled actions, replies,
-    /// clients and the operator.
+    /// Runs the background work that is due. It crashes nodes whose power has failed, fires triggers, runs
+    /// scheduled actions, processes replies, and lets the clients and the operator act.
     pub(super) fn run_background_work(&mut self) {
         for index in self.cluster.lost_power() {
             if let Some((left, down_ms)) = self.pending_crashes.remove(&index) {

@@ -54,8 +54,8 @@ impl Users {
         self.next_ms = u64::MAX;
     }
 
-    /// Posts a transaction if one is due. Returns whether the previous transaction is still pending after a
-    /// change of leader.
+    /// Posts a transaction if one is due. Returns `true` if the leader has changed since the previous post,
+    /// and the previously posted transaction is not in the chain yet.
     pub(super) fn step(&mut self, now_ms: u64, cluster: &Cluster) -> bool {
         if now_ms < self.next_ms {
             return false;
@@ -114,9 +114,9 @@ impl Users {
 
 /// An independent implementation of ev-node's forced inclusion rule, against which full nodes are checked.
 ///
-/// DA blocks are grouped into epochs. Each epoch is followed by a grace period of one epoch. Consider a block
-/// that reaches DA after that grace period. The chain up to this block must contain every transaction that
-/// was forced in the epoch.
+/// DA blocks are grouped into epochs. A transaction that is forced in one epoch has a deadline at the end of
+/// the next epoch. If a block reaches DA later than this deadline, the transaction must be in that block or
+/// in an earlier one.
 pub(super) struct Rule {
     da_start: DaHeight,
     /// Number of DA blocks per epoch.
@@ -125,7 +125,7 @@ pub(super) struct Rule {
     forced: BTreeMap<Hash, DaHeight>,
     /// The height of the first block that contains each transaction.
     first_heights: BTreeMap<Hash, Height>,
-    /// The lowest DA height at which both the header and the data of each block are available.
+    /// For each block, the DA height by which both its header and its data had reached DA.
     places: BTreeMap<Height, DaHeight>,
 }
 

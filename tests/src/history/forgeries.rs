@@ -21,8 +21,8 @@ use crate::node::Machine;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Lie {
-    /// The peer reports the real head. In a range of headers, it alters the last header and keeps the
-    /// original signature.
+    /// The peer reports its newest header truthfully. When it serves a range of headers, it alters the last
+    /// one but keeps the original signature.
     Forged,
     /// The peer signs altered headers with another key, under the proposer's address.
     OtherKey,
@@ -56,7 +56,7 @@ impl Lie {
 
 /// Number of blocks by which `Lie::Ahead` overstates the chain.
 const AHEAD: u64 = 1_000;
-/// Reply delay of a hostile peer, which is faster than an honest peer.
+/// Reply delay of a hostile peer. It is shorter than the delay of an honest peer.
 const REPLY_DELAY: Duration = Duration::from_millis(1);
 
 /// Builds forgeries from a copy of the real chain. Clones share that copy.
@@ -145,8 +145,8 @@ impl Forger {
         let known = self.known();
         let newest = known.headers.last_key_value().map_or(0, |(height, _)| *height);
         let (from, amount) = match request {
-            // Report the real head. The full node would send no further requests to a peer with a forged
-            // head.
+            // Reply with the real newest header. If that header were forged, the full node would send no
+            // further requests to this peer.
             HeaderRequest::Head if lie == Lie::Forged => return answer_true(&known, service, newest),
             HeaderRequest::Head => (newest, 1),
             HeaderRequest::Range { .. } if matches!(lie, Lie::Withheld | Lie::Ahead) => {

@@ -13,7 +13,8 @@ const LEAST_WITH_WITNESS: usize = 3;
 
 /// A cluster size, written as `5` for five voters, or as `3+w` for three voters of which one is a witness.
 ///
-/// Without `+w`, the seed may still add a witness to a cluster of three or more voters.
+/// Without `+w`, a seed may still make the last voter a witness, provided that the cluster has at least three
+/// voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Form {
@@ -31,7 +32,8 @@ impl Form {
         self.voters
     }
 
-    /// Returns whether the last voter is a witness. `drawn` is the seed's own choice.
+    /// Returns whether the last voter is a witness. `drawn` is `true` if the seed has randomly chosen a
+    /// witness.
     pub(super) const fn witness(self, drawn: bool) -> bool {
         self.witness || (drawn && self.voters >= LEAST_WITH_WITNESS)
     }
@@ -90,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_form_is_written_as_it_is_read_and_nothing_else_is_one() {
+    fn valid_cluster_sizes_round_trip_and_invalid_ones_are_rejected() {
         for text in ["1", "2", "3", "5", "7", "3+w", "7+w"] {
             assert_eq!(text.parse::<Form>().map(|form| form.to_string()), Ok(text.to_owned()));
         }

@@ -62,8 +62,8 @@ pub(super) struct FullFaults {
     pub(super) forger: Forger,
     net: Option<P2pNet>,
     hostile_peers: usize,
-    /// A power loss that is scheduled for an upcoming effect: the unsynced writes that survive, and the
-    /// downtime in milliseconds.
+    /// Set while a power failure is scheduled. Holds the unsynced writes that will survive, and the downtime
+    /// in milliseconds.
     pending_crash: Option<(Left, u64)>,
     /// Whether the node is cut off from its peers.
     away: bool,
@@ -228,11 +228,12 @@ impl Driver {
         Height(past)
     }
 
-    /// Checks that the full node stops if a block omits a forced transaction, and only then (E7).
+    /// Checks that the full node stops if, and only if, a block omits a forced transaction (E7).
     ///
-    /// Even an honest cluster can violate ev-node's forced inclusion rule. After an outage longer than the
-    /// rule's grace period, the leader posts older blocks to DA. These blocks lack the transactions that were
-    /// forced in the meantime. See `docs/adr/0018-forced-inclusion-after-an-outage.md`.
+    /// Even an honest cluster can violate ev-node's forced inclusion rule. This happens if an outage lasts
+    /// longer than the rule's grace period. Once the outage ends, the leader posts blocks to DA that it built
+    /// earlier. These blocks lack the transactions that were forced in the meantime. See
+    /// `docs/adr/0018-forced-inclusion-after-an-outage.md`.
     fn check_full_forced_inclusion(&mut self) {
         let Some(full) = self.cluster.full().filter(|full| full.judges_forced()) else { return };
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };

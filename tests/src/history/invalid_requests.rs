@@ -27,8 +27,8 @@ use super::drive::Driver;
 use crate::cluster::Cluster;
 use crate::node::Node;
 
-/// The verdict on one reply: the situation that the reply demonstrates (if any), or a description of the
-/// violation.
+/// The verdict on one reply. `Ok` means that no promise was broken, and may name a situation to count in the
+/// coverage. `Err` describes the violation.
 type Verdict = Result<Option<Situation>, String>;
 /// A cell that receives the verdicts on one round of invalid requests.
 pub(super) type PendingVerdicts = Rc<RefCell<Option<Vec<Verdict>>>>;
@@ -63,7 +63,7 @@ async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
     Some([at(time, header, data.clone()), Block::shared(elsewhere, data)])
 }
 
-/// A height offset that the chain cannot reach while the requests are in flight.
+/// A number of blocks that is larger than the chain can grow while the requests are in flight.
 const FAR: u64 = 1_000;
 
 /// Returns an error if a request that must be refused succeeded.
@@ -118,7 +118,8 @@ async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signe
     answers
 }
 
-/// Checks that the log refuses the signature of an unknown header, and DA progress beyond the tip (P7).
+/// Checks that the log refuses two kinds of entries: a signature for an unknown header, and a claim that
+/// blocks above the tip are on DA (P7).
 async fn mislead_log(node: &Node, grant: Grant) -> Vec<Verdict> {
     let (tip, da) = (node.tip().height, node.reader().da_progress());
     let far = Height(tip.0 + FAR);
@@ -134,7 +135,7 @@ async fn mislead_log(node: &Node, grant: Grant) -> Vec<Verdict> {
     answers
 }
 
-/// Checks that the state machine refuses no entries other than the invalid requests of this module.
+/// Checks that the state machine refuses only this module's invalid requests, and never a real proposal.
 ///
 /// A producer with a grant knows every committed block, so its proposals always extend the tip (E2, E14, A6).
 #[derive(Default)]
@@ -177,8 +178,8 @@ impl Driver {
             Audit::Signed { height, term, .. } => Some((height, term)),
             _ => None,
         });
-        // The guard must know the current term, so the leader must have signed in this term since its last
-        // start.
+        // The guard can refuse an outdated grant only if it knows the current term. It knows that term only
+        // if the leader has signed in it since the leader's last start.
         let seen = self.cluster.signed_under(leader);
         let (height, _) = signed.filter(|(_, under)| *under == seen && seen.0 == term && term > 1)?;
         let block = self.cluster.reader(leader).block(height).ok().flatten()?;

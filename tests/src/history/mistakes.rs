@@ -18,7 +18,8 @@ use crate::cluster::name;
 const PERCENT: u64 = 7;
 /// Time after which a leader considers a member unreachable: two election timeouts and a margin.
 const UNREACHABLE_MS: u64 = 400;
-/// How long a node runs with a bad guard. This covers one round of the notary and one repeated guard check.
+/// How long a node runs with a missing or outdated guard. This is long enough for the notary to run once, and
+/// for the node to check its guard a second time.
 const BAD_GUARD_MS: u64 = 2_000;
 /// Time limit for a reply to a membership change, and for new blocks.
 const REPLY_MS: u64 = 12_000;
@@ -35,8 +36,8 @@ impl Driver {
         }
     }
 
-    /// Checks that, with one of three voters down, the leader refuses every change that would lose the quorum
-    /// (I12).
+    /// Stops one of three voters, and checks that the leader then refuses every membership change that would
+    /// leave the cluster without a quorum (I12).
     fn unsafe_membership_changes(&mut self, leader: usize) {
         let others: Vec<usize> = self.voters_up().into_iter().filter(|index| *index != leader).collect();
         let voters = self.cluster.membership().map(|members| members.membership().voter_ids().count());
@@ -49,7 +50,8 @@ impl Driver {
             (MemberChange::Remove(name(leader)), true, None),
             (MemberChange::Demote(name(leader)), true, None),
             (MemberChange::Replace { old: name(live), new: name(down) }, true, None),
-            // Shrinking to two voters requires `force`.
+            // These changes keep a quorum. They must still be refused, because shrinking to two voters
+            // requires `force`.
             (MemberChange::Remove(name(down)), false, None),
             (MemberChange::Demote(name(down)), false, None),
             // This change is safe, but names the wrong membership version.
@@ -77,8 +79,8 @@ impl Driver {
         }
     }
 
-    /// Checks that a sole voter signs nothing with an old copy of its guard (P2). The node must refuse,
-    /// because its store could be an old copy too.
+    /// Checks that a sole voter signs nothing if its guard is replaced by an old copy (P2). The node cannot
+    /// rule out that its store is an old copy too, so it must refuse.
     fn old_guard(&mut self, leader: usize) {
         for other in self.voters_up().into_iter().filter(|index| *index != leader) {
             let change =
@@ -92,8 +94,8 @@ impl Driver {
             return;
         }
         let old = self.cluster.machine(leader).guard.slots();
-        // Produce more blocks, so that the copy is older than a signature in the log. The two newest
-        // signatures may not be in the log yet.
+        // Produce more blocks, so that the log contains a signature that is newer than the copied guard.
+        // Several blocks are needed, because the two newest signatures may not be in the log yet.
         self.blocks("L1: no block by a sole voter", REPLY_MS);
         self.blocks("L1: no block by a sole voter", REPLY_MS);
         if let Some(slots) = self.run_with_guard(leader, &old) {

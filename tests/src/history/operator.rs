@@ -19,7 +19,8 @@ const CHECK_INTERVAL_MS: u64 = 100;
 /// A membership change that awaits its reply.
 struct Changing {
     at: usize,
-    /// The node's number of starts at the time of the request. A restart loses the request.
+    /// How often the node had been started when the request was sent. If this number changes, the node has
+    /// restarted and will never reply.
     starts: u64,
     answered: Rc<RefCell<Option<()>>>,
 }
@@ -94,7 +95,8 @@ impl Operator {
             } else if membership.nodes().any(|(other, _)| *other == id) {
                 return self.change(leader, MemberChange::Promote(vec![name(index)]), true, cluster);
             }
-            // Otherwise the node is not a member yet, and requests to join on its own.
+            // In the remaining case, the node is not a member yet. It asks to join by itself, so the operator
+            // only waits.
         }
     }
 

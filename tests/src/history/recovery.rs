@@ -36,9 +36,10 @@ const DRAINED_MS: u64 = 15_000;
 const FORCED_MS: u64 = 30_000;
 /// Number of blocks that must be produced at the full rate.
 const BLOCKS: u64 = 10;
-/// Time within which a broken connection would have caused an election.
+/// How long to wait after breaking a connection. If the break wrongly causes an election, that election
+/// starts within this time.
 const BROKEN_MS: u64 = 50;
-/// Seeds that are multiples of this number end with a hand-off.
+/// If a seed is a multiple of this number, its recovery phase includes a hand-off.
 const HAND_OFF_EVERY: u64 = 4;
 
 impl Driver {
@@ -55,8 +56,9 @@ impl Driver {
             operator.retire(cluster);
             !operator.is_busy() && drive.is_caught_up()
         });
-        // An operator's pause is not a fault, but it would fail the next checks. A pause can outlast the
-        // first resume request if its log entry was still in flight then.
+        // An operator's pause is not a fault, but the next checks need new blocks, so wait until the pause
+        // has ended. The first resume request may not have ended it: that request has no effect if the
+        // pause's log entry is still in flight.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
         self.pass(self.slowed(ELECTION_GRACE_MS));
         self.full_rate(block_time);
@@ -85,8 +87,9 @@ impl Driver {
                 .membership()
                 .is_some_and(|members| members.membership().get_joint_config().len() == 1)
         });
-        // Clients can keep a small queue full, and the node then correctly refuses new transactions. Drain
-        // the queues first.
+        // The next check needs every member to accept a transaction. If the queues are small, the regular
+        // clients can keep them full, and a node then correctly refuses new transactions. So pause these
+        // clients and let the queues drain first.
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
         self.clients.set_paused(is_small);
         if is_small {
@@ -165,7 +168,8 @@ impl Driver {
     /// Advances time without deeds until `holds` returns true. Panics with `what` if that takes longer than
     /// `within_ms`.
     pub(super) fn wait(&mut self, what: &str, within_ms: u64, mut holds: impl FnMut(&mut Self) -> bool) {
-        // A node meets its time limits by its own clock, which may be slow.
+        // A node with a slow clock needs more time, because its own timeouts and intervals last longer.
+        // Extend the test's limit to suit the slowest clock.
         let within_ms = self.slowed(within_ms);
         let since = self.now_ms();
         let mut resumed = since;

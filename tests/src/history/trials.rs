@@ -19,11 +19,12 @@ use crate::cluster::name;
 const DISK_MS: u64 = 3_000;
 /// Time limit for replacing a leader whose engine hangs. It covers the call timeout and a hand-off.
 const ENGINE_MS: u64 = 2_000 + 2_500;
-/// Time limit for new blocks after a leader has lost and regained leadership without its supervisor noticing.
+/// Time limit for new blocks after a leader has lost leadership and regained it. The leader's supervisor is
+/// not notified of the loss.
 const FLAP_MS: u64 = 2_500;
-/// Time limit for replacing a leader that has lost its connection to DA, and for posting the backlog.
-/// Detection takes a quarter of this time. The rest covers querying the other members, a hand-off and the
-/// backlog.
+/// Time limit for replacing a leader that has lost its connection to DA, and for posting the backlog. The
+/// leader needs a quarter of this time to detect the problem. In the remaining time, it queries the other
+/// members and hands off, and the new leader posts the backlog.
 const DA_MS: u64 = 20_000;
 /// Time limit for replacing a leader that cannot sign, and for signing the backlog.
 const GUARD_MS: u64 = 5_000;
@@ -103,8 +104,8 @@ impl Driver {
         self.cluster.cut_da(leader, false);
     }
 
-    /// Checks that a removed member that keeps running refuses transactions, because no leader would ever
-    /// receive them (P3).
+    /// Removes a member but leaves it running, and checks that it then refuses transactions (P3). If it
+    /// accepted one, no leader would ever receive that transaction.
     fn removed_runs_on(&mut self, leader: usize) {
         let Some(out) = self.successor(leader) else { return };
         let id = self.cluster.id_of(out);
@@ -144,8 +145,8 @@ impl Driver {
         self.voters_up().into_iter().find(successor)
     }
 
-    /// Returns whether a node is eligible or is a witness. A witness passes because it can never become
-    /// eligible.
+    /// Returns whether a node is eligible or is a witness. A witness can never become eligible, so callers
+    /// must not wait for that.
     pub(super) fn is_eligible_or_witness(&self, index: usize) -> bool {
         self.cluster.host(index).is_witness() || self.cluster.is_eligible(index)
     }
@@ -162,8 +163,8 @@ impl Driver {
         self.wait(what, within_ms, |drive| drive.cluster.reached_heights().0.0 >= wanted);
     }
 
-    /// Moves leadership away and back, while the leader's supervisor is notified only of the final state.
-    /// Production must then resume (E14).
+    /// Moves leadership to another member and back. The first leader's supervisor is notified only of the
+    /// final state, so it never sees the loss of leadership. Production must resume nevertheless (E14).
     fn flap(&mut self, leader: usize) {
         let Some(other) = self.successor(leader) else { return };
         self.cluster.hold_leadership_events(leader, true);

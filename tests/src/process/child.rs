@@ -40,8 +40,9 @@ pub fn baton() -> PathBuf {
 
 /// Finds `count` consecutive free ports and returns the first.
 ///
-/// The ports are below the ephemeral range, so no outgoing connection can take one while a killed process is
-/// down. Concurrent tests get different ports.
+/// The ports are below the ephemeral range, from which the kernel picks the local ports of outgoing
+/// connections. So no such connection can occupy a port between the death of a process and its restart.
+/// Concurrent tests get different ports.
 ///
 /// # Panics
 ///

@@ -1,8 +1,8 @@
 //! A proxy that emulates ev-reth's dialect of the Engine API on top of geth.
 //!
 //! In this dialect, the payload attributes carry the transactions and the gas limit. Transactions that cannot
-//! execute are omitted, and the payload ID does not depend on the transactions. This behaviour is modelled on
-//! ev-reth's source (`crates/node`); ev-reth itself does not run.
+//! execute are omitted, and the payload ID does not depend on the transactions. The proxy is modelled on
+//! ev-reth's source (`crates/node`). Tests that use it do not run ev-reth itself.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -80,7 +80,7 @@ impl Proxy {
         let (method, params) = (request["method"].as_str().unwrap_or_default(), &request["params"]);
         let answer = match method {
             "engine_forkchoiceUpdatedV3" if params[1].is_object() => self.build_payload(params, token).await,
-            // The test chain runs the Osaka fork, which requires V5.
+            // The test chain runs the Osaka fork, so the caller must use `engine_getPayloadV5`.
             "engine_getPayloadV4" => Err(refused(-38005, "Unsupported fork")),
             "engine_getPayloadV5" => {
                 let known =

@@ -58,7 +58,7 @@ impl EvNode {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let passphrase = directory.path().join("passphrase");
         fs::write(&passphrase, "a passphrase for tests\n").expect("it can be written");
-        // Baton also reads this file, and refuses secrets that other users can read.
+        // Make the file private. Baton also reads it, and refuses a secret that other users can read.
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).expect("it is ours");
         let node = Self {
             program: program.to_owned(),
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_for_a_terminal_is_read_without_its_colours() {
+    fn ansi_colour_codes_are_removed_from_a_log_line() {
         let line = "\u{1b}[90m8:36PM\u{1b}[0m \u{1b}[31mERR\u{1b}[0m no \u{1b}[36mcomponent=\u{1b}[0mmain";
         assert_eq!(without_colours(line), "8:36PM ERR no component=main");
     }

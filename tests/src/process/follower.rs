@@ -122,8 +122,8 @@ impl Follower {
         self.child = Some(Child::start("follower", &self.args("start"), env, &self.log()));
     }
 
-    /// Starts the node with `flags` overriding its own, and expects exit code 78. Returns the last lines of
-    /// the log.
+    /// Starts the node, and expects it to refuse its configuration with exit code 78. `flags` override the
+    /// node's usual flags. Returns the last lines of the log.
     ///
     /// Each flag must be a single argument, such as `--name=value`.
     pub async fn refused(&self, flags: &[&str]) -> String {

@@ -1,7 +1,7 @@
 //! A TCP proxy that injects network faults: cuts, one-way outages, delay and packet loss.
 //!
-//! The proxy needs no privileges. TCP turns packet loss into delay, so the proxy simulates loss by stalling
-//! for one retransmission timeout.
+//! The proxy needs no privileges, and does not drop real packets. To an application, a lost TCP packet looks
+//! like a delay. The proxy therefore simulates a loss by holding the data for one retransmission timeout.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_link_carries_holds_and_cuts() {
+    async fn a_link_can_forward_data_hold_it_back_and_close_connections() {
         let link = Link::to(echo().await).await;
         let mut stream = TcpStream::connect(link.address()).await.expect("connected");
         assert!(is_echoed(&mut stream, b"fair", Duration::from_secs(10)).await);

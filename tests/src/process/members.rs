@@ -42,7 +42,8 @@ pub struct Wish {
     pub tls: bool,
     /// Network namespaces for the members. With `None`, all members use the loopback address.
     pub apart: Option<Arc<Namespaces>>,
-    /// A binary that initialises and first runs all members, instead of the binary under test.
+    /// A binary to use instead of the binary under test. It initialises all members, and runs each member
+    /// until `set_program` selects another binary.
     pub program: Option<PathBuf>,
     /// Flags for every member, appended to the generated flags.
     pub flags: Vec<String>,
@@ -445,8 +446,8 @@ impl Members {
         self.reach(height + 2).await;
     }
 
-    /// Returns whether a member was started and has not been stopped or awaited since. Does not detect
-    /// crashes.
+    /// Returns whether the test has started a member and has not stopped it or waited for its exit since. A
+    /// member that has crashed by itself still counts as running.
     #[must_use]
     pub fn is_up(&self, number: usize) -> bool {
         self.members[number].child.is_some()
@@ -584,8 +585,8 @@ impl Members {
         }
     }
 
-    /// Waits until every running member has an empty queue, and has applied all current blocks and recorded
-    /// them as included.
+    /// Waits until every running member has an empty queue, has applied all current blocks, and knows that
+    /// these blocks are on DA.
     pub async fn drain(&self) {
         let goal = self.height().await + 1;
         self.until("empty queues, level members, everything on DA", || async {

@@ -80,7 +80,7 @@ impl Namespaces {
             let holder = Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn();
             made.holders.push(holder.expect("unshare was there a moment ago"));
             let pid = made.holders[number].id();
-            // Once the process runs `sleep`, `unshare` has created the namespace.
+            // Wait until `unshare` has replaced itself with `sleep`. The new namespace exists by then.
             until(|| {
                 std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "sleep\n")
             });

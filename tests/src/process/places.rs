@@ -1,6 +1,7 @@
 //! Finds fail points by scanning the source code, so that tests cannot overlook a new one.
 //!
-//! A fail point is a named place between two side effects, at which a test can kill or block the process.
+//! A fail point is a named place in the code at which a test can kill or block the process. Each one lies
+//! between two externally visible actions, such as two disk writes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,7 +22,7 @@ pub fn fail_points() -> BTreeSet<String> {
     for part in ["storage", "actors", "node", "node/core"] {
         read(&root.join(part).join("src"), &mut found);
     }
-    // `disk.free` only injects a fake measurement of free space. It is not a place between two side effects.
+    // `disk.free` is not a place to kill the process. It only injects a fake measurement of free space.
     found.remove("disk.free");
     found
 }

@@ -210,7 +210,7 @@ mod tests {
         c_seconds_count 3\nc_seconds_bucket{le=\"0.5\"} 1\nc_seconds_bucket{le=\"+Inf\"} 3\n# EOF\n";
 
     #[test]
-    fn a_valid_text_is_read() {
+    fn a_valid_scrape_is_parsed() {
         let scrape = Scrape::parse(GOOD).unwrap();
         assert_eq!(
             (scrape.value("a"), scrape.value("b_total"), scrape.value("d")),
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused() {
+    fn malformed_scrapes_are_rejected() {
         for (from, to) in [
             ("# EOF\n", ""),
             ("x=\"2\"", "x=\"1\\\"\\\\\\n\""),

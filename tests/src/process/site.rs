@@ -108,8 +108,8 @@ impl Site {
         command.split(' ').map(str::to_owned).chain(flags).chain(self.flags.iter().cloned()).collect()
     }
 
-    /// Simulates restoring a lost machine from its key: deletes the store and the guard, then runs
-    /// `baton init`. The node must be stopped.
+    /// Simulates restoring a lost machine of which only the key survives. Deletes the store and the guard,
+    /// then runs `baton init`. The node must be stopped.
     pub async fn restore(&self) {
         fs::remove_file(self.home.guard()).expect("there was a guard");
         self.lose_store().await;

@@ -186,8 +186,8 @@ pub fn check_guard(home: &Home) {
     }
 }
 
-/// Checks that DA holds only blocks of the chain, that duplicate blobs are identical, and that no block
-/// recorded as included is missing.
+/// Checks the blobs on DA. Each blob must belong to a block of the chain, and duplicate blobs must be
+/// identical. Every block that the store records as included must be on DA.
 fn check_da(reader: &Reader, blocks: &BTreeMap<Height, Arc<Block>>, on_da: &[Vec<Vec<u8>>; 2]) {
     let [headers, data] = on_da;
     let mut header_blobs: BTreeMap<Height, &[u8]> = BTreeMap::new();

@@ -133,7 +133,7 @@ impl<'a> Picture<'a> {
         }
     }
 
-    /// Draws grid lines at round times, about ten for the fault phase.
+    /// Draws grid lines at round times. The spacing gives the fault phase about ten lines.
     fn axis(&mut self, top: f64, bottom: f64) {
         let wanted = self.history.span_ms.min(self.end_ms) / 10;
         let steps = [10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 60_000, 300_000];

@@ -111,7 +111,7 @@ mod tests {
     use crate::history::{DiskFault, Left, Who};
 
     #[test]
-    fn deeds_are_told_in_plain_words() {
+    fn deeds_are_formatted_as_plain_text() {
         let crash = What::Crash { node: Who::Leader, left: Left::Prefix(2), down_ms: 300 };
         assert_eq!(deed_text(&crash), "crash down 300 ms, left prefix 2, leader");
         assert_eq!((deed_name(&crash), lasts_ms(&crash)), ("crash".to_owned(), 300));

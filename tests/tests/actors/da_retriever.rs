@@ -1,5 +1,5 @@
-//! Tests the DA retriever with slow connections, a DA layer that is reset, and floods of hints (DA heights
-//! that peers report for their blocks).
+//! Tests the DA retriever with slow connections, with a DA layer that is reset, and with floods of hints. A
+//! hint is the DA height at which, according to a peer, a block can be found.
 
 use actix::{Handler, ResponseFuture};
 use baton_actors::da_retriever::{self, DaRetriever};
@@ -123,7 +123,7 @@ fn hints_without_end_do_not_keep_it_from_reading_in_order() {
 }
 
 #[test]
-fn over_a_line_that_carries_one_answer_at_a_time_it_gets_on() {
+fn the_scan_advances_even_if_concurrent_requests_time_out() {
     sim_run(1, || async {
         let rig = Rig::start(SlowDa { narrow: true, ..SlowDa::default() });
         pass(60_000).await;
@@ -132,7 +132,7 @@ fn over_a_line_that_carries_one_answer_at_a_time_it_gets_on() {
 }
 
 #[test]
-fn a_syncer_that_is_busy_is_no_trouble_of_da() {
+fn a_busy_syncer_is_not_reported_as_a_da_failure() {
     sim_run(1, || async {
         let rig = Rig::before(REPLY * 2, SlowDa::default());
         pass(60_000).await;
@@ -170,7 +170,7 @@ impl HeaderDa {
 }
 
 #[test]
-fn a_da_layer_that_began_anew_is_read_from_the_beginning() {
+fn a_reset_da_layer_is_read_again_from_the_start() {
     sim_run(1, || async {
         let stage = Stage::new();
         stage.grow(30);
@@ -231,8 +231,9 @@ fn a_da_layer_that_began_anew_is_read_from_the_beginning() {
         assert_eq!(read(&offered), (1..=25).collect::<Vec<_>>());
         drop(first);
 
-        // The retriever also detects a reset that happened while the node was down. The store remembers one
-        // header and its DA height, and DA no longer has that header there.
+        // The retriever also detects a reset that happened while the node was down. At startup, it is given
+        // one header and the DA height at which an earlier run found that header. The header is no longer at
+        // that height, so the retriever reads DA from the start.
         let hash = stage.reader().hash(Height(5)).expect("readable").expect("there");
         let _again = start(26, Some((DaHeight(5), hash)));
         pass(10_000).await;

@@ -19,7 +19,8 @@ struct Rig {
     links: da_submitter::Links,
     executed: Rc<Cell<u64>>,
     on_da: Rc<RefCell<Vec<Vec<Blob>>>>,
-    /// DA requests in order, with their time: "look" for a head query, or the number of submitted headers.
+    /// The DA requests in order, each with its time. A query for the DA head is recorded as "look". A header
+    /// submission is recorded as the number of its headers.
     asked: Rc<RefCell<Vec<(Duration, String)>>>,
     state: Probe<DaStateChanged>,
     batching: Batching,
@@ -121,7 +122,8 @@ impl Rig {
         child::spawn("da submitter", |_| DaSubmitter::new(config, links, metrics, world(), reader, GRANT))
     }
 
-    /// Passes each submission to `refusal` first. The DA layer accepts the submission if it returns `None`.
+    /// Passes each submission to `refusal` first. If `refusal` returns an error, the submission fails with
+    /// that error. Otherwise the DA layer accepts the submission.
     fn refuse(&mut self, refusal: impl Fn(&SubmitBlobs) -> Option<DaError> + 'static) {
         let (inner, log, began) = (self.on_da.clone(), self.asked.clone(), tokio::time::Instant::now());
         self.links.submit = probe(move |asked: &SubmitBlobs| {
@@ -180,7 +182,7 @@ fn only_executed_and_signed_blocks_are_posted() {
 }
 
 #[test]
-fn a_da_layer_that_answers_at_once_gets_20_submissions_per_block() {
+fn submissions_are_limited_to_20_per_da_block_time() {
     sim_run(1, || async {
         let rig = Rig::new(1, 1, 1);
         let (submitter, _child) = rig.start_at();
@@ -197,7 +199,7 @@ fn a_da_layer_that_answers_at_once_gets_20_submissions_per_block() {
 }
 
 #[test]
-fn too_big_is_halved_until_it_fits() {
+fn an_oversized_submission_is_halved_until_it_fits() {
     sim_run(1, || async {
         let mut rig = Rig::new(20, 20, 20);
         rig.refuse(|asked| (asked.blobs.len() > 3).then(|| DaError::TooBig("scripted".to_owned())));
@@ -236,7 +238,7 @@ fn what_da_took_is_found_and_not_sent_again_whatever_it_says() {
 }
 
 #[test]
-fn a_new_submitter_looks_before_it_sends() {
+fn a_new_submitter_searches_da_before_it_posts() {
     sim_run(1, || async {
         let rig = Rig::new(5, 5, 5);
         let first = rig.start();
@@ -274,9 +276,10 @@ fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
 }
 
 /// Hazard D1: DA confirms a submission, but the leader has no quorum and cannot record it. The leader then
-/// looks for the blobs on a DA node that lacks the newest DA blocks. It must not post them again.
+/// searches for the blobs, but its DA node lags and does not have them yet. The leader must not post the
+/// blobs again.
 #[test]
-fn what_could_not_be_recorded_is_waited_for_and_not_sent_twice() {
+fn an_unrecorded_submission_is_awaited_and_not_resent() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         // The DA node is two blocks behind.
@@ -325,9 +328,9 @@ impl Handler<GetBlobs> for SlowDa {
     }
 }
 
-/// Regression test for seed 19052. A new submitter searches DA for headers that were already posted, and it
-/// used to post nothing during that search. The backlog paused production, and each new leader restarted the
-/// search.
+/// Regression test for seed 19052. A new submitter searches DA for headers that were already posted. It used
+/// to post nothing during that search, so the backlog grew until production paused. Each new leader then
+/// started the search from the beginning.
 #[test]
 fn l1_headers_are_posted_while_da_blocks_are_still_searched() {
     sim_run(1, || async {
@@ -362,7 +365,7 @@ impl Handler<GetBlobs> for UnreadableBlock {
 }
 
 #[test]
-fn a_da_block_that_nobody_can_read_keeps_nothing_from_da() {
+fn an_unreadable_da_block_does_not_prevent_submissions() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         rig.on_da.borrow_mut().extend(vec![vec![]; 100]);
@@ -373,7 +376,8 @@ fn a_da_block_that_nobody_can_read_keeps_nothing_from_da() {
     });
 }
 
-/// The DA mempool keeps every copy, and each copy costs a fee when DA resumes.
+/// The submitter must repeat a submission less and less often while DA produces no blocks. The DA mempool
+/// keeps every copy, and each copy costs a fee when DA resumes.
 #[test]
 fn while_da_makes_no_blocks_copies_are_posted_ever_more_seldom() {
     sim_run(1, || async {
@@ -388,7 +392,7 @@ fn while_da_makes_no_blocks_copies_are_posted_ever_more_seldom() {
 }
 
 #[test]
-fn pauses_grow_up_to_the_da_block_time() {
+fn the_retry_backoff_grows_up_to_the_da_block_time() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         rig.da_block_time = Duration::from_secs(2);
@@ -407,10 +411,10 @@ fn pauses_grow_up_to_the_da_block_time() {
     });
 }
 
-/// Retries during an outage must not sign again. The backlog is long then, so each retry would read and sign
-/// a full batch.
+/// Retries during a DA outage must reuse the signatures of the first attempt. An outage causes a long
+/// backlog, so otherwise each retry would read and sign a full batch.
 #[test]
-fn while_da_is_away_nothing_is_signed_again() {
+fn retries_during_a_da_outage_do_not_sign_again() {
     sim_run(1, || async {
         let mut rig = Rig::new(50, 50, 50);
         let (away, signed) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(0)));
@@ -447,7 +451,7 @@ fn while_da_is_away_nothing_is_signed_again() {
 }
 
 #[test]
-fn a_batch_waits_for_its_delay_and_goes_out_whole() {
+fn a_batch_is_posted_completely_once_its_delay_expires() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         rig.batching =
@@ -469,7 +473,7 @@ fn a_batch_waits_for_its_delay_and_goes_out_whole() {
 }
 
 #[test]
-fn a_small_batch_goes_out_before_production_pauses_for_it() {
+fn a_small_batch_is_posted_before_the_backlog_pauses_production() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         rig.batching = Batching {
@@ -531,8 +535,9 @@ fn header_notes(rig: &Rig) -> LaneNotes {
     rig.stage.reader().da_notes(Lane::Header)
 }
 
-/// Celestia's mempool keeps a submission for 36 blocks. The log records whether a submission is in flight, so
-/// a new leader knows whether to wait.
+/// Celestia's mempool keeps a submission for 36 DA blocks, so an old leader's submission may still be
+/// included after a failover. The log records whether a submission is in flight. A new leader waits only if
+/// one is.
 #[test]
 fn a_new_leader_waits_for_a_submission_still_in_the_da_pool() {
     sim_run(1, || async {
@@ -597,8 +602,9 @@ fn a_submission_that_a_pool_has_lost_is_sent_again() {
     });
 }
 
-/// A DA layer loses blocks if it is restored from a backup, or if it runs in memory and
-/// `docker compose restart` restarts it.
+/// The submitter must post all blocks again if the DA layer has lost them. That happens if the DA layer is
+/// restored from a backup. It also happens when `docker compose restart` restarts a DA layer that runs in
+/// memory.
 #[test]
 fn a_da_layer_that_began_anew_gets_everything_again() {
     sim_run(1, || async {
@@ -626,7 +632,7 @@ fn a_da_layer_that_began_anew_gets_everything_again() {
 }
 
 #[test]
-fn a_da_node_that_cannot_say_what_it_holds_proves_nothing() {
+fn da_read_errors_do_not_cause_a_resubmission() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
         let submitter = rig.start();

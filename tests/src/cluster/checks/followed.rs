@@ -15,11 +15,12 @@ use crate::cluster::full::{FULL, Full};
 use crate::cluster::host::Host;
 use crate::history::{EventKind, Situation};
 
-/// Minimum lag at startup, in blocks. A catch-up from a smaller lag does not count as a situation.
+/// Minimum lag, in blocks, that the full node must have at startup for its catch-up to count in the coverage.
 const MIN_CATCH_UP_BLOCKS: u64 = 10;
-/// Time limit for seeing a member commit a block that the full node already has.
+/// How long the full node may have a block that the checks have not seen committed on any member.
 ///
-/// The commit is not always seen first: a member can gossip a block and lose power before the next check.
+/// This can happen for a short time: a member can commit a block, gossip it and lose power, all between two
+/// checks.
 const COMMIT_OBSERVED_MS: u64 = 5_000;
 
 /// The state of the full node at its last check.
@@ -38,8 +39,8 @@ pub(super) struct FullNodeChecks {
     generation: u64,
     /// The durable tip at the time when the store was opened.
     floor: Height,
-    /// The engine's height metric at the time when the store was opened. The engine may have lost blocks, so
-    /// the metric is ignored until it changes.
+    /// The value of the engine's height metric when the store was opened. That value may be too high, because
+    /// the engine may have lost blocks. The metric is therefore ignored until it changes.
     stale: Option<u64>,
     /// The progress of the catch-up, if the node started behind the cluster.
     behind: Option<CatchUp>,
@@ -169,8 +170,9 @@ impl FullNodeChecks {
             // Skip the comparison if no member has the block. Members may be down, or may have skipped the
             // block by installing a snapshot.
             if let (Some(theirs), Some(block)) = (theirs, block) {
-                // The data of an empty block may differ if the full node joined from a snapshot. Such a node
-                // reads early blocks from DA, and builds the data of empty blocks itself.
+                // An empty block's data may differ from the members' copy if the full node started from a
+                // snapshot. Such a node reads its first blocks from DA. DA holds no data for an empty block,
+                // so the node builds that data itself.
                 let is_same = *theirs == *block
                     || (reader.pruned() > Height(0) && block.txs().is_empty() && theirs.txs().is_empty());
                 assert!(is_same, "P1: the full node has other data at height {height}");

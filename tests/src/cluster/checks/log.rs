@@ -17,12 +17,13 @@ type Entry = (u64, Bytes);
 /// Every entry that has appeared in any member's log.
 #[derive(Debug, Default)]
 pub(super) struct Logs {
-    /// The record of each entry and the term of the preceding entry, by index and term.
+    /// Maps an entry's index and term to two values: the entry's encoded record, and the term of the entry
+    /// before it.
     entries: BTreeMap<(u64, u64), (Bytes, Option<u64>)>,
     /// The committed entry at each index.
     decided: BTreeMap<u64, Entry>,
-    /// The index of the last committed membership entry. It comes with each host's state at that commit: the
-    /// number of starts, and whether the host was running.
+    /// The index of the last committed membership entry, and the state of each host when that entry was
+    /// committed. A host's state is its number of starts and whether it was running.
     changing: Option<(u64, Vec<(u64, bool)>)>,
     /// Members whose disks are lost.
     pub(super) lost: BTreeSet<MemberId>,
@@ -65,8 +66,8 @@ impl Logs {
             if entry.is_some_and(|entry| entry.0 == term.0) {
                 self.applied(host, hosts, applied.0, tracked);
             } else {
-                // The member has installed a snapshot. Any remaining log entries do not belong to the applied
-                // state.
+                // The applied entry is not in the log, so the member has installed a snapshot. The applied
+                // state does not come from any entries that are left in the log, so they are not checked.
                 tracked.applied = applied.0;
             }
         }
@@ -137,7 +138,8 @@ impl Logs {
         let Some(node) = host.node() else { return };
         let membership = node.reader().membership();
         if membership.log_id().is_some_and(|log| log.index > index) {
-            // The entry was committed under an earlier membership, which is no longer known.
+            // The entry was committed under an earlier membership. The member no longer knows those voters,
+            // so the quorum cannot be checked.
             return;
         }
         let holds = |id: &MemberId| {
@@ -158,8 +160,9 @@ impl Logs {
         if since == index {
             self.changing = Some((index, starts.clone()));
         }
-        // A host may have held the final entry only in memory, and lost it by stopping. If any host has
-        // stopped or restarted since the joint entry, assume that the change may be over.
+        // The final entry may have existed without being visible now: a host may have held it only in memory,
+        // and then stopped. So if any host has stopped or restarted since the joint entry, the new voters
+        // alone are accepted as a quorum.
         let is_known = self.changing.as_ref() == Some(&(since, starts));
         let may_be_over = index > since && (!is_known || Self::is_change_over(hosts, since));
         let enough = held.iter().all(decided) || (held.last().is_some_and(decided) && may_be_over);
@@ -172,7 +175,7 @@ impl Logs {
     }
 
     /// Returns whether any log contains the final entry of the membership change that began at index `begun`.
-    /// An entry in memory counts.
+    /// The entry need not be on disk yet.
     fn is_change_over(hosts: &[Rc<Host>], begun: u64) -> bool {
         let is_end = |entry: &RaftEntry| match &entry.payload {
             Payload::Membership(membership) => membership.get_joint_config().len() == 1,

@@ -11,7 +11,8 @@ use bytes::Bytes;
 
 use crate::cluster::host::Host;
 
-/// The expected states, each with the index of the first member on which it was observed.
+/// The expected states. The first member that reaches a state defines what is expected, and its node index is
+/// stored with that state.
 #[derive(Debug, Default)]
 pub(super) struct States {
     /// The state after each log entry.

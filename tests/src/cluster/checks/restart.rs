@@ -26,8 +26,8 @@ pub(super) struct Progress {
     count: usize,
     /// Height up to which all blocks are verified and durable.
     verified: Height,
-    /// Two counts at the last check: how often the store was reopened, and how many ranges of blocks it
-    /// lacked. A change triggers an immediate check.
+    /// Two counts from the last check: how often the store had been reopened, and how many gaps its chain
+    /// had. If either count changes, the member is checked immediately.
     epoch: (u64, usize),
 }
 
@@ -100,8 +100,8 @@ impl Restarted<'_> {
         assert!(holds, "{promise}: after a crash ({:?}), n{} {}", self.keep, self.host.index(), problem());
     }
 
-    /// Checks that the vote and every entry that the member considers durable survive. The last applied entry
-    /// must be in the log or in the snapshot.
+    /// Checks that the crash keeps the member's vote, and every log entry that the member considers durable.
+    /// Also checks that the last applied entry is in the log or is covered by the snapshot.
     fn check_log(&self, running: &Store) {
         let (before, after) = (running.log().vote(), self.store.log().vote());
         let term = |vote: Option<baton_storage::raft_types::Vote>| vote.map(|vote| vote.leader_id.term);
@@ -153,8 +153,8 @@ impl Restarted<'_> {
         gaps.iter().map(|(first, _)| first.previous()).min().unwrap_or(tip)
     }
 
-    /// Checks that the queue has every accepted, uncommitted transaction, and no transaction that could be
-    /// sequenced twice.
+    /// Checks that the queue still has every transaction that is accepted but not yet committed. Also checks
+    /// that no queued transaction could enter the chain a second time.
     fn check_queue(&self, txs: &TxIndex) {
         let queue = self.store.queue();
         let queued = queue.load().expect("the copy is not damaged");

@@ -41,7 +41,8 @@ fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &
     };
     let durable_term = || disk.durable_vote().map_or(0, |vote| vote.term);
     match codec::decode(reply) {
-        // Heartbeats use another message class, and do not count towards a quorum.
+        // Heartbeats are not checked, because their replies do not count towards a quorum. They use another
+        // message class.
         Ok(Answer::Append(Appended::Success)) if class == Class::Append => {
             let Some(Call::Append(append)) = call() else { return };
             let Some(id) = append.entries.last().map(|entry| entry.id).or(append.previous) else { return };
@@ -104,8 +105,8 @@ impl Transport for CheckedTransport {
     }
 }
 
-/// Checks that Raft restarts only on a durable log, because openraft treats every entry that it finds at
-/// startup as synced.
+/// Checks that the whole log is durable whenever Raft restarts. This is required because openraft assumes
+/// that every entry it finds at startup is already synced.
 pub(super) fn check_restarts(
     port: Recipient<RaftHealthChanged>,
     index: usize,

@@ -20,8 +20,8 @@ use baton_storage::{Backend, Reader, StateExport};
 
 use crate::tap::tap;
 
-/// Number of blocks with recorded results. The sequencer's cache is larger, so it must contain each of these
-/// results.
+/// Number of recent blocks whose execution results are recorded. The sequencer caches the results of more
+/// blocks than this, so it must be able to give clients every recorded result.
 const RESULT_BLOCKS: u64 = 60;
 
 #[derive(Debug, Default)]
@@ -42,8 +42,9 @@ struct State {
 
 impl State {
     fn move_to(&mut self, height: Height) {
-        // The engine went back, so it will execute blocks again. Their results can displace older ones from
-        // the sequencer's cache, so stop expecting the older ones.
+        // The engine's height has decreased, so the engine will execute some blocks again. The new results
+        // can push older results out of the sequencer's cache. The checks therefore no longer expect the
+        // older results.
         if height < self.current {
             self.results.clear();
         }
@@ -77,8 +78,9 @@ impl Executions {
         self.state().finalized
     }
 
-    /// Records the included height that the store reports. Only the highest value is kept: a reopened store
-    /// may report a lower height, but an earlier `SetFinal` request is still valid.
+    /// Records the included height that the store reports. Only the highest value is kept. A reopened store
+    /// may report a lower height than before, but a `SetFinal` request that was sent for the earlier height
+    /// is still valid.
     pub(crate) fn record_included(&self, height: Height) {
         let mut state = self.state();
         state.included = state.included.max(height);
@@ -91,7 +93,7 @@ impl Executions {
         if place.height > state.reached {
             return Some(format!("its engine has executed up to {}", state.reached));
         }
-        // Results do not survive a restart.
+        // Results are not recorded across restarts. If this block has none, there is nothing to compare.
         let results = state.results.get(&place.height)?;
         let own = usize::try_from(place.index).ok().and_then(|index| results.get(index));
         (own != result.as_ref()).then(|| format!("the result was {result:?}, the engine's is {own:?}"))

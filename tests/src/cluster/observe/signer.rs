@@ -8,7 +8,8 @@ use baton_messages::types::Timestamp;
 use crate::power::Power;
 use crate::tap::tap;
 
-/// Observes the replies of a replaced signer, and the audit lines of the built-in one.
+/// Attaches an observer to the node's signer. For the built-in signer, the observer copies the audit lines.
+/// For a signer that the test has replaced, it reads the replies.
 pub(super) fn observe(wiring: &mut Wiring, audit: &MemoryAudit, power: &Power) {
     if let Some(mut parts) = wiring.parts.signer.take() {
         parts.audit = Box::new(Tee { inner: parts.audit, log: Log::new(audit) });

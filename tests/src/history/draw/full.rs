@@ -1,5 +1,5 @@
-//! Draws the full node of a seed and its faults. A separate generator keeps the rest of the history
-//! unchanged.
+//! Draws whether a seed's history has a full node, and which faults affect that node. These draws use a
+//! separate random generator, so they do not change the rest of the history.
 
 use super::{CALM_MS, SPAN_MS, SeededRng, left};
 use crate::cluster::Sources;
@@ -24,7 +24,8 @@ pub(super) fn full(seed: u64, forced_ms: u64) -> Option<(FullNode, Vec<Deed>)> {
     let every = rng.log_uniform(600, 4_000);
     let mut deeds = vec![];
     if sources.peers && rng.percent(60) {
-        // A hostile peer has the most opportunities while the node is catching up after its first start.
+        // Add a hostile peer at the node's first start. The node is catching up then, which gives the peer
+        // the most opportunities to mislead it.
         let what = What::Full(FullDeed::Lie { lie: rng.pick(&Lie::ALL), for_ms: LONGEST_MS });
         deeds.push(Deed { at_ms: from_ms.max(CALM_MS), what });
     }
@@ -40,16 +41,16 @@ pub(super) fn full(seed: u64, forced_ms: u64) -> Option<(FullNode, Vec<Deed>)> {
     Some((FullNode { sources, from_ms, light: light && forced_ms == 0 }, deeds))
 }
 
-/// Draws whether the node is a light node, and its disk faults. Both use a second generator, so that they do
-/// not change the other draws.
+/// Draws whether the node is a light node, and which disk faults it has. Both draws use a second generator,
+/// so that they do not change the other draws.
 fn light_and_disk_faults(seed: u64) -> (bool, Vec<Deed>) {
     let mut rng = SeededRng::new(seed ^ 0x6265_7369_6465);
     let light = rng.percent(25);
     let mut deeds = vec![];
     if rng.percent(30) {
         for _ in 0..=rng.below(3) {
-            // No sync faults: the node does not sync the blocks that it follows, and fetches lost blocks
-            // again.
+            // Fsync failures are left out, because a full node does not fsync its blocks. If it loses blocks,
+            // it fetches them again.
             let fault = rng.pick(&[DiskFault::Full, DiskFault::Write, DiskFault::Written]);
             let left = rng.pick(&[Left::All, Left::Nothing, Left::Nothing, Left::Prefix(2)]);
             let what = What::Full(FullDeed::Disk { fault, left, for_ms: rng.log_uniform(10, LONGEST_MS) });

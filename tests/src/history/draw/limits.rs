@@ -15,15 +15,19 @@ use crate::history::{Deed, DiskFault, EngineFault, Form, Left, Limits, What, Who
 
 /// Percentage of histories that reach limits.
 const PERCENT: u64 = 16;
-/// The value that is mixed into the seed of this module's generator. It was chosen so that two groups of
-/// seeds keep their histories: the older seeds in `tests/seeds.txt`, and the seeds that find rarely reached
-/// planted bugs.
+/// The value that is mixed into the seed of this module's generator. It determines which seeds get a history
+/// that reaches limits.
+///
+/// The value was chosen so that this module leaves two groups of seeds unchanged. One group is the seeds that
+/// were already listed in `tests/seeds.txt`. The other is the seeds that find those planted bugs that few
+/// histories reach.
 const SALT: u64 = 0x006c_696d_6975_46a9;
 
 /// The settings and deeds that make a history reach limits.
 pub(super) struct LimitPlan {
     pub(super) limits: Limits,
-    /// Time between two forced transactions. Zero keeps the seed's own value.
+    /// Time between two forced transactions. If this is zero, the history keeps the interval that it has
+    /// drawn elsewhere.
     pub(super) forced_ms: u64,
     /// Overrides for `Shape::snapshot_after` and `Shape::keep_entries`.
     pub(super) log: Option<(u64, u64)>,
@@ -75,7 +79,8 @@ fn away_for_longer(rng: &mut SeededRng, limits: &Limits) -> Vec<Deed> {
     vec![Deed { at_ms, what }, Deed { at_ms: at_ms + window_ms / 2, what: hand_off }]
 }
 
-/// Draws a pause that ends while a member is cut off. The member may learn of the end only from a snapshot.
+/// Draws a pause of block production that ends while a member is cut off. The member misses the log entry
+/// that ends the pause, so it may have to learn from a snapshot that the pause is over.
 fn paused_while_away(rng: &mut SeededRng) -> Vec<Deed> {
     let (at_ms, paused_ms) = (rng.between(1_000, SPAN_MS / 2), rng.between(300, 900));
     let cut = What::Partition { away: vec![Who::Follower(rng.index(2))], for_ms: 5_000 };
@@ -85,8 +90,8 @@ fn paused_while_away(rng: &mut SeededRng) -> Vec<Deed> {
     ]
 }
 
-/// Draws a period in which all disks are slow. A sync takes between a fifth of the block time and more than
-/// an election timeout.
+/// Draws a period in which all disks are slow. The fastest choice for a sync is a fifth of the block time,
+/// and the slowest is longer than an election timeout.
 fn slow_disks(rng: &mut SeededRng, form: Form) -> Vec<Deed> {
     let (at_ms, for_ms) = (rng.between(CALM_MS, SPAN_MS / 2), rng.between(2_000, 8_000));
     let each = rng.pick(&[20, 30, 50, 80, 200]);
@@ -97,7 +102,8 @@ fn slow_disks(rng: &mut SeededRng, form: Form) -> Vec<Deed> {
     (0..form.voters()).map(slow).collect()
 }
 
-/// Draws hand-offs to members whose engines need from half a block time to more than a block time per call.
+/// Draws hand-offs to members with slow engines. Each engine call takes at least half a block time, and may
+/// take more than a whole block time.
 fn slow_successors(rng: &mut SeededRng, form: Form) -> Vec<Deed> {
     let mut deeds = vec![];
     for _ in 0..rng.between(2, 5) {
@@ -116,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn listed_seeds_keep_the_histories_they_were_listed_for() {
+    fn pinned_seeds_keep_their_original_limits() {
         let with_limits: Vec<u64> =
             PINNED.into_iter().filter(|seed| near(*seed, Form::USUAL).is_some()).collect();
         assert_eq!(with_limits, [150, 972], "only these were listed with limits");

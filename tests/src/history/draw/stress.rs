@@ -1,4 +1,5 @@
-//! Draws unusual workloads, late replies, and faults that are tied to events or to each other.
+//! Draws additional *features* of a history: unusual workloads, late replies, faults that an event triggers,
+//! and combinations of faults.
 //!
 //! Each feature appears in a fraction of the histories, independently of the other features.
 
@@ -14,7 +15,8 @@ pub(super) const PINNED: [u64; 67] = [
     57044, 65019, 74830,
 ];
 
-/// The reduced size limit of an append request. It fits the largest block, but only a few such blocks.
+/// The reduced size limit of an append request. The largest possible block still fits into one request, but
+/// only a few such blocks fit together.
 const SMALL_APPEND_BYTES: u64 = 16_000;
 
 /// Adds one feature to a history.
@@ -122,7 +124,8 @@ fn triggered_faults(draw: &mut Draw<'_>) {
     }
 }
 
-/// Draws late replies to the executor. Some arrive after its timeout of two seconds.
+/// Draws late replies to the executor. Some replies are so late that the executor's timeout of two seconds
+/// expires first.
 fn late_replies(draw: &mut Draw<'_>) {
     for _ in 0..draw.rng.between(1, 4) {
         let (at_ms, port) =
@@ -203,7 +206,8 @@ fn interrupted_membership_changes(draw: &mut Draw<'_>) {
     }
 }
 
-/// Draws a member's downtime during which a new node joins, becomes a voter and takes over leadership.
+/// Draws a period in which one member is down. During that period, a new node joins, becomes a voter and
+/// takes over leadership.
 fn cluster_changes_while_away(draw: &mut Draw<'_>) {
     let (at_ms, newcomer) = (SPAN_MS - 5_000, Who::Node(draw.shape.voters + draw.shape.learners));
     let away = What::Crash { node: Who::Follower(0), left: left(&mut draw.rng), down_ms: 4_500 };

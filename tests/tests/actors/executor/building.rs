@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn it_proposes_the_next_batch_on_top_of_the_last_root() {
+fn each_block_holds_the_next_batch_and_the_previous_state_root() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.links.next_batch = probe(|asked: &NextBatch| Batch {
@@ -23,7 +23,8 @@ fn it_proposes_the_next_batch_on_top_of_the_last_root() {
             assert_eq!(proposal.block.txs(), [tx(&format!("h{height}=v"))]);
             assert_eq!(proposal.grant, GRANT);
         }
-        // The newest blocks may still be unsigned: up to two signatures wait for a block to carry them.
+        // The newest blocks may still be unsigned. A signature reaches the log inside a later proposal, and
+        // up to two signatures can be waiting for one.
         assert!(rig.signed.count() + 3 >= proposed.len(), "each is signed once it is committed");
     });
 }
@@ -44,7 +45,8 @@ impl std::io::Write for Logged {
 
 #[test]
 fn what_is_logged_about_a_block_names_its_height_and_term() {
-    // Runs in its own process: a thread-local subscriber loses events while other tests add and drop theirs.
+    // This test runs in its own process, so that it can install a global log subscriber. A thread-local
+    // subscriber would lose events whenever other tests add or drop their subscribers.
     if !is_alone("actors::executor::building::what_is_logged_about_a_block_names_its_height_and_term") {
         return;
     }
@@ -69,7 +71,7 @@ fn what_is_logged_about_a_block_names_its_height_and_term() {
 }
 
 #[test]
-fn blocks_are_no_larger_than_da_takes() {
+fn blocks_respect_the_da_size_limit() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let large = "l".repeat(500);
@@ -124,7 +126,7 @@ fn the_engines_verdicts_decide_what_the_block_holds() {
 }
 
 #[test]
-fn it_waits_for_a_sequencer_that_has_not_seen_the_tip() {
+fn no_block_is_proposed_until_the_sequencer_has_seen_the_tip() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let asked = Cell::new(0);
@@ -143,7 +145,7 @@ fn it_waits_for_a_sequencer_that_has_not_seen_the_tip() {
 }
 
 #[test]
-fn it_says_so_when_the_sequencer_reads_for_long() {
+fn a_pause_is_reported_if_the_sequencer_stays_behind_the_tip() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let behind = Rc::new(Cell::new(true));
