@@ -98,7 +98,7 @@ async fn survive(program: PathBuf) {
             })
             .await;
     }
-    // Kill only the engine. Its node loses leadership, and no block is lost.
+    // Kill the leader's engine, but not its node. Another member must take over, and no block may be lost.
     let leader = rig.members.leader().await;
     rig.engines[leader].kill().await;
     rig.members

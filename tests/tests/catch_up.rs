@@ -40,7 +40,7 @@ fn produced(seed: u64, blocks: u64) -> Machine {
 }
 
 fn catch_up(node: &FollowingNode, machine: &Machine) -> CatchUp<MemoryGuard> {
-    // The DA layer keeps producing blocks without submissions from this chain.
+    // Keep the DA layer growing, as a real one does even while this chain submits nothing.
     let da = machine.ledger.clone();
     tokio::task::spawn_local(async move {
         loop {
@@ -62,8 +62,10 @@ fn catch_up(node: &FollowingNode, machine: &Machine) -> CatchUp<MemoryGuard> {
     }
 }
 
-/// Takes over the chain as `baton start` does after the catch-up. The store was lost but the guard was not,
-/// so the guard's term is higher than the first terms of a new cluster.
+/// Takes over the chain, as `baton start` does after the catch-up.
+///
+/// The store was lost, but the guard survived. The guard refuses terms below its own, and a new cluster would
+/// normally start at such a term. So the takeover is given the guard's term.
 async fn take_over(machine: &Machine, (height, hash): (Height, Hash)) {
     let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
     let guard = Guard::at(&chain, height, hash, SIGNED_IN).expect("a chain's name");
@@ -133,14 +135,14 @@ fn never(seed: u64, start: impl FnOnce(&Machine, FollowPlan) -> FollowPlan + Sen
 }
 
 #[test]
-fn without_a_peer_no_time_out_makes_it_produce() {
+fn without_a_peer_the_catch_up_never_finishes() {
     let waits = never(72, |_, plan| plan);
     let reason = Wait::NoPeers(String::new()).to_string();
     assert!(waits.len() == 1 && waits[0].starts_with(&reason), "{waits:?}");
 }
 
 #[test]
-fn without_da_no_time_out_makes_it_produce() {
+fn without_da_the_catch_up_never_finishes() {
     let waits = never(73, |old, plan| {
         let peers = Neighbours::of(old.open().reader(), old.signer(), None);
         FollowPlan { reads_da: false, peers: Some(peers.start_here()), ..plan }
@@ -153,7 +155,8 @@ fn without_da_no_time_out_makes_it_produce() {
 fn a_block_that_was_signed_and_that_nobody_shows_is_waited_for() {
     let old = produced(74, 20);
     let machine = old.another(1);
-    // The guard file survived the machine, and is ahead of every remaining copy of the chain.
+    // The machine was lost, but its guard file survived. The guard records a block that neither DA nor any
+    // peer has.
     let beyond = old.open().reader().tip().height.0 + 5;
     let chain = ChainId { name: old.genesis.chain_id.clone(), genesis: old.genesis.hash() };
     let guard = Guard::at(&chain, Height(beyond), Hash([9; 32]), Term(1)).expect("a chain's name");
@@ -194,7 +197,7 @@ fn as_long_as_somebody_makes_blocks_it_follows_them() {
 
 /// A signed header proves that a block exists, but no peer serves the block.
 #[test]
-fn a_header_without_its_block_is_waited_for() {
+fn the_catch_up_waits_for_the_block_of_a_known_signed_header() {
     let old = produced(76, 20);
     let machine = old.another(1);
     sim_run(1, move || async move {

@@ -37,7 +37,8 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     site.start_da(&[]).await;
     site.restore().await;
 
-    // With DA as its only source, the node must not produce, even after the timeout.
+    // The node has no peer, so DA is its only source of blocks. It must not produce, even after the catch-up
+    // timeout has expired.
     let alone = [("BATON_NODE_CATCHUP_TIMEOUT", "2s".to_owned())];
     let node = site.start(&alone);
     site.until("all that DA has", || waits_after_da(&site)).await;
@@ -108,13 +109,14 @@ async fn a_sequencer_that_lost_only_its_store_signs_in_later_terms() {
     site.until("production", || async { site.unready().await.is_empty() }).await;
     let (code, why) = site.post("a=1", "executed").await;
     assert_eq!(code, 200, "{why}");
-    // Only signed blocks reach DA, so draining proves that the node signs.
+    // `drain` waits until the node's blocks are on DA. Only signed blocks reach DA, so this proves that the
+    // node signs again.
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
     full.terminate().await;
 }
 
-/// Returns whether the node has read all of DA and is still waiting.
+/// Returns whether the node has read DA up to its head, but still has a reason not to finish the catch-up.
 async fn waits_after_da(site: &Site) -> bool {
     let status = site.status().await.unwrap_or_default();
     let follow = &status["follow"];
@@ -146,7 +148,8 @@ fn forged(site: &Site) -> Vec<u8> {
     SignedHeader { header, signature, signer }.encode()
 }
 
-/// No peer is left, and the operator knows the last height of the chain.
+/// No peer is left, so the catch-up cannot finish by itself. The operator knows the chain's last height, and
+/// ends the catch-up with `baton import --finish`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     let mut site = Site::new(&FAST).await;
@@ -172,17 +175,18 @@ async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     let finish = ["--evnode.node.catchup_timeout", "1m", "--finish", "--at", &at];
     let finish_anyway = [&finish[..], &["--unreachable-ok"]].concat();
 
-    // No peer has confirmed the tip, and the old sequencer is unreachable.
+    // The command is refused without `--unreachable-ok`, because no peer has confirmed the tip and the old
+    // sequencer is unreachable.
     assert_eq!(site.command("import", &finish).await, Some(78));
     assert!(last_line(&site.log()).contains("--unreachable-ok"), "{}", site.tail());
-    // The surviving guard records a later block.
+    // Put the old guard back. The command is refused, because this guard records a block above the tip.
     let fresh = std::fs::read(site.home.guard()).expect("init made one");
     std::fs::write(site.home.guard(), &guard).expect("it can be written");
     assert_eq!(site.command("import", &finish_anyway).await, Some(78));
     let place = site.home.guard().display().to_string();
     assert!(last_line(&site.log()).contains(&place), "{}", site.tail());
-    // A damaged guard may have recorded any block. A guard with a different header indicates a different
-    // chain.
+    // Two more guards make the command fail. A damaged guard may have recorded a block above the tip. A guard
+    // with a different header at the tip's height belongs to a different chain.
     std::fs::write(site.home.guard(), vec![1; guard.len()]).expect("it can be written");
     assert_eq!(site.command("import", &finish_anyway).await, Some(78));
     assert!(last_line(&site.log()).contains("`baton keys guard-from-committed`"), "{}", site.tail());

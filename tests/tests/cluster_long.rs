@@ -31,9 +31,9 @@ async fn a_lagging_node_catches_up_under_load_before_it_can_produce() {
         if height > 0 && height + 100 < behind {
             assert_ne!(status["raft"]["role"], "leader", "it leads and lacks blocks");
         }
-        // A node can briefly report itself as eligible although it lags. An empty node does not know that it
-        // is behind, and its supervisor learns of blocks only after they are stored. Check eligibility only
-        // if two consecutive polls show a lag.
+        // A lagging node can briefly report itself as eligible, for two reasons. An empty node does not know
+        // yet that it is behind. And the supervisor learns of new blocks only after they are stored. So check
+        // eligibility only if two consecutive polls show a lag.
         let lacks = status["supervisor"]["executed"].as_u64().is_some_and(|executed| executed + 100 < height);
         if std::mem::replace(&mut lacked, lacks) && lacks {
             assert_ne!(status["supervisor"]["eligible"], true, "it may produce and lacks blocks: {status}");
@@ -70,10 +70,11 @@ async fn is_caught_up(members: &Members) -> bool {
     true
 }
 
-/// Upgrades two members from the binary in `BATON_OLD`, downgrades them, and then upgrades all three.
+/// Starts three members with the old binary that `BATON_OLD` names. Upgrades two of them, downgrades these
+/// two again, and then upgrades all three.
 ///
-/// Once a newer entry version is active, a downgrade is impossible: the old binary reports this and writes
-/// nothing.
+/// Once a newer version of log entries is active, a downgrade is impossible. The old binary must then report
+/// that version and write nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upgrade_rolls_through_and_back_under_load() {
     let check = "an_upgrade_rolls_through_and_back_under_load";
@@ -84,8 +85,8 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
             "an older program is needed: scripts/upgrade.sh builds one and runs this",
         );
     };
-    // The old binary creates the homes, because the new one may write settings that the old one does not
-    // know.
+    // Create the home directories with the old binary. The new binary might write settings that the old
+    // binary does not know.
     let mut members = Members::new(Wish { program: Some(old.clone()), ..Wish::of(3, &TIMES) }).await;
     members.start_all().await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 3, Duration::from_millis(20));

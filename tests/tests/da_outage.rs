@@ -48,7 +48,8 @@ async fn goes_away_and_comes_back(signal: Signal) {
     let paused_at = site.height().await;
     assert!(paused_at > before, "blocks go on while there is room for them");
 
-    // The backlog is bounded, and status, readiness, metrics and log all report the pause.
+    // The backlog must stay at its limit. The pause must be visible in the status, the readiness check, the
+    // metrics and the log.
     let status = site.status().await.expect("the node answers");
     let included = status["da"]["included"].as_u64().expect("a height");
     assert_eq!(paused_at - included, LIMIT, "{status}");
@@ -78,7 +79,8 @@ async fn goes_away_and_comes_back(signal: Signal) {
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     let (code, answer) = site.post("while-da-is-away=1", "executed").await;
     assert_eq!(code, 200, "{answer}");
-    // The load generator did not send this transaction, so register it for the final verification.
+    // The final verification knows only the load generator's transactions. This one was posted by hand, so
+    // register it too.
     let tx = baton_messages::types::Tx(bytes::Bytes::from_static(b"while-da-is-away=1"));
     site.oracle.told(&tx, sim::Ack::Accepted);
     site.drain().await;
@@ -168,7 +170,8 @@ async fn a_node_keeps_its_namespaces_until_the_chain_is_moved() {
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
 
-    // The operator forgets the environment variable.
+    // The operator starts the node again, but forgets the environment variable with the namespace. The node
+    // must refuse to start.
     let refused = site.start(&[]).ended(PATIENCE).await.expect("it ends");
     assert_eq!(refused.code(), Some(78), "{}", site.tail());
     let last = last_line(&site.log());

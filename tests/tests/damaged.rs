@@ -51,8 +51,8 @@ async fn ended(site: &Site, what: &str) -> (i32, String) {
     (status.code().unwrap_or_else(|| panic!("{what}: {status}")), last)
 }
 
-/// Asserts that the node refuses to start with `damaged` in `path`, and then restores the file. Returns the
-/// last log line.
+/// Writes `damaged` to the file at `path`, and asserts that the node refuses to start. Then restores the
+/// file. Returns the node's last log line.
 async fn refused(site: &Site, path: &Path, damaged: &[u8], what: &str) -> String {
     let whole = fs::read(path).expect("the file");
     write(path, damaged);
@@ -84,7 +84,8 @@ async fn with_blocks() -> Site {
     site
 }
 
-/// Yields copies of `whole` with one bit flipped, one copy for every `step` bytes.
+/// Yields copies of `whole`, each with one flipped bit. The flipped bit moves by `step` bytes from one copy
+/// to the next.
 fn flipped(whole: &[u8], step: usize) -> impl Iterator<Item = (usize, Vec<u8>)> {
     (0..whole.len()).step_by(step).map(|at| {
         let mut bytes = whole.to_vec();
@@ -114,8 +115,8 @@ async fn a_genesis_with_a_bit_flipped_or_of_another_chain_is_refused() {
     let path = site.home.genesis();
     let (whole, chain) = (fs::read(&path).expect("the genesis"), site.genesis().hash().to_string());
     for (at, damaged) in flipped(&whole, 7) {
-        // A flip inside a value gives a valid genesis of another chain. The last log line then names the
-        // stored chain instead of the file.
+        // A flipped bit inside a JSON value can give a valid genesis, which describes another chain. In that
+        // case, the last log line shows the stored chain's genesis hash instead of the file's path.
         let what = format!("bit at {at} of {}", String::from_utf8_lossy(&whole));
         let before = files(site.home.root().join("config").as_path());
         write(&path, &damaged);
@@ -134,7 +135,7 @@ async fn a_genesis_with_a_bit_flipped_or_of_another_chain_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_configuration_that_makes_no_sense_is_refused() {
+async fn a_malformed_configuration_is_refused() {
     let site = with_blocks().await;
     let path = site.home.config();
     let whole = fs::read(&path).expect("the configuration");
@@ -203,10 +204,10 @@ impl Damage {
     }
 }
 
-/// A node with a damaged guard has two valid options. It can recover the guard's exact position. Or it can
-/// keep running without signing, and report the cause and the remedy.
+/// A node with a damaged guard may react in one of two ways. It may recover the guard's exact position and
+/// continue. Or it may keep running without signing, and report the cause and the remedy.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_guard_is_never_signed_past() {
+async fn a_damaged_guard_is_recovered_exactly_or_blocks_signing() {
     let site = with_blocks().await;
     let path = site.home.guard();
     let length = fs::read(&path).expect("the guard").len();
@@ -220,8 +221,8 @@ async fn a_damaged_guard_is_never_signed_past() {
         write(&path, &fresh);
         let before = signed(&site);
         let node = site.start(&[]);
-        // Keep the reply that ends the wait, and do not query again. A late block could make a healthy node
-        // unready in a second query.
+        // Save the reply that ends the wait, instead of querying readiness again afterwards. A healthy node
+        // is briefly unready when a block is late, so a second query could give a misleading result.
         let answer = RefCell::new(String::new());
         site.until("an answer", || async {
             let why = site.unready().await;
@@ -282,7 +283,7 @@ fn copy(from: &Path, to: &Path) {
 /// With a truncated or corrupt store, the node either exits with a documented code, or runs without signing a
 /// height twice.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_store_is_reported_and_never_signed_past() {
+async fn a_damaged_store_never_leads_to_double_signing() {
     let site = Site::new(&["--node.block_time", "20ms"]).await;
     let node = site.started().await;
     site.until("blocks", || async { site.height().await > 50 }).await;

@@ -1,4 +1,5 @@
-//! Tests `baton devnet` as a controlling program uses it: JSON events, a killed node, and signals.
+//! Tests `baton devnet` from the viewpoint of a program that controls it. That program reads the JSON events,
+//! kills a node, and sends signals.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::Stdio;

@@ -15,7 +15,8 @@ fn load(site: &Site) -> Load {
     Load::start(&site.kv_url(), &site.oracle, 2, Duration::from_millis(10))
 }
 
-/// The disk watch polls once per second. A fail point reports almost no free space for 15 polls.
+/// The node checks its free disk space once per second. A fail point makes 15 consecutive checks report
+/// almost no free space.
 #[tokio::test(flavor = "multi_thread")]
 async fn production_stops_on_low_disk_space_and_resumes_with_room() {
     let site = Site::new(&BLOCKS).await;
@@ -147,8 +148,8 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
     assert!(answer.contains(LOW_DISK_MARKER), "{answer}");
-    // On a full disk, the node frees space by deleting its reserve file. When that space fills up too, the
-    // node keeps running and reports the cause.
+    // When the disk is completely full, the node frees some space by deleting its reserve file. The test then
+    // fills that space too. The node must keep running, and must report that its disk is low on space.
     small.fill(0);
     site.until("no reserve", || async { !reserve.exists() }).await;
     small.fill(0);

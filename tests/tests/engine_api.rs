@@ -75,7 +75,8 @@ impl Rig {
             &first,
             "--evm.fee-recipient",
             FEES,
-            // Long timeouts: three members and three geths delay heartbeats on a machine with few cores.
+            // Use long timeouts. On a machine with few cores, the load of three members and three geths
+            // delays heartbeats.
             "--raft.heartbeat_interval",
             "300ms",
             "--raft.election_timeout_min",
@@ -132,8 +133,9 @@ impl Rig {
         (value("evnode_engine_execute_seconds_count"), value("evnode_engine_execute_seconds_sum"))
     }
 
-    /// Returns two counts of the blocks that a member has executed as a follower since its start: those
-    /// verified from a hint (the block that the leader's geth built), and those built without one.
+    /// Counts the blocks that a member has executed as a follower since its start. Returns the number
+    /// verified from a hint, and the number built without a hint. A hint is the block that the leader's geth
+    /// has built.
     async fn hints(&self, member: usize) -> (u64, u64) {
         let scrape = self.scrape(member).await;
         let value = |name: &str| scrape.value(name).expect("it is exported") as u64;
@@ -233,7 +235,8 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     for (number, txs) in (1..=40).zip(Blocks::default()) {
         let mut txs: Vec<Tx> = txs.into_iter().map(|tx| Tx(tx.0)).collect();
         if number % 3 == 0 {
-            // Forced transactions can be arbitrary bytes.
+            // Add invalid transactions. A real block can contain them too, because forced transactions can be
+            // arbitrary bytes.
             txs.insert(0, Tx(vec![0xc0, 1, 2].into()));
             txs.insert(txs.len() / 2, poor(0));
             txs.push(txs[txs.len() - 1].clone());
@@ -264,7 +267,8 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
             .expect("it was executed before");
     }
     assert_eq!(geth.hash(40).await, last);
-    // The fork choice cannot go below the finalised block, so this rollback uses `debug_setHead`.
+    // A fork-choice update cannot move geth's head below the finalised block. The rollback below goes further
+    // back, so the engine has to use `debug_setHead`.
     theirs.set_final(Height(30)).await.expect("it was executed");
     let finalized =
         geth.ask("eth_getBlockByNumber", json!(["finalized", false])).await.expect("there is one");
@@ -293,7 +297,8 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let refused = again.execute_block(other.clone()).await;
     let (executed, asked) = (block(40, &lists[39]).hash(), other.hash());
     assert_eq!(refused, Err(EngineError::OtherBlock { height: Height(40), executed, asked }));
-    // A node that follows another sequencer only compares geth's blocks, and never modifies geth.
+    // With `follows`, another sequencer is in control of geth. The node only checks that geth's blocks match
+    // the chain's blocks, and never modifies geth.
     let mut follower = engine(remote::Config { follows: true, ..config(&first) }, &Disk::new());
     follower.init_chain(init()).await.expect("the same chain");
     for number in 1..=40 {
@@ -360,7 +365,8 @@ async fn a_node_executes_its_blocks_with_geth() {
     rig.receipt(0, &waits).await;
     assert_eq!(rig.geths[0].hash(height).await, before, "a replay gives the same blocks");
 
-    // The node also replays the blocks if geth loses all its data and the node is killed too.
+    // Now geth loses all its data, and the node is killed too. After the restart, the node must replay the
+    // whole chain.
     rig.geths[0].terminate().await;
     rig.geths[0].empty().await;
     rig.members.kill(0).await;
@@ -454,8 +460,9 @@ async fn leaders_are_killed_with_their_geth_and_no_transfer_is_lost() {
     }
 }
 
-/// ev-node's EVM full node has its own geth, which builds each block from the transaction list. Equal hashes
-/// prove that blocks depend on no other input.
+/// ev-node's EVM full node has its own geth, which builds each block from the block's transaction list. That
+/// geth must arrive at the same block hashes as the cluster. This proves that the cluster's blocks depend on
+/// no input that a full node lacks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ev_nodes_evm_full_node_follows_a_cluster_through_a_failover() {
     let check = "ev_nodes_evm_full_node_follows_a_cluster_through_a_failover";
@@ -514,8 +521,8 @@ async fn ev_nodes_evm_full_node_follows_a_cluster_through_a_failover() {
     }
 }
 
-/// Returns ten transfers from one account. They contain no line breaks, which separate transactions in a
-/// batch.
+/// Returns ten transfers from one account. `/tx/batch` separates transactions by line breaks, so each
+/// transfer's value is chosen such that its encoding contains no line-break byte.
 fn ten(key: &Key) -> Vec<alloy_primitives::Bytes> {
     let is_line = |raw: &alloy_primitives::Bytes| !raw.iter().any(|byte| [b'\n', b'\r'].contains(byte));
     let transfer = |nonce| {

@@ -43,7 +43,7 @@ async fn wait_for_reason(node: &Node, expected: &str) {
     panic!("no reason with {expected:?}: {:?}", node.supervisor().await);
 }
 
-/// Returns the reason that is reported while the script fails engine calls.
+/// Returns the ineligibility reason that the supervisor reports while the scripted engine is unavailable.
 fn unavailable() -> String {
     EngineError::Unavailable("scripted".to_owned()).to_string()
 }
@@ -142,7 +142,8 @@ fn a_temporary_engine_outage_only_pauses_production() {
     });
 }
 
-/// The failure stops the producer that noticed it, so another actor must poll the engine for recovery.
+/// A producer's engine call fails, so the supervisor stops the producers. The stopped producer cannot see the
+/// engine recover. Another actor must therefore poll the engine.
 #[test]
 fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
     for call in ["filter_txs", "position", "set_final", "execute_block"] {
@@ -167,12 +168,13 @@ fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
     }
 }
 
-/// After the crash, the engine is ahead of the store, which has yet to reapply its log. The engine must not
-/// be rolled back.
+/// A crash loses the store's last applied blocks, but the engine keeps them. These blocks are committed, and
+/// return when the node applies its log again. So the engine must not be rolled back, although it is ahead of
+/// the store at startup.
 #[test]
 fn after_a_crash_an_engine_ahead_keeps_its_committed_blocks() {
-    // Search for a height at which a crash loses applied blocks. Applied blocks survive if a later write
-    // happened to sync them.
+    // Search for a height at which the crash loses applied blocks. Not every height works: applied blocks are
+    // written without a sync, but any later sync makes them durable.
     let crashed = (12..40).find_map(|height| {
         let (machine, script) = (Machine::new(16), Script::default());
         run_until_executed(&machine, &script, 16, height);
@@ -268,7 +270,7 @@ fn a_lagging_engine_is_replayed_before_production_starts() {
     });
 }
 
-/// Cached engine replies must not hide that the engine has lost its state.
+/// The node caches some replies of the engine. It must still notice when the engine has lost its state.
 #[test]
 fn an_engine_restarted_without_its_state_is_replayed() {
     for lazy in [false, true] {
@@ -311,9 +313,10 @@ fn a_different_state_root_at_startup_stops_the_node() {
 }
 
 #[test]
-fn another_root_in_the_middle_stops_the_node() {
-    // Test an idle and a busy node. On an idle node, only the periodic check detects the wrong root. On a
-    // busy node, the next block's header contains that root.
+fn a_different_state_root_at_runtime_stops_the_node() {
+    // Test an idle node and a busy node, because they detect the wrong root in different ways. An idle node
+    // detects it only in its periodic check. A busy node compares it with the root in the next block's
+    // header.
     for lazy in [true, false] {
         sim_run(28, move || async move {
             let (machine, script) = (Machine::new(28), Script::default());
@@ -332,8 +335,8 @@ fn another_root_in_the_middle_stops_the_node() {
 
 const POISON: &str = "poison=1";
 
-/// Produces until a poison block, which the engine cannot execute, has stopped production. Returns its height
-/// and the reported reason.
+/// Produces blocks until one of them is a poison block, which the engine cannot execute. Asserts that
+/// production stops there. Returns the poison block's height and the reported reason.
 async fn poisoned(node: &Node, machine: &Machine, script: &Script) -> (Height, String) {
     node.reach(5).await;
     script.poison(Some(POISON));
@@ -399,7 +402,8 @@ fn the_reaper_moves_each_pooled_tx_into_the_chain_exactly_once() {
             machine.oracle.attempt(&baton_messages::types::Tx(text.clone().into()));
             script.into_pool(text);
         }
-        // The pool lists a transaction until it is executed, so the reaper submits it many times.
+        // The pool keeps listing a transaction until it is executed, so the reaper submits the same
+        // transaction many times. Each transaction must still enter the chain only once.
         for text in &texts {
             node.submit_and_wait(text, Level::Executed).await.expect("known and executed");
         }

@@ -4,7 +4,7 @@ use sim::evm::EvmChain;
 use sim::history::History;
 
 #[test]
-fn no_coin_is_lost_whatever_happens() {
+fn no_coin_is_lost_under_random_faults() {
     for seed in 0..6 {
         let outcome = History::of(seed).run_app(EvmChain);
         assert_eq!(outcome.broken, None, "seed {seed}");
@@ -12,7 +12,7 @@ fn no_coin_is_lost_whatever_happens() {
 }
 
 #[test]
-fn a_seed_gives_the_same_bytes_again() {
+fn the_same_seed_gives_the_same_evm_trace() {
     let history = History { span_ms: 5_000, ..History::of(3) };
     assert_eq!(history.run_app(EvmChain).trace, history.run_app(EvmChain).trace);
 }

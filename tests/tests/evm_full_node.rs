@@ -52,7 +52,8 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
     let refused = ask("eth_sendRawTransaction", json!([old])).await;
     assert_eq!(refused["error"]["message"], "nonce too low: next nonce 3, tx nonce 0");
 
-    // A request that a full node has already forwarded is not forwarded again.
+    // The header `baton-forwarded` marks a request that a full node has already forwarded. Such a request
+    // must not be forwarded again.
     let marked =
         HeaderMap::from_iter([(HeaderName::from_static("baton-forwarded"), HeaderValue::from_static("1"))]);
     let (_, refused) = self::ask(&url, marked, "eth_sendRawTransaction", json!([old])).await;

@@ -64,7 +64,7 @@ impl Eth {
         for member in first.. {
             match self.ask(member % self.urls.len(), "eth_sendRawTransaction", json!([raw])).await {
                 Some(Ok(_)) => return,
-                // An earlier attempt succeeded, but its reply was lost.
+                // These errors mean that an earlier attempt succeeded, and only its reply was lost.
                 Some(Err(error)) if error == "already known" || error.starts_with("nonce too low") => return,
                 Some(Err(_)) | None => sleep(Duration::from_millis(50)).await,
             }

@@ -27,7 +27,7 @@ async fn a_full_node_follows_a_single_node_from_da_across_restarts() {
     assert_eq!(code, 200, "{why}");
     let mut follower = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     follower.start();
-    // Block 3 is requested below.
+    // Wait for at least block 3, because the test requests that block below.
     follower.reach(site.height().await.max(3)).await;
     assert_eq!(follower.kv("/kv?key=before").await, (200, "1".to_owned()));
 
@@ -72,7 +72,8 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     let site = Site::new(&["--evnode.node.block_time", "10ms", "--evnode.da.block_time", "1s"]).await;
     let node = site.started().await;
     let load = Load::over(&[site.kv_url()], &site.oracle, 2, Duration::from_millis(20));
-    // Require only progress, because the rate depends on the machine's load.
+    // Apply the timeout to each step instead of the whole wait, because the block rate depends on the
+    // machine's load.
     let mut height = 0;
     while height < 1_000 {
         site.until("more blocks", || async { site.height().await > height }).await;
@@ -95,7 +96,8 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     assert!(metrics.contains("blocks_left") && metrics.contains("seconds_left"), "{metrics}");
     follower.terminate().await;
 
-    // An uninterrupted node logs the start and the end of its catch-up, however short it is.
+    // Start a second full node, and do not interrupt it. It must log the start and the end of its catch-up,
+    // even if the catch-up is very short.
     let mut another = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     another.start();
     another.reach(goal).await;
@@ -125,8 +127,8 @@ async fn a_full_node_receives_leader_gossip_through_another_member() {
     let mut follower = Follower::of(&members.home(0).genesis(), &place, &[]).await;
     follower.start();
     follower.execute(members.height_of(leader).await + 20).await;
-    // Having the blocks proves nothing, because the full node could have requested them from its peer. Check
-    // that it has accepted gossip, which only the leader publishes.
+    // The full node has the blocks, but it could have requested them from its peer. So also check that it has
+    // accepted gossip. Only the leader publishes gossip, so the peer must have relayed it.
     follower
         .until("gossip of the leader", || async {
             follower.metrics().await.lines().any(|line| {

@@ -52,8 +52,10 @@ async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     took.as_secs_f64()
 }
 
-/// The full node must reach a tenth of a standalone engine's rate, measured in the same run. The threshold is
-/// low because the machine may be busy. The printed figures are the benchmark result (`docs/benchmarks.md`).
+/// The full node must catch up at least a tenth as fast as a standalone engine executes the same blocks. Both
+/// rates are measured in the same run. The threshold is low because the machine may be busy.
+///
+/// The printed figures are the benchmark result in `docs/benchmarks.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let behind = number("BATON_BEHIND").unwrap_or(BEHIND);
@@ -117,8 +119,8 @@ const KILLS: u64 = 4;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_gossiping_full_node_sees_one_chain_across_leader_kills() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    // The full node syncs only from peers. Its configured peer has a member's ID but a dead address, so it
-    // relies on the members to dial it.
+    // The full node syncs only from peers. Its one configured peer has a member's ID, but an address at which
+    // nobody listens. So the full node cannot dial out, and the members must dial it.
     let key = baton::keys::node_key(members.home(0)).expect("init made one");
     let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton::p2p::peer_id(&key));
     let mut observer = Follower::of(&members.home(0).genesis(), &[("--evnode.p2p.peers", &peer)], &[]).await;

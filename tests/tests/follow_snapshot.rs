@@ -9,7 +9,8 @@ use baton_storage::Store;
 use sim::process::{Follower, Load, Members, Wish, baton};
 use tokio::process::Command;
 
-/// Flags that make snapshots frequent, and make nodes use them when only 20 blocks behind.
+/// Flags that make nodes take a snapshot every 40 blocks. They also make a node use a snapshot as soon as it
+/// is 20 blocks behind.
 const SNAPSHOTS: [&str; 4] = ["--evnode.snapshot.interval", "40", "--evnode.snapshot.join_blocks", "20"];
 
 /// Flags with long election timeouts, so that a busy machine causes no failover.
@@ -61,11 +62,11 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
     let load = Load::over(&members.kv_urls(), &members.oracle, 2, Duration::from_millis(20));
     let folder = |height: u64| members.home(0).snapshots().join(height.to_string());
     members.until("a complete snapshot", || async { folder(80).join("next").exists() }).await;
-    // A full node will start below, with member 1 as its peer. Wait until member 1 can offer a snapshot.
-    // Otherwise the full node would catch up block by block before it requests a snapshot again.
+    // The full node below has member 1 as its only peer, so wait until member 1 can offer a snapshot. If the
+    // full node's first request found no snapshot, it would catch up block by block before it asked again.
     members.until("one to offer", || async { offers_one(&members.home(1).snapshots()) }).await;
-    // Copy the snapshot of height 80 now, before two newer snapshots replace it. A second full node is
-    // restored from the copy.
+    // Copy the snapshot of height 80 now, because the member deletes it once it has two newer ones. The test
+    // later restores a second full node from the copy.
     let copy = members.home(0).root().join("copy");
     let copied = std::process::Command::new("cp").arg("-a").arg(folder(80)).arg(&copy).status();
     assert!(copied.is_ok_and(|status| status.success()));

@@ -98,7 +98,7 @@ fn a_full_node_neither_loses_nor_invents_blocks_on_power_loss() {
 }
 
 #[test]
-fn little_room_makes_a_full_node_slow_and_not_wrong() {
+fn a_full_node_with_small_buffers_still_gets_the_right_chain() {
     let machine = produced(7, 60);
     let goal = included(&machine);
     let follower = machine.another(1);
@@ -126,11 +126,12 @@ fn block(machine: &Machine, height: u64) -> Arc<Block> {
 }
 
 #[test]
-fn what_strangers_write_into_the_namespaces_changes_nothing() {
+fn foreign_blobs_in_the_chains_namespaces_are_ignored() {
     let machine = produced(11, 12);
     let stranger = Machine::new(12);
     let goal = included(&machine);
-    // Put garbage, foreign signatures, and the proposer's address with a foreign key before the valid blobs.
+    // Put three kinds of bad blobs on DA, ahead of the valid ones. Some are garbage. Some are signed by a
+    // stranger. Some claim the proposer's address, but use the stranger's key.
     let real = block(&machine, 3);
     let forged = Header { proposer_address: stranger.signer().address, ..real.header().clone() };
     let borrowed = Header { time: Timestamp(real.header().time.0 + 1), ..real.header().clone() };
@@ -160,7 +161,8 @@ fn what_strangers_write_into_the_namespaces_changes_nothing() {
 }
 
 /// Anyone can post a header with the proposer's address and a timestamp one year ahead. The node must discard
-/// it. If the node kept rereading that header until its time came, it would read nothing else from DA.
+/// such a header. If it waited for the timestamp instead, it would keep rereading that DA height for a year
+/// and read nothing else.
 #[test]
 fn a_forged_future_header_does_not_block_reading_da() {
     let machine = produced(12, 12);
@@ -170,8 +172,9 @@ fn a_forged_future_header_does_not_block_reading_da() {
         let header = block(&machine, height).header().clone();
         let header = Header { time: header.time.plus(year), ..header };
         let signature = Bytes::from_static(&[7; 64]);
-        // Post the header without an envelope, which is a second signature for DA. Such headers are allowed
-        // until the proposer's first envelope appears.
+        // The proposer normally wraps each header on DA in an envelope, which adds a second signature. The
+        // forged header has no envelope. A node still considers such headers until it sees the proposer's
+        // first envelope.
         blob("headers", SignedHeader { header, signature, signer: machine.signer() }.encode())
     };
     machine.ledger.prepend(vec![forged(1), forged(2), forged(9)]);
@@ -183,7 +186,8 @@ fn a_forged_future_header_does_not_block_reading_da() {
         assert_eq!(node.metrics.retriever.rereads.get(), 0);
     });
     check_follows(&follower, &machine);
-    // The node records the first envelope, and treats later headers without one as foreign.
+    // The node records the DA height of the first envelope. Above that height, it treats any header without
+    // an envelope as foreign.
     let strict_from = follower.open().reader().follow().expect("it follows").strict_from;
     assert!(strict_from.is_some_and(|from| from > DaHeight(1)), "{strict_from:?}");
 }
@@ -215,7 +219,7 @@ fn peer(name: &str) -> Origin {
 }
 
 #[test]
-fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
+fn a_header_on_da_with_an_invalid_signature_is_not_included() {
     let machine = produced(14, 12);
     let plan = FollowPlan { reads_da: false, ..FollowPlan::on(machine.another(1), Power::default()) };
     let source = machine.clone();
@@ -239,7 +243,8 @@ fn a_true_header_with_a_signature_that_is_none_is_not_on_da() {
             let signature = Bytes::from_static(&[7; 64]);
             SignedHeader { signature, ..signed.clone() }
         };
-        // The invalid signature is rejected both for a pending header and for a stored header.
+        // The node must reject the invalid signature in two cases. First, the same header is waiting for its
+        // parent block. Second, the same header is already in the store.
         let second = peers.header(Height(height + 1)).signed;
         offer(&node, vec![(header_of(&peers, height + 1), peer("honest"))], None).await;
         let taken = offer(&node, on_da(none(&second), 4), read(5)).await;
@@ -293,11 +298,13 @@ fn data_that_peers_made_up_stop_a_follower_at_no_height() {
     });
 }
 
-/// The syncer ignores a header from DA that is too far ahead, and later requests that its DA height be read
-/// again. The request is part of the reply to an offer. It must go to the DA retriever, because an offer from
-/// peers cannot lead to a DA read.
+/// The syncer ignores a header from DA if the header is too far above the tip. When the tip is close enough,
+/// the syncer asks for that DA height to be read again.
+///
+/// The syncer puts this request into its reply to an offer. Offers come from the DA retriever and from peers,
+/// but only the retriever can read DA. So the request must appear only in replies to the retriever.
 #[test]
-fn the_order_to_read_again_waits_for_who_reads() {
+fn a_reread_request_goes_only_to_the_da_retriever() {
     let machine = produced(16, 12);
     let limits = Limits { ahead: 4, ..Limits::default() };
     let on = FollowPlan::on(machine.another(1), Power::default());
@@ -314,7 +321,8 @@ fn the_order_to_read_again_waits_for_who_reads() {
         node.until("the blocks before", |node| node.tip().height >= Height(5)).await;
         assert_eq!(offer(&node, vec![], None).await.reread, None, "a peer's blocks are not on DA");
         assert_eq!(offer(&node, vec![], read(9)).await.reread, Some(DaHeight(7)));
-        // The stored cursor stays at that DA height until it is reread, so a crash cannot skip it.
+        // The cursor is the stored DA height at which reading resumes after a restart. It must stay at DA
+        // height 7 until that height is read again. Otherwise a crash would skip the ignored header.
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(node.reader().follow().expect("it follows").cursor, DaHeight(7));
         // The retriever may miss a reply, so the request is repeated until the height is reread.
@@ -324,10 +332,11 @@ fn the_order_to_read_again_waits_for_who_reads() {
     });
 }
 
-/// A peer's hint makes the node read a needed header far ahead on DA. The node's DA cursor must not skip the
-/// unread DA heights before that header.
+/// A peer can give a hint that names the DA height of a header. The node then reads that DA height out of
+/// order, far ahead of its DA cursor. The cursor must not jump there, because the DA heights in between are
+/// still unread.
 #[test]
-fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
+fn a_hinted_header_does_not_make_the_cursor_skip_da_heights() {
     let machine = produced(16, 12);
     let limits = Limits { ahead: 4, ..Limits::default() };
     for early in [false, true] {
@@ -360,10 +369,10 @@ fn what_a_hint_shows_passes_over_nothing_that_was_not_read() {
     }
 }
 
-/// After the clock is set back, stored blocks appear to be in the future. Their inclusion on DA must still
-/// count.
+/// After the local clock is set back, stored blocks appear to be in the future. When the node finds such a
+/// block on DA, it must still count the block as included.
 #[test]
-fn what_is_in_the_chain_is_seen_on_da_whatever_the_clock_says() {
+fn stored_blocks_are_recognised_on_da_despite_future_timestamps() {
     let machine = produced(16, 12);
     let plan = FollowPlan { reads_da: false, ..FollowPlan::on(machine.another(1), Power::default()) };
     let source = machine.clone();
@@ -388,7 +397,8 @@ fn what_is_in_the_chain_is_seen_on_da_whatever_the_clock_says() {
     });
 }
 
-/// A conflicting header cannot become valid later.
+/// A header with a future timestamp is normally ignored until its time comes. But waiting cannot resolve a
+/// conflict with a stored header, so the node must report the fork at once.
 #[test]
 fn a_second_future_header_for_a_known_height_is_a_fork() {
     let machine = produced(16, 12);
@@ -409,10 +419,10 @@ fn a_second_future_header_for_a_known_height_is_a_fork() {
     });
 }
 
-/// A DA scan can take hours. The last known block must be executed and reported in the meantime, because a
-/// sequencer that is being restored needs that block.
+/// Reading all of DA can take hours. During that time, the node must still execute and report the last block
+/// that it knows. A sequencer that is being restored needs this block.
 #[test]
-fn the_last_block_that_is_known_is_told_also_while_catching_up() {
+fn the_last_known_block_is_executed_and_reported_during_a_da_scan() {
     let machine = produced(17, 12);
     let plan = FollowPlan { reads_da: false, ..FollowPlan::on(machine.another(1), Power::default()) };
     let source = machine.clone();
@@ -430,11 +440,11 @@ fn the_last_block_that_is_known_is_told_also_while_catching_up() {
     });
 }
 
-/// Some headers have a twin: a second encoding with the same signed payload but a different hash. This
-/// applies to every header that has, or could have, legacy fields. Anyone can create the twin, so it is no
-/// evidence of double-signing.
+/// Some headers have a twin: a second encoding with the same signed payload but a different hash. Every
+/// header with legacy fields has a twin, and so does every header that could have them. Anyone can create the
+/// twin without the key, so a twin is no evidence of double-signing.
 #[test]
-fn another_encoding_of_a_signed_header_is_no_second_header() {
+fn another_encoding_of_a_signed_header_is_not_a_fork() {
     let machine = produced(19, 12);
     let plan = FollowPlan { reads_da: false, ..FollowPlan::on(machine.another(1), Power::default()) };
     let source = machine.clone();
@@ -454,8 +464,9 @@ fn another_encoding_of_a_signed_header_is_no_second_header() {
     });
 }
 
-/// Any peer can send a header's twin (see the previous test) before the real header. The node keeps the
-/// header pending until the next header arrives, whose parent hash selects the right encoding.
+/// Any peer can send a header's twin (see the previous test) before the real header arrives. The node cannot
+/// tell which encoding is the real one, so it stores neither yet. It waits for the next header, whose parent
+/// hash identifies the real encoding.
 #[test]
 fn the_next_header_decides_which_encoding_of_its_parent_counts() {
     let machine = produced(19, 12);
@@ -491,7 +502,7 @@ fn the_next_header_decides_which_encoding_of_its_parent_counts() {
     }
 }
 
-/// The chain continues the heights of an earlier chain.
+/// The chain starts at height 10 000, as if it continued the numbering of an earlier chain.
 #[test]
 fn a_chain_whose_first_height_is_far_up_is_followed_from_there() {
     let mut machine = Machine::new(18);
@@ -550,7 +561,7 @@ fn two_headers_for_one_height_are_reported_and_stop_finality() {
 }
 
 #[test]
-fn a_sibling_that_comes_first_stops_finality_below_it() {
+fn a_conflicting_header_read_first_stops_finality_below_it() {
     let machine = produced(17, 20);
     let real = block(&machine, 7);
     let sibling = Header { time: Timestamp(real.header().time.0 + 1), ..real.header().clone() };
@@ -599,7 +610,7 @@ fn a_full_node_stops_with_an_alarm_at_a_wrong_state_root() {
 }
 
 #[test]
-fn halves_in_any_order_at_any_place_of_da_make_the_same_chain() {
+fn headers_and_data_in_any_order_on_da_give_the_same_chain() {
     let machine = produced(23, 18);
     let goal = included(&machine);
     for order in 0..4 {
@@ -629,7 +640,7 @@ fn a_da_outage_is_reported_and_following_resumes_afterwards() {
 }
 
 #[test]
-fn a_full_node_follows_peers_alone_and_reports_who_lies() {
+fn a_full_node_syncs_from_peers_alone_and_reports_dishonest_ones() {
     for lies in [None, Some(5)] {
         let machine = produced(31, 60);
         let follower = machine.another(1);
@@ -655,7 +666,7 @@ fn a_full_node_follows_peers_alone_and_reports_who_lies() {
 }
 
 #[test]
-fn gossip_is_spread_only_when_it_is_new_and_right() {
+fn gossip_is_forwarded_only_if_it_is_new_and_valid() {
     let machine = produced(37, 12);
     let plan = FollowPlan { reads_da: false, ..FollowPlan::on(machine.another(1), Power::default()) };
     let source = machine.clone();
@@ -691,7 +702,7 @@ fn gossip_is_spread_only_when_it_is_new_and_right() {
 }
 
 #[test]
-fn peers_bring_blocks_and_da_says_that_they_are_included() {
+fn blocks_from_peers_count_as_included_once_they_are_read_from_da() {
     let machine = produced(41, 30);
     let goal = included(&machine);
     let follower = machine.another(1);

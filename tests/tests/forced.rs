@@ -52,7 +52,7 @@ async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
     assert_eq!(full.left_out().await, Some(0.0));
     full.until("readiness", || async { full.unready().await.is_empty() }).await;
 
-    // Without the setting, the same node is a censoring proposer.
+    // Restart the proposer without the setting. It now omits forced transactions, which is censorship.
     node.terminate().await;
     let store = Store::open(open_options(&site.home, &site.genesis())).expect("the store opens");
     let namespaces = store.namespaces().expect("readable").expect("it was used");
@@ -63,8 +63,8 @@ async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
     full.until("the alarm", || async { full.left_out().await == Some(1.0) }).await;
     full.until("its reason", || async { !full.unready().await.is_empty() }).await;
     assert!(has(&full, "forced3").await, "it answers what it knows");
-    // To accept the chain anyway, the operator disables the check until the node has passed the omission, and
-    // then enables it again.
+    // The operator decides to accept the chain anyway. To do so, the operator runs the full node without the
+    // check until it has passed the omission. Then the operator enables the check again.
     let halted = full.status().await["tip"]["height"].as_u64().expect("it has blocks");
     full.terminate().await;
     full.start();

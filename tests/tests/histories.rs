@@ -12,14 +12,16 @@ use sim::{listed, story};
 
 /// Default number of histories. `make nightly` runs a thousand.
 const USUAL: u64 = 150;
-/// Minimum batch size at which the histories must reach every situation.
+/// A run of at least this many histories must reach every `Situation`.
 const COVERED: u64 = 1_000;
 
-/// Other cluster sizes, each with its number of histories. The numbers apply when the default size runs
-/// `USUAL` histories, and scale with that count. `make sim SHAPE=5 SEEDS=1000` runs a thousand for one size.
+/// The cluster sizes other than the default, each with its number of histories. `3+w` includes a witness.
+///
+/// These numbers hold when the default size runs `USUAL` histories. If `BATON_SEEDS` changes that count, they
+/// change in proportion. To run a thousand histories of one size, use `make sim SHAPE=5 SEEDS=1000`.
 const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7", 3)];
 
-/// Number of events that are printed before a broken promise.
+/// When a history breaks a promise, this many of its last events are printed.
 const LAST: usize = 80;
 
 /// Returns the requested number of histories with the default cluster size.
@@ -129,8 +131,11 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
     assert!(outcome.coverage.count(Situation::FullFromDa) >= 2, "{:?}", outcome.coverage);
 }
 
-/// Each append to the queue reports an error, but reaches the disk. The test cuts the member off from the
-/// cluster, because applying a block would make the member reload its queue.
+/// Each append to the queue reports an error, although the data reaches the disk. These transactions must
+/// still count towards the queue limit.
+///
+/// The test cuts the member off from the cluster. Otherwise the member would apply a block and reload its
+/// queue from disk, which would hide a wrong count.
 #[test]
 fn failed_appends_count_towards_the_queue_limit() {
     let (calm, node) = (History::calm(1), Who::Follower(0));

@@ -1,6 +1,7 @@
 //! Tests the migration from a single sequencer to a cluster, with real processes.
 //!
-//! Some tests use a Baton node in place of ev-node as the old sequencer, because its home has the same files.
+//! The old sequencer is normally an ev-node. Some tests use a Baton node instead, which works because both
+//! have the same files in their home directories.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -192,8 +193,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     };
     site.until("the transfer", &sent).await;
 
-    // This directory marks the home of an ev-node EVM chain. Importing such a chain requires the flags for
-    // the execution client.
+    // `baton import` recognises an ev-node EVM chain by this directory. For such a chain, it requires the
+    // flags for the execution client.
     fs::create_dir_all(site.home.data().join("evm-single")).expect("it can be made");
     let passphrase = site.home.root().with_file_name("passphrase");
     let target = Target::new(&passphrase);
@@ -224,8 +225,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// A full node with its own execution client follows a chain of ev-node's EVM app. A Baton node then
-/// continues the chain with the execution client and data that ev-node used.
+/// ev-node's EVM app produces a chain. A Baton full node follows the chain with its own execution client.
+/// Another Baton node then takes over the chain, and reuses ev-node's execution client with its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let check = "a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over";
@@ -296,8 +297,8 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     target
         .until("the last block", || async {
             let last = geth.height().await;
-            // ev-node may still produce a block that was due at its restart. Wait for that block, because it
-            // would make the import fail if it came later.
+            // After its restart, ev-node may still produce one block that was already due. Wait for that
+            // block. If it appeared after `last` is chosen, the import would fail.
             sleep(Duration::from_secs(3)).await;
             last == old.height().await && last == target.height(0).await
         })
@@ -386,7 +387,7 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
         assert_eq!(code, 0, "it can be done again: {printed}");
     }
 
-    // The new node continues from the old sequencer's last block, first as the only voter.
+    // The new node continues the chain from the old sequencer's last block. At first it is the only voter.
     let cluster = target.address(0, 2);
     let own = ["--node.block_time", "100ms", "--da.block_time", "1s", "--raft.enable"];
     let own = [&own[..], &["--raft.raft_addr", &cluster, "--raft.tls.insecure_loopback"]].concat();

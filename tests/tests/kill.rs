@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep};
 
 /// Default number of kills per fail point. `BATON_KILLS` overrides it.
 const KILLS: usize = 2;
-/// For each round, the number of hits after which a fail point kills the node. The values cover both startup
-/// and steady operation.
+/// A fail point kills the node at its n-th hit. This array gives n for each round. Low values kill the node
+/// during startup, and high values during steady operation.
 const COUNTS: [u64; 5] = [1, 9, 3, 20, 2];
 /// Time within which a node must reach the fail point.
 const WITHIN: Duration = Duration::from_secs(60);
@@ -72,7 +72,8 @@ fn pass_of(place: &str) -> Pass {
     }
 }
 
-/// Runs the node until its `count`-th hit of the fail point `place` kills it. Returns `false` on a timeout.
+/// Runs the node until it is killed at the fail point `place`. The kill happens at hit number `count`.
+/// Returns `false` if the node is still running after `WITHIN`.
 async fn die_at(site: &Site, place: &str, count: u64) -> bool {
     let pass = pass_of(place);
     let count = if pass == Pass::Often { count } else { 1 };
@@ -191,7 +192,7 @@ async fn a_full_node_killed_at_any_write_has_the_chain_without_gaps() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn told_to_stop_under_load_it_exits_with_0_and_loses_nothing() {
+async fn sigterm_under_load_exits_with_0_and_loses_nothing() {
     let site = Site::new(&["--evnode.node.block_time", "50ms", "--evnode.da.block_time", "400ms"]).await;
     let load = Load::start(&site.kv_url(), &site.oracle, 8, Duration::ZERO);
     for _ in 0..3 {
@@ -211,7 +212,7 @@ async fn told_to_stop_under_load_it_exits_with_0_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn told_to_stop_at_any_moment_it_exits_with_0() {
+async fn sigterm_at_any_moment_exits_with_0() {
     let site = Site::new(&FAST).await;
     for _ in 0..15 {
         let mut node = site.start(&[]);
@@ -223,9 +224,10 @@ async fn told_to_stop_at_any_moment_it_exits_with_0() {
     }
 }
 
-/// Simulates a stalled log driver. Neither production nor shutdown may wait for it.
+/// The node logs to a pipe that nobody reads, as with a stalled log collector. Neither production nor
+/// shutdown may wait for the pipe.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_nobody_reads_stops_neither_the_blocks_nor_the_end() {
+async fn a_blocked_log_pipe_stalls_neither_production_nor_shutdown() {
     let site = Site::new(&FAST).await;
     let (unread, log) = std::io::pipe().expect("a pipe");
     let mut node = site.start_into(log.into(), &[("BATON_LOG_LEVEL", "trace".to_owned())]);
@@ -241,7 +243,7 @@ async fn a_log_that_nobody_reads_stops_neither_the_blocks_nor_the_end() {
 }
 
 #[tokio::test]
-async fn interrupted_from_the_keyboard_it_exits_with_0() {
+async fn sigint_exits_with_0() {
     let site = Site::new(&FAST).await;
     let mut node = site.started().await;
     node.signal(Signal::INT);
@@ -289,7 +291,7 @@ async fn a_guard_that_contradicts_the_chain_stops_the_node_with_70() {
 }
 
 #[tokio::test]
-async fn a_store_in_use_and_a_taken_port_are_worth_another_try() {
+async fn a_locked_store_or_a_taken_port_exits_with_retry_code_75() {
     let site = Site::new(&["--evnode.node.block_time", "50ms"]).await;
     let node = site.started().await;
     let second = site.start(&[]).ended(PATIENCE).await;
@@ -316,7 +318,7 @@ async fn is_refused(site: &Site) -> bool {
 }
 
 #[tokio::test]
-async fn the_checks_find_what_is_wrong() {
+async fn verification_detects_double_signing_old_guards_and_lost_txs() {
     let site = Site::new(&["--evnode.node.block_time", "50ms", "--evnode.da.block_time", "400ms"]).await;
     let load = Load::start(&site.kv_url(), &site.oracle, 1, Duration::from_millis(5));
     let node = site.started().await;

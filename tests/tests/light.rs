@@ -239,7 +239,7 @@ fn two_headers_at_one_height_halt_a_light_node_across_restarts() {
 }
 
 #[test]
-fn two_headers_that_both_wait_are_a_fork_before_either_enters() {
+fn two_pending_headers_for_one_height_are_a_fork() {
     let machine = produced(56, 20);
     let (source, plan) = (machine.clone(), light(&machine.another(1)));
     sim_run(1, move || async move {
@@ -265,7 +265,8 @@ fn a_proposer_header_with_another_parent_is_evidence_of_a_fork() {
         let node = FollowingNode::start(&plan).await.expect("on");
         offer(&node, headers(&peers, 1..=4)).await;
         let real = peers.header(Height(5)).signed.header;
-        // An empty parent hash is a fork too, because only the first header has no parent.
+        // The header's parent hash is empty. Only the first header may have no parent, so this header is
+        // evidence of a fork too.
         let elsewhere = Header { last_header_hash: Bytes::new(), ..real };
         offer(&node, vec![Piece::Header(Arc::new(signed(&source, elsewhere)))]).await;
         node.until("evidence", |node| node.reader().evidence().len() == 1).await;
@@ -276,7 +277,7 @@ fn a_proposer_header_with_another_parent_is_evidence_of_a_fork() {
 }
 
 #[test]
-fn what_is_not_the_proposers_or_goes_back_in_time_never_enters() {
+fn a_light_node_rejects_forged_foreign_and_backdated_headers() {
     let machine = produced(58, 12);
     let stranger = Machine::new(59);
     let (source, plan) = (machine.clone(), light(&machine.another(1)));
@@ -293,7 +294,8 @@ fn what_is_not_the_proposers_or_goes_back_in_time_never_enters() {
         for judged in offer(&node, wrong.into()).await.judged {
             assert!(matches!(judged, PieceStatus::Invalid(_)), "{judged:?}");
         }
-        // An invalid header from the proposer is dropped, and does not block the valid header.
+        // This header is signed by the proposer, but is older than its parent. The node must drop it, and
+        // must still accept the valid header for that height.
         let before = peers.header(Height(3)).signed.header.time;
         let late = signed(&source, Header { time: Timestamp(before.0 - 1), ..real.header.clone() });
         offer(&node, vec![Piece::Header(Arc::new(late))]).await;
@@ -373,7 +375,7 @@ fn light_nodes_receive_gossip_and_serve_headers_to_each_other() {
 }
 
 #[test]
-fn a_fork_on_da_ends_what_a_light_node_reads_there() {
+fn a_fork_on_da_halts_a_light_node() {
     let machine = produced(62, 20);
     let other = sibling(&machine, 7);
     let envelope_signature = machine.key().sign(&other.encode()).expect("it signs");

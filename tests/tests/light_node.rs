@@ -72,8 +72,9 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
         metrics.lines().find(|line| line.contains("blocks_synchronized_total") && line.contains("p2p"));
     assert!(headers.is_some_and(|line| !line.ends_with(" 0")), "{metrics}");
 
-    // The RPC serves blocks without data, by height and by hash. It derives the state from the newest header,
-    // and lists only a header store.
+    // Check the light node's RPC. `GetBlock` returns blocks without their data, by height and by hash.
+    // `GetState` derives the state from the newest header. `GetP2PStoreInfo` lists a header store, but no
+    // data store.
     let theirs = site.store_service("GetBlock", &json!({"height": "5"})).await;
     let ours = light.store_service("GetBlock", &json!({"height": "5"})).await;
     assert_eq!(ours["block"]["header"], theirs["block"]["header"]);
@@ -102,7 +103,8 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
     far.terminate().await;
     light.terminate().await;
 
-    // A header-only store can never become a full store, or vice versa.
+    // A light node's store holds only headers, so it cannot be used for a full node. The reverse is not
+    // possible either.
     let whole = light.refused(&["--evnode.node.light=false"]).await;
     assert!(whole.contains(&FollowError::HeadersOnly.to_string()), "{whole}");
     site.drain().await;

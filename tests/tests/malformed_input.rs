@@ -18,9 +18,9 @@ const JSON: &str = "content-type: application/json\r\n";
 const PROTO: &str = "content-type: application/proto\r\n";
 const GRPC_WEB: &str = "content-type: application/grpc-web\r\n";
 
-/// Timeout for a required response.
+/// How long to wait for a response that the server must send.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time to wait for an optional response.
+/// How long to wait for a response if the server may also stay silent.
 const SILENCE: Duration = Duration::from_millis(200);
 
 /// Method, path, headers, body, expected status, and an expected part of the response.
@@ -159,9 +159,10 @@ async fn make_noise(address: &str, seed: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn noise_on_every_port_does_no_harm_and_takes_nothing() {
+async fn garbage_on_every_port_causes_no_failure_and_no_leak() {
     let target = Target::new().await;
-    // The first rounds warm up buffers, tables and arenas.
+    // The first five rounds are a warm-up. They let buffers, tables and allocator arenas reach their normal
+    // size before memory is measured.
     let round = async |seed: u64| {
         let ports = target.ports();
         futures::future::join_all(ports.iter().map(|port| make_noise(port, seed))).await;
@@ -178,8 +179,8 @@ async fn noise_on_every_port_does_no_harm_and_takes_nothing() {
         .site
         .until("all connections to be closed", || async {
             let (node, da) = (Footprint::of(target.node.pid()), Footprint::of(target.site.da().pid()));
-            // Allow a few more descriptors for files that the store opens. This margin is too small to hide a
-            // leak of the 3 000 connections.
+            // The store may have opened more files, so allow a few more descriptors than before. The test
+            // made 3 000 connections, so a leak would far exceed this margin.
             node.files <= before.files + 16 && da.files <= da_before.files + 4
         })
         .await;
@@ -191,7 +192,7 @@ async fn noise_on_every_port_does_no_harm_and_takes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_calls_of_the_rpc_services_are_refused_by_name() {
+async fn bad_rpc_calls_are_refused_with_a_specific_error() {
     let target = Target::new().await;
     let rpc = target.rpc();
     let long_key = json!({ "key": "k".repeat(900_000) }).to_string();
@@ -277,7 +278,7 @@ async fn bad_calls_of_the_rpc_services_are_refused_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_transactions_and_keys_are_refused_by_name() {
+async fn bad_transactions_and_keys_are_refused_with_a_specific_error() {
     let target = Target::new().await;
     let kv = target.kv();
     let largest = [b"k=".as_slice(), &vec![b'x'; 8 << 20]].concat();
@@ -326,7 +327,7 @@ async fn bad_transactions_and_keys_are_refused_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_to_the_dev_da_layer_are_refused_by_name() {
+async fn bad_dev_da_requests_are_refused_with_a_specific_error() {
     let target = Target::new().await;
     let da = target.da();
     let namespace = Namespace::of("hostile").to_base64();
@@ -396,7 +397,7 @@ async fn open(address: &str, count: usize, half: &str) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_that_never_finish_hold_up_nobody_else() {
+async fn unfinished_requests_do_not_block_other_clients() {
     // A node that starts with a low open-file limit raises it to the hard limit.
     let hard = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: Some(512), maximum: hard }).expect("a lower limit");
@@ -443,7 +444,8 @@ async fn clients_that_never_finish_hold_up_nobody_else() {
     target.check().await;
 }
 
-/// `/store` and blocks are large. Clients that request them and never read must not exhaust memory.
+/// The responses for `/store` and for blocks are large. Clients that request such responses but never read
+/// them must not exhaust the node's memory.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_read_no_answers_take_a_bounded_amount_of_memory() {
     let target = Target::new().await;
@@ -457,8 +459,9 @@ async fn clients_that_read_no_answers_take_a_bounded_amount_of_memory() {
     assert!(status(&whole) == Some(200) && whole.len() > 7_000_000);
     let before = Footprint::of(target.node.pid());
     let unread = open(&target.kv(), 200, "GET /store HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    // All responses together would take 1.4 GB. The limit allows for 128 MiB of queued responses, a few times
-    // the size of the response being built, and memory that the allocator retains.
+    // Buffering all 200 responses would take 1.4 GB. The test allows 600 MiB, which covers three things.
+    // Queued responses take up to 128 MiB. Building one response takes a few times its size. And the
+    // allocator retains some freed memory.
     let most = before.memory + (600 << 20);
     for _ in 0..50 {
         let now = Footprint::of(target.node.pid());

@@ -14,7 +14,8 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
         if path.is_dir() {
             documented(&path, found);
         } else if path.ends_with("metrics.md") {
-            // Skip `metrics.md`. It also lists labelled metrics that have no series in this test.
+            // Skip `metrics.md`, the complete reference. It also lists metrics with labels. These appear only
+            // after their first sample, and some get no sample in this test.
         } else if path.extension().is_some_and(|extension| extension == "md") {
             let text = fs::read_to_string(&path).expect("text");
             let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
@@ -25,7 +26,7 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_scraped_is_valid_complete_and_plausible() {
+async fn scraped_metrics_are_valid_complete_and_plausible() {
     let site = Site::new(&["--node.block_time", "50ms", "--da.block_time", "300ms"]).await;
     let node = site.start(&[]);
     // The output must be valid even before the node is ready.

@@ -227,8 +227,11 @@ fn keep(random: &mut StdRng) -> Keep {
     }
 }
 
-/// Cuts the power at each side effect in turn, losing unsynced writes, and cuts it again in the next run.
-/// Afterwards the chain, DA, guard and client acknowledgements must agree.
+/// Cuts the power at each side effect in turn. A side effect is an I/O operation, such as a disk write, a
+/// guard write or a DA submission. The cut may lose unsynced writes. After the restart, the power is cut once
+/// more.
+///
+/// At the end, the chain, DA, the guard and the acknowledgements to clients must all agree.
 #[test]
 fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     let undisturbed = run_once(&Machine::new(0), 1, Cut::Never);
@@ -240,8 +243,8 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     listed_seeds(test, effects, |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let machine = Machine::new(seed);
-        // The seed selects the side effect of the first power cut, so the seeds together cover every side
-        // effect. The second cut is random.
+        // The seed selects the side effect at which the power is first cut. There is one seed per side
+        // effect, so all of them are covered. The second cut is random.
         run_once(&machine, 1, Cut::AtEffect(1 + seed % effects));
         machine.lose_power(keep(&mut random));
         run_once(&machine, 2, Cut::AtEffect(1 + random.next_u64() % effects));
@@ -250,7 +253,8 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     });
 }
 
-/// The last run does not sign ahead, as if the block time had been changed.
+/// A node that signs ahead builds the next block before the previous one is signed. The two runs that crash
+/// do this. The last run does not, as if the operator had changed the block time.
 #[test]
 fn a_crash_while_signing_ahead_leaves_no_block_unsigned() {
     let effects = run_once_with(&Machine::new(0), 1, Cut::Never, sign_ahead).effects();

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 struct Site {
     directory: TempDir,
     devnet: Devnet,
-    /// Each node's listening event, by node name.
+    /// The JSON event in which the devnet announced each node's addresses, by node name.
     nodes: BTreeMap<String, Value>,
     client: Client,
 }
@@ -199,8 +199,8 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.is_referred(&["handoff"]).await;
     site.is_referred(&["cluster", "remove", "nobody"]).await;
 
-    // If an election follows the hand-off at once, the devnet's event names the winner of that election
-    // instead of the target. In that case, hand off again.
+    // The devnet's failover event normally names the target of the hand-off. If an election follows the
+    // hand-off at once, the event names that election's winner instead. In that case, hand off again.
     let deadline = Instant::now() + PATIENCE;
     let from = loop {
         let (from, to) = site.hand_over().await;
@@ -216,14 +216,16 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.until_cluster(&from, "entries that can say a pause", can_pause).await;
     let paused = site.order(&["pause", "--reason", "a look"], 0).await;
     site.until_cluster(&paused, "the pause", |status| status["pause"].is_string()).await;
-    // No node reports itself as leader during a pause, so send the command to the node that was paused.
+    // `order` waits for a node that reports itself as leader, and no node does so during a pause. So send
+    // `resume` directly to the node that received `pause`.
     let deadline = Instant::now() + PATIENCE;
     while !site.ends_with(&paused, &["resume"], 0).await {
         assert!(Instant::now() < deadline, "it does not resume");
     }
     site.until_cluster(&paused, "its end", |status| status["pause"].is_null()).await;
 
-    // Refuse a change with the wrong membership version, and an invalid change.
+    // The leader must refuse two changes: one that names the wrong membership version, and one that promotes
+    // an unknown member.
     let version = site.cluster(&paused).await["version"].as_u64().expect("a version");
     let old = (version + 1).to_string();
     site.order(&["cluster", "demote", &from, "--version", &old], 75).await;
@@ -250,8 +252,8 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.end().await;
 }
 
-/// Asserts that the members' journals agree on one hash per height, and that the node `paused` recorded the
-/// pause command.
+/// Asserts that the members' journals record the same hash at each height. Also asserts that the pause
+/// command is in the journal of the node named `paused`.
 async fn check_records(site: &Site, paused: &str) {
     let mut hashes: BTreeMap<Height, BTreeSet<Hash>> = BTreeMap::new();
     for name in site.nodes.keys() {
@@ -348,7 +350,8 @@ async fn no_network_port_accepts_commands_or_changes_the_cluster() {
         send_commands_to_every_port(&site).await;
         let after = site.cluster(&leader).await;
         assert_eq!((&after["version"], &after["paused"]), (&before["version"], &before["paused"]));
-        // A busy machine can cause an unrelated election, but not on every attempt.
+        // The requests must not change the leader. A busy machine can also cause an election, so retry. One
+        // attempt without a change of leader is enough.
         if (&after["term"], &after["leader"]) == (&before["term"], &before["leader"]) {
             break;
         }
@@ -386,7 +389,8 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
     for name in site.nodes.keys() {
         site.post(name, &format!("{name}=1")).await;
     }
-    // Some metrics appear only after a node has been candidate, leader or follower.
+    // Some metrics appear only after a node has held a certain role: candidate, leader or follower. A
+    // hand-off makes nodes change roles.
     site.hand_over().await;
     let place = [("--p2p.peers", &*peer_address(&site.client, &site.url(&leader)).await)];
     let mut follower = Follower::of(&Home::new(site.home(&leader)).genesis(), &place, &[]).await;
@@ -400,7 +404,8 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
         let suffixes = ["", "_total", "_bucket", "_sum", "_count", "_info"];
         suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|family| families.contains(family))
     };
-    // A labelled family appears only with its first sample, such as a member's first reply to the leader.
+    // A metric with labels appears only after its first sample, such as a member's first reply to the leader.
+    // So poll until all metrics have appeared.
     let until = Instant::now() + PATIENCE;
     let missing = loop {
         for name in site.nodes.keys() {

@@ -150,7 +150,8 @@ fn honest(stage: &Stage, service: Service, request: &HeaderRequest) -> Vec<Heade
     if items.is_empty() { vec![HeaderResponse::not_found()] } else { items }
 }
 
-/// Returns a handler with precomputed honest responses, because peer scripts must be `Send`.
+/// Returns a handler that replies like an honest peer. A peer's script must be `Send`, so the handler holds
+/// precomputed responses instead of the stage.
 fn precomputed(
     stage: &Stage,
     up_to: u64,
@@ -176,7 +177,7 @@ fn precomputed(
 }
 
 #[test]
-fn a_block_is_told_header_first_and_only_once_it_stands() {
+fn a_block_is_published_header_first_and_only_if_committed() {
     sim_run(1, || async {
         let net = P2pNet::new(1);
         let leader = Node::member(&net, "leader", 3);
@@ -219,7 +220,7 @@ fn a_block_is_told_header_first_and_only_once_it_stands() {
 }
 
 #[test]
-fn a_leader_of_an_old_term_tells_nothing() {
+fn a_leader_with_a_stale_grant_publishes_nothing() {
     sim_run(2, || async {
         let net = P2pNet::new(2);
         let node = Node::member(&net, "node", 2);
@@ -278,7 +279,7 @@ fn gossip_of_the_leader_is_relayed_by_other_members() {
 }
 
 #[test]
-fn members_gossip_among_themselves_only_for_others() {
+fn members_gossip_only_while_a_non_member_is_connected() {
     sim_run(3, || async {
         let net = P2pNet::new(3);
         let leader = Node::member_beside(&net, "leader", 5, "member");
@@ -306,7 +307,9 @@ fn members_gossip_among_themselves_only_for_others() {
     });
 }
 
-/// A witness has no key, and cannot serve headers until it learns the signer's public key from gossip.
+/// A witness has no key, so it does not know the signer's public key at first. It needs the public key to
+/// serve headers, and learns it from gossip. So the leader must gossip to the witness until the witness knows
+/// the key.
 #[test]
 fn a_witness_hears_gossip_until_it_knows_the_signer() {
     sim_run(4, || async {
@@ -328,7 +331,7 @@ fn a_witness_hears_gossip_until_it_knows_the_signer() {
 }
 
 #[test]
-fn a_range_comes_from_several_peers_and_is_whole() {
+fn a_range_fetched_from_several_peers_has_no_gaps() {
     seeds(0..5, |seed| {
         sim_run(seed, move || async move {
             let net = P2pNet::new(seed);
@@ -362,7 +365,7 @@ fn a_range_comes_from_several_peers_and_is_whole() {
     });
 }
 
-/// The other peers send wrong data, never reply, or have no blocks.
+/// Only one peer is honest. Each of the others sends wrong data, never replies, or has no blocks.
 #[test]
 fn one_honest_peer_among_hostile_ones_is_enough() {
     seeds(0..5, |seed| {
@@ -418,8 +421,10 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
                 let asked = follower.p2p.send(FetchHeaders { from: Height(next), count: 200 }).await;
                 if let Ok(Ok(headers)) = asked {
                     for given in headers {
-                        // The headers in one response are linked, so a conflicting first header is detectable
-                        // from the previous block.
+                        // The p2p actor checks that the headers within a response are linked, but does not
+                        // verify their signatures. A forged header can therefore still arrive here. The test
+                        // acts as the syncer: it validates each header, and reports the peer that sent a
+                        // forged one.
                         let header = &given.item.signed;
                         if header.validate(NOW).is_err() {
                             let reason = "a forged header".to_owned();
@@ -451,8 +456,8 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
     });
 }
 
-/// A peer returns valid headers, but more than requested. The response is unusable, so without a ban the
-/// request would repeat forever.
+/// A peer returns valid headers, but more than were requested. The node cannot use this response. It must ban
+/// the peer, because it would otherwise repeat the request to that peer forever.
 #[test]
 fn a_peer_that_sends_more_than_requested_is_banned_and_replaced() {
     sim_run(18, || async {
@@ -536,7 +541,8 @@ fn hostile_gossip_is_not_forwarded_and_its_sender_is_banned() {
     });
 }
 
-/// ev-node forwards headers without checking their signatures, and data without checking it against a header.
+/// An ev-node peer forwards headers without checking their signatures. It also forwards data without checking
+/// it against a header. So a peer that forwards a forged message may be honest, and must not be penalised.
 #[test]
 fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
     sim_run(16, || async {
@@ -572,8 +578,8 @@ fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
         assert_eq!(net.bans(), [(PeerId::from("member"), PeerId::from("forger"))]);
         let info = member.p2p.send(GetNetInfo).await.expect("it runs");
         assert_eq!(info.peers.iter().map(|peer| peer.score).collect::<Vec<_>>(), [0], "{info:?}");
-        // The forwarder is penalised for a message that fails the checks which every node runs before
-        // forwarding.
+        // Every node, including ev-node, runs some basic checks before it forwards a message. Garbage fails
+        // these checks, so here the forwarder is at fault and is penalised.
         for _ in 0..4 {
             net.relay("stranger", "relay", "member", Service::Headers, Bytes::from_static(b"garbage"));
             pass(50).await;
@@ -582,8 +588,8 @@ fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
     });
 }
 
-/// Anyone can create a new publisher key for each message, so penalties for publishers have no effect. The
-/// node must limit how many such messages it checks.
+/// An attacker can publish each forged message under a new key, so penalising the publisher has no effect.
+/// Instead, the node must limit how many of these forged messages it checks.
 #[test]
 fn checks_of_forged_messages_from_new_publishers_are_limited() {
     sim_run(18, || async {
@@ -622,7 +628,9 @@ fn checks_of_forged_messages_from_new_publishers_are_limited() {
     });
 }
 
-/// ev-node publishes messages of any size, but resets a stream on which it receives an oversized message.
+/// An oversized message can come from an honest peer, because ev-node publishes messages of any size. So the
+/// sender is not penalised. But the message must not be forwarded, because ev-node resets any stream on which
+/// it receives an oversized message.
 #[test]
 fn a_message_too_large_to_forward_is_ignored_without_penalty() {
     sim_run(17, || async {
@@ -690,7 +698,8 @@ fn two_signed_headers_at_one_height_raise_a_fork_alarm() {
     });
 }
 
-/// A member forwards each message to every peer, so a re-encoded duplicate must not be forwarded again.
+/// A member forwards each new message to every peer. An attacker could multiply traffic by sending one header
+/// in several encodings. So the member must forward that header only once.
 #[test]
 fn a_header_is_forwarded_once_even_if_encoded_differently() {
     sim_run(14, || async {
@@ -783,7 +792,7 @@ fn a_flooding_peer_is_rate_limited_without_affecting_others() {
 }
 
 #[test]
-fn history_is_given_away_up_to_what_is_known_to_be_executed() {
+fn blocks_are_served_only_up_to_the_last_known_executed_height() {
     sim_run(6, || async {
         let net = P2pNet::new(6);
         let server = Node::member(&net, "server", 100);
@@ -815,7 +824,7 @@ fn history_is_given_away_up_to_what_is_known_to_be_executed() {
 }
 
 #[test]
-fn questions_that_nobody_honest_asks_are_reset() {
+fn invalid_exchange_requests_are_refused() {
     sim_run(7, || async {
         let net = P2pNet::new(7);
         let server = Node::member(&net, "server", 10);
@@ -837,7 +846,7 @@ fn questions_that_nobody_honest_asks_are_reset() {
 }
 
 #[test]
-fn without_peers_and_with_too_many_requests_the_answer_says_so() {
+fn a_fetch_fails_with_a_reason_without_peers_or_over_the_limit() {
     sim_run(8, || async {
         let net = P2pNet::new(8);
         let follower = Node::start(&net, "follower", 0, true, |config| Config { max_fetches: 2, ..config });

@@ -21,8 +21,8 @@ use tokio::time::{Instant, sleep};
 const ROUNDS: usize = 3;
 /// Chain ID in the full-node test.
 const CHAIN: u64 = 4_344;
-/// Milliseconds within which the page must be correct. The limit allows for a busy machine, and the test
-/// prints the measured times.
+/// After a change in the cluster, the page must show the new state within this many milliseconds. The limit
+/// is generous, because the machine may be busy. The test prints the measured times.
 const MAX_DELAY_MS: u64 = 5_000;
 /// A script that records each change of the displayed state, with its time.
 const WATCH: &str = r"
@@ -139,8 +139,9 @@ async fn until(browser: &mut Browser, what: &str, holds: &str) {
     }
 }
 
-/// Returns the milliseconds from `from` until the displayed state first satisfied `holds`, or 0 if it already
-/// did.
+/// Waits until the page displays a state that satisfies the JavaScript condition `holds`. Returns how many
+/// milliseconds after `from` that state first appeared. Returns 0 if the state was already displayed at
+/// `from`.
 async fn claimed(browser: &mut Browser, from: u64, holds: &str) -> u64 {
     let find = format!(
         "(() => {{ const before = claims.findLast((claim) => claim.at <= {from});
@@ -167,7 +168,7 @@ fn browser(check: &str) -> Option<PathBuf> {
 
 async fn picture(browser: &mut Browser, name: &str) {
     if let Some(place) = std::env::var_os("BATON_PICTURES") {
-        // Give the page time to draw its last minute, for a better screenshot.
+        // Give the page time to draw its view of the last minute, so that the screenshot looks better.
         sleep(Duration::from_secs(2)).await;
         browser.screenshot(&PathBuf::from(place).join(format!("{name}.png"))).await;
     }
@@ -189,7 +190,8 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
         let at = now();
         let (exited, was_served) = (net.kill(&leader).await, leader == served);
         if was_served {
-            // The page must mark itself as stale at once, and recover soon after the node returns.
+            // The killed leader is the node that serves the page. The page must mark itself as stale at once,
+            // and must recover soon after the node returns.
             noticed.push(claimed(&mut browser, at, "claim.old").await);
             net.restart(&exited).await;
         }
@@ -260,7 +262,8 @@ async fn the_page_reads_aloud_loads_nothing_and_shows_text_as_text() {
         heard.iter().find(|(role, name, _)| role != "RootWebArea" && !name.is_empty()).expect("some text");
     assert!(first.0 == "heading" && first.1.contains(|letter: char| letter.is_ascii_digit()), "{first:?}");
     assert!(heard.iter().any(|(role, _, live)| role == "status" && live == "polite"), "{heard:?}");
-    // The screen-reader text changes with the state, not with each block.
+    // The text for screen readers must change only when the cluster's state changes, not with every new
+    // block.
     let count = "window.said = []; new MutationObserver(() => { said.push(document.getElementById('spoken').textContent); }).observe(document.getElementById('spoken'), \
                  { childList: true, characterData: true, subtree: true })";
     browser.evaluate(count).await;

@@ -1,7 +1,8 @@
 //! Tests that randomised histories accept a correct replacement of an actor, and catch a faulty one.
 //!
-//! Most replacements are new instances of the built-in actors, with their own metrics, disks and audit logs.
-//! The checks can therefore observe them only through their ports.
+//! Most replacements are new instances of the built-in actors. They have their own metrics, disks and audit
+//! logs, which the simulation cannot see. The simulation's checks can therefore observe a replacement only
+//! through its ports, the addresses at which it receives messages.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -26,8 +27,11 @@ use baton_storage::memory::Disk;
 use sim::history::{History, Limits, What};
 use sim::prelude::*;
 
-/// Returns one history for each feature that a replacement might disturb: the first history that has both the
-/// feature and a crash. `BATON_SEEDS` selects a range of seeds instead.
+/// Returns the histories to run with each replacement.
+///
+/// A replacement might disturb three features: a full node with peers, snapshots, and a small queue. For each
+/// feature, this function picks the first history that has the feature and also a crash. If `BATON_SEEDS` is
+/// set, it returns that many histories instead, starting at seed 0.
 fn histories() -> Vec<History> {
     if let Ok(count) = std::env::var("BATON_SEEDS") {
         return (0..count.parse().expect("BATON_SEEDS is a number")).map(History::of).collect();
@@ -53,7 +57,8 @@ fn passes(adjust: impl Fn(&mut Wiring) + Clone + Send + 'static) {
     }
 }
 
-/// Returns the description of the promise that a fault-free history breaks.
+/// Runs a history without faults on nodes that `adjust` has modified. The modification must break a promise.
+/// Returns the description of that promise.
 fn broken_by(adjust: impl Fn(&mut Wiring) + Send + 'static) -> String {
     History::calm(1).run_with(move |_, wiring| adjust(wiring)).broken.expect("the fault is caught").text
 }
@@ -101,7 +106,8 @@ where
     port
 }
 
-/// Returns an engine whose state roots differ from those of the simulation's app. It loses its state at each restart.
+/// Returns an engine that loses its state at each restart. It also computes different state roots than the
+/// simulation's default app.
 fn volatile_engine() -> Make<Box<dyn Execution>> {
     Box::new(|| {
         let config = kv::Config { roots: kv::Roots::Testapp, ..kv::Config::default() };
@@ -131,7 +137,7 @@ fn replace_sequencer(wiring: &mut Wiring) {
 }
 
 #[test]
-fn an_execution_on_members_and_the_full_node_passes() {
+fn a_replaced_execution_backend_on_all_nodes_passes() {
     for history in histories() {
         let outcome = history.run_with_full(
             |_, wiring| wiring.parts.execution = wiring.parts.execution.take().map(|_| volatile_engine()),
@@ -158,8 +164,9 @@ fn a_replaced_signer_with_its_own_guard_passes() {
     for history in histories() {
         let guards = Mutex::new(BTreeMap::<usize, MemoryGuard>::new());
         let outcome = history.run_with(move |node, wiring| {
-            // Keep the built-in signer on machines numbered 100 and above. They are not members and only
-            // disturb the cluster. They rely on a copy of a member's guard.
+            // Machines numbered 100 and above are not members, and exist only to disturb the cluster. They
+            // need the copy of a member's guard that the simulation gives them, so they keep the built-in
+            // signer.
             let Some(mut parts) = wiring.parts.signer.take_if(|_| node < 100) else { return };
             parts.guard = Box::new(guards.lock().unwrap().entry(node).or_default().clone());
             parts.audit = Box::new(MemoryAudit::default());

@@ -24,9 +24,11 @@ async fn soak(settings: &[(&str, &str)]) -> Output {
 
 #[tokio::test]
 async fn memory_does_not_grow_under_overload() {
-    // A block holds only ten transactions, so even the slowest machine can overload the node. The
-    // transactions are large, so that 80 MB are written before the memory baseline is measured. That amount
-    // fills the caches and write buffers.
+    // A block holds only ten transactions, so even the slowest machine can send more than the node can
+    // include.
+    //
+    // The transactions are large, so that the node writes 80 MB before the memory baseline is measured. That
+    // amount fills the caches and write buffers, so their growth does not look like a leak.
     let load = [("SOAK_BLOCK_BYTES", "200000"), ("SOAK_TX_BYTES", "20000"), ("SOAK_TIMES", "3")];
     let window = [
         ("SOAK_SECONDS", "40"),
@@ -39,7 +41,7 @@ async fn memory_does_not_grow_under_overload() {
 }
 
 #[tokio::test]
-async fn the_run_fails_above_the_ceiling() {
+async fn the_soak_run_fails_if_memory_exceeds_the_ceiling() {
     let output =
         soak(&[("SOAK_SECONDS", "4"), ("SOAK_BASE", "2"), ("SOAK_EVERY", "1"), ("SOAK_CEILING", "1")]).await;
     assert_eq!(output.status.code(), Some(1));

@@ -129,8 +129,9 @@ fn a_broken_disk_is_tried_again_with_growing_pauses() {
     });
 }
 
-/// Reopening the store can lose a removal from the queue. The transaction must not run again after it has
-/// left the replay window and the node has restarted.
+/// A committed transaction is removed from the queue, but reopening the store can undo that removal. Later,
+/// the transaction leaves the replay window, and the node restarts and loads its queue. The transaction must
+/// not run a second time.
 #[test]
 fn a_tx_whose_queue_removal_was_lost_does_not_run_twice() {
     let machine = Machine::new(48);
@@ -172,7 +173,8 @@ fn corruption_ends_the_node_and_says_what_is_damaged() {
         node.until("an alarm", |node| !node.alarms().is_empty()).await;
         assert!(node.alarms()[0].contains("scripted"), "{:?}", node.alarms());
         wait_for_raft_trouble(&node, &damage.to_string()).await;
-        // A corrupt store is not reopened, even though it would open now.
+        // Remove the fault, so that the store could be opened again. The node must not reopen it, because the
+        // store has reported corruption.
         power.heal();
         let stuck = node.tip().height;
         tokio::time::sleep(Duration::from_secs(30)).await;
@@ -182,7 +184,7 @@ fn corruption_ends_the_node_and_says_what_is_damaged() {
 }
 
 #[test]
-fn damage_that_a_reader_meets_ends_the_node_too() {
+fn corruption_found_by_a_read_stops_the_node() {
     sim_run(51, || async {
         let machine = Machine::new(51);
         let node = Node::start(&Plan::on(machine.clone(), Power::default()));
@@ -199,7 +201,8 @@ fn damage_that_a_reader_meets_ends_the_node_too() {
     });
 }
 
-/// Injects random disk faults under load, some of which lose writes, and ends with a power failure.
+/// Injects random disk faults under load, and ends with a power failure. Some of the faults lose unsynced
+/// writes.
 #[test]
 fn whatever_fails_whenever_nothing_acknowledged_is_lost() {
     listed_seeds("whatever_fails_whenever_nothing_acknowledged_is_lost", 40, |seed| {

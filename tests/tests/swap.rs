@@ -40,7 +40,7 @@ async fn seconds(seconds: u64) {
 }
 
 #[test]
-fn the_executor() {
+fn an_idle_executor_can_replace_the_built_in_one() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let node = node(&machine, |wiring| wiring.executor = Some(producer("idle", |_| Idle)));
@@ -52,7 +52,7 @@ fn the_executor() {
 }
 
 #[test]
-fn the_reaper() {
+fn an_idle_reaper_can_replace_the_built_in_one() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let node = node(&machine, |wiring| wiring.reaper = Some(producer("idle", |_| Idle)));
@@ -63,7 +63,7 @@ fn the_reaper() {
 }
 
 #[test]
-fn the_da_submitter() {
+fn an_idle_da_submitter_can_replace_the_built_in_one() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let node = node(&machine, |wiring| wiring.da_submitter = Some(producer("idle", |_| Idle)));
@@ -74,7 +74,7 @@ fn the_da_submitter() {
 }
 
 #[test]
-fn the_engine() {
+fn probes_can_replace_the_engine() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let node = node(&machine, |wiring| {
@@ -102,7 +102,7 @@ fn the_engine() {
 }
 
 #[test]
-fn the_signer() {
+fn probes_can_replace_the_signer() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let node = node(&machine, |wiring| {
@@ -127,7 +127,7 @@ fn the_signer() {
 }
 
 #[test]
-fn the_da_adapter() {
+fn probes_can_replace_the_da_adapter() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let busy = || DaError::AccountSequence("scripted".to_owned());
@@ -145,7 +145,7 @@ fn the_da_adapter() {
 }
 
 #[test]
-fn the_sequencer() {
+fn probes_can_replace_the_sequencer() {
     sim_run(1, || async {
         let machine = Machine::new(1);
         let node = node(&machine, |wiring| {

@@ -10,7 +10,8 @@ use tracing::{Subscriber, subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::{LookupSpan, Registry};
 
-/// A recorded span: its name, its numeric fields, and the spans that it is a child of or follows from.
+/// A recorded span with its name and its numeric fields. `causes` holds the indices of its parent span and of
+/// the spans that it follows from.
 #[derive(Clone, Debug, Default)]
 struct RecordedSpan {
     name: &'static str,
@@ -29,7 +30,8 @@ impl Visit for RecordedSpan {
 #[derive(Debug, Default)]
 struct Recording {
     seen: Vec<RecordedSpan>,
-    /// Index of each open span. An ID is reused after its span closes.
+    /// Maps the ID of each open span to its index in `seen`. Closed spans are removed, because `tracing`
+    /// reuses their IDs.
     open: HashMap<Id, usize>,
 }
 
@@ -74,8 +76,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
 
 #[test]
 fn each_block_of_a_term_is_traced_to_its_failover() {
-    // Runs in its own process: `tracing` caches interest per call site, so another test could disable these
-    // spans.
+    // Run this test in its own process. `tracing` caches for the whole process whether a call site is
+    // enabled. Another test without a subscriber could therefore disable the spans that this test needs.
     if !is_alone("trace::each_block_of_a_term_is_traced_to_its_failover") {
         return;
     }

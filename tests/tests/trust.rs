@@ -41,7 +41,8 @@ fn every_planted_bug_is_found_within_two_hundred_seeds() {
     use baton_messages::mutation::Mutation;
     use sim::mutants::{self, LIMIT};
 
-    // Try the seeds that found each bug last time first, because they usually still find it.
+    // Start with the seeds that found each bug in an earlier run. The same seed usually finds the same bug
+    // again, which shortens the search.
     let first = mutants::found_before(mutants::FOUND);
     let hunts = mutants::hunt_all(Mutation::ALL, &first, &(0..LIMIT), 2, false, |_| {});
     let lost = hunts.iter().filter(|hunt| hunt.found.is_none());

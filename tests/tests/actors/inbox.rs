@@ -132,7 +132,9 @@ fn an_unreadable_da_height_blocks_later_ones_and_is_reported() {
         );
         assert!(shown.end.da_height <= DaHeight(7));
         rig.layer.head.set(80);
-        // While heights remain unread, the inbox estimates the DA head instead of querying it.
+        // The inbox does not query the DA head while it has unread heights, so it does not see the new head.
+        // It estimates the head from the elapsed time instead. Wait until that estimate is high enough for
+        // the inbox to report that it is behind.
         pass(25_000).await;
         let late = rig.next().await;
         assert!(late.behind.as_deref().is_some_and(|why| why.contains("scripted")), "{late:?}");
@@ -163,8 +165,9 @@ fn while_the_da_layer_does_not_answer_its_height_is_estimated() {
     });
 }
 
-/// A DA node without peers keeps reporting its last block without an error, while submissions reach DA
-/// through other nodes.
+/// A DA node that has lost its peers keeps reporting the same head, without an error. Meanwhile, forced
+/// transactions can still reach DA through other DA nodes. So the inbox must estimate the real head from the
+/// age of the reported block, and must report that it is behind.
 #[test]
 fn a_head_that_stands_still_is_as_old_as_its_block() {
     sim_run(5, || async {
@@ -189,7 +192,7 @@ fn a_head_that_stands_still_is_as_old_as_its_block() {
 }
 
 #[test]
-fn a_head_below_what_da_took_from_here_is_not_believed() {
+fn a_da_head_below_a_recorded_submission_counts_as_stale() {
     sim_run(6, || async {
         let layer = Layer::default();
         layer.head.set(45);

@@ -105,7 +105,8 @@ impl actix::Handler<AwaitForced> for NeverReplies {
     }
 }
 
-/// Returns two stages: one with blocks 1 to 3 and a snapshot at height 10, and one with all ten blocks.
+/// Returns two stages of the same ten-block chain. The first has a gap: it holds blocks 1 to 3, and a
+/// snapshot at height 10. The second holds all ten blocks.
 async fn with_a_gap() -> (Stage, Stage) {
     let (whole, stage) = (Stage::new(), Stage::new());
     whole.grow(10);
@@ -127,7 +128,7 @@ async fn fill(stage: &Stage, whole: &Stage, heights: std::ops::RangeInclusive<u6
     stage.store.filler().backfill(&blocks).await.expect("the wanted blocks");
 }
 
-/// The other tests rely on clones of a disk sharing their contents.
+/// Checks that a clone of a `Disk` shares its contents with the original. The other tests rely on this.
 #[test]
 fn a_stage_keeps_its_chain_on_its_disk() {
     let stage = Stage::new();

@@ -39,7 +39,7 @@ fn the_guard_follows_the_newest_signature_once_per_second() {
 }
 
 #[test]
-fn a_signature_that_could_not_be_noted_is_shown_again() {
+fn a_failed_guard_update_is_retried() {
     sim_run(1, || async {
         let stage = Stage::new();
         stage.grow(5);
@@ -53,15 +53,16 @@ fn a_signature_that_could_not_be_noted_is_shown_again() {
         let asked = noted.take();
         let asked: Vec<_> =
             asked.iter().map(|asked| (asked.signed.header.height, asked.last_block)).collect();
-        // Each request names the signed height (3) and the last block (5). The signer needs the last block,
-        // because the guard may already be there while the log still lacks that signature (seed 51097).
+        // Each request names the signed height (3) and the last committed height (5). The guard may be at a
+        // committed block whose signature is not in the log yet. The signer needs the last committed height
+        // to recognise this case as harmless (found by seed 51097).
         assert_eq!(asked, [(Height(3), Height(5)); 2]);
         assert_eq!(alarms.count(), 0);
     });
 }
 
 #[test]
-fn the_guard_of_a_sole_voter_follows_nobody() {
+fn the_notary_never_advances_the_guard_of_a_sole_voter() {
     sim_run(1, || async {
         let stage = Stage::new();
         stage.vote_alone();
@@ -74,7 +75,7 @@ fn the_guard_of_a_sole_voter_follows_nobody() {
 }
 
 #[test]
-fn another_header_in_the_guard_than_in_the_log_needs_a_person() {
+fn a_guard_that_conflicts_with_the_log_raises_an_integrity_alarm() {
     sim_run(1, || async {
         let stage = Stage::new();
         stage.grow(5);

@@ -51,7 +51,7 @@ fn a_sibling_is_refused_with_the_tip_but_a_repeat_is_committed() {
 }
 
 #[test]
-fn a_block_at_the_time_of_its_parent_is_refused() {
+fn a_block_with_its_parents_timestamp_is_refused() {
     sim_run(1, || async {
         let (node, grant) = leader().await;
         let (stage, one, _) = blocks();

@@ -19,7 +19,7 @@ fn start(pending_txs: Recipient<PendingTxs>, submit_txs: Recipient<SubmitTxs>) -
 }
 
 #[test]
-fn it_hands_over_what_is_pending_in_order_and_again_while_it_is() {
+fn pending_txs_are_submitted_in_pool_order_in_every_round() {
     sim_run(1, || async {
         let (pending, asked) = probe(|_: &PendingTxs| Ok(vec![tx("b=1"), tx("a=1")]));
         let (submit, submitted) = probe(|_: &SubmitTxs| Ok(vec![]));
@@ -33,7 +33,7 @@ fn it_hands_over_what_is_pending_in_order_and_again_while_it_is() {
 }
 
 #[test]
-fn what_the_sequencer_finds_in_the_chain_the_pool_is_told() {
+fn the_pool_is_told_which_txs_are_already_in_the_chain() {
     sim_run(1, || async {
         let place = Place { height: Height(7), index: 0, header_hash: Hash::of(b"7") };
         let (pending, asked) = probe(|_: &PendingTxs| Ok(vec![tx("a=1"), tx("b=1")]));

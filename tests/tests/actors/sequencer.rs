@@ -49,7 +49,8 @@ fn what_is_accepted_is_durable_when_the_answer_comes() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, small());
-        // The crash below drops unsynced writes, so the reply must have followed a sync.
+        // The crash below drops all unsynced writes. The transactions therefore survive only if the sequencer
+        // synced them before it replied.
         submit(&sequencer, &["a=1", "b=1"]).await.expect("accepted");
         stage.machine.disk.crash(Keep::None);
         let queued = stage.machine.open().queue().load().expect("readable");
@@ -59,7 +60,7 @@ fn what_is_accepted_is_durable_when_the_answer_comes() {
 }
 
 #[test]
-fn gathered_posts_share_a_sync_and_are_refused_one_by_one() {
+fn batched_posts_share_one_sync_but_get_separate_results() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, sequencer::Config { max_waiting: 10, ..small() });
@@ -77,7 +78,7 @@ fn gathered_posts_share_a_sync_and_are_refused_one_by_one() {
 }
 
 #[test]
-fn a_start_reads_no_block_that_a_full_window_would_forget() {
+fn startup_skips_blocks_that_a_full_replay_window_has_evicted() {
     sim_run(1, || async {
         let (stage, config) = (Stage::new(), sequencer::Config { replay_window: 100, ..small() });
         let sequencer = start(&stage, config.clone());
@@ -106,7 +107,7 @@ fn a_start_reads_no_block_that_a_full_window_would_forget() {
 }
 
 #[test]
-fn a_window_noted_for_another_chain_is_ignored() {
+fn a_replay_window_start_stored_for_another_chain_is_ignored() {
     let stage = Stage::new();
     let (ours, other) =
         (stage.next_block(&root_of(Height(0)), &["a=1"]), stage.next_block(&root_of(Height(0)), &[]));
@@ -132,7 +133,7 @@ fn a_node_that_waits_for_its_cluster_accepts_nothing() {
 }
 
 #[test]
-fn what_cannot_be_made_durable_is_not_accepted() {
+fn a_tx_is_refused_if_its_disk_write_fails() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, small());
@@ -192,7 +193,7 @@ fn the_replay_window_is_the_same_after_a_restart() {
 }
 
 #[test]
-fn a_full_queue_and_impossible_transactions_are_refused_whole() {
+fn a_submission_is_refused_whole_if_any_tx_is_invalid_or_has_no_room() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, small());
@@ -270,7 +271,7 @@ fn waiting_for_a_tx_executed_before_a_restart_uses_no_slot() {
 }
 
 #[test]
-fn who_waits_hears_of_commitment_and_of_the_result() {
+fn waiting_clients_are_notified_of_commit_and_execution() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, small());
@@ -364,9 +365,10 @@ fn a_repeat_from_before_the_replay_window_is_refused() {
     });
 }
 
-/// A posted transaction is already in a block. While its disk write is slow, the node applies many more
-/// blocks. The sequencer checks for duplicates again after the write, so that block must still be in the
-/// replay window then.
+/// A client posts a transaction that is already in a block, but the sequencer has not seen that block yet.
+/// The sequencer writes the transaction to disk, and checks for duplicates again after the write. During the
+/// slow write, the node applies more blocks than the replay window holds. The second check must still find
+/// the duplicate.
 #[test]
 fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
     sim_run(1, || async {
@@ -394,8 +396,8 @@ fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
     });
 }
 
-/// The transaction is in the replay window on arrival, and leaves the window while it waits for the disk. It
-/// must still count as a duplicate.
+/// A transaction is in the replay window when a client posts it again. The post waits behind a slow disk
+/// write. During that wait, the transaction leaves the window. The post must still count as a duplicate.
 #[test]
 fn a_tx_leaving_the_window_while_queued_for_disk_is_not_new() {
     sim_run(1, || async {
@@ -443,7 +445,7 @@ fn a_queue_older_than_the_window_is_checked_before_it_is_used() {
 }
 
 #[test]
-fn a_store_from_before_the_checked_height_is_read_as_it_was() {
+fn an_old_store_without_a_checked_height_keeps_its_queue() {
     sim_run(1, || async {
         let stage = Stage::new();
         stage.grow(9);
@@ -693,7 +695,7 @@ fn an_empty_queue_needs_only_the_block_bodies_of_the_window() {
 }
 
 #[test]
-fn a_long_history_is_taken_into_account_in_turns() {
+fn scanning_many_new_blocks_does_not_block_other_requests() {
     sim_run(1, || async {
         let stage = Stage::new();
         let sequencer = start(&stage, small());
@@ -727,7 +729,7 @@ fn a_stopping_leaders_clients_get_results_from_its_successor() {
             let sequencer = sequencer.clone();
             async move { stop(&sequencer, 5_000).await }
         });
-        // The sequencer learns of the hand-off slightly later.
+        // The sequencer learns of the new leader only after its shutdown has begun.
         pass(50).await;
         led_by(&sequencer, 2, Some(LEADER));
         pass(500).await;

@@ -86,7 +86,7 @@ impl Rig {
 }
 
 #[test]
-fn it_replays_what_the_engine_lacks_and_tells_how_far_it_is() {
+fn the_syncer_replays_missing_blocks_and_reports_its_progress() {
     sim_run(1, || async {
         let rig = Rig::new(5);
         let _syncer = rig.start();
@@ -201,7 +201,8 @@ fn serve(
 }
 
 impl Rig {
-    /// Builds a rig that backfills from members, which reply with `answer`.
+    /// Builds a rig whose syncer fetches missing blocks from other members. The function `answer` produces
+    /// their replies.
     fn fetching(
         stage: Stage,
         answer: impl FnMut(&FetchBlocks) -> Result<Vec<FetchedBlock>, FetchError> + 'static,
@@ -269,7 +270,7 @@ fn wrong_blocks_from_a_member_are_refused_and_fetched_elsewhere() {
 }
 
 #[test]
-fn filling_in_goes_on_after_a_restart_and_says_how_much_is_left() {
+fn backfill_resumes_after_a_restart_and_reports_the_blocks_left() {
     sim_run(1, || async {
         let (stage, whole) = with_a_gap().await;
         let (mut answer, mut asks) = (serve(&whole, 2), 0);
@@ -319,9 +320,9 @@ fn key() -> FileKey {
     FileKey::from_seed(&seed)
 }
 
-/// After a snapshot, a node fetches a block from another member and receives no signature, because that
-/// member has not applied the signature's log entry yet. The node never receives that entry, because its
-/// snapshot covers it.
+/// A node has installed a snapshot, and fetches an older block from another member. That member has not
+/// applied the log entry with the block's signature yet, so it sends the block unsigned. The node will never
+/// receive that log entry, because the snapshot has replaced it. So the node must fetch the signature later.
 #[test]
 fn a_signature_missing_after_a_snapshot_is_fetched_and_verified() {
     sim_run(1, || async {
@@ -352,8 +353,9 @@ fn a_signature_missing_after_a_snapshot_is_fetched_and_verified() {
     });
 }
 
-/// Members lost their disks one after another, and each fetched the block from a member that lacked its
-/// signature.
+/// The members lost their disks one after another. Each fetched a block again from a member that lacked the
+/// block's signature. Now no member has that signature, so the syncer must ask the signer to sign the block
+/// again.
 #[test]
 fn a_signature_that_no_member_has_any_more_is_made_again() {
     sim_run(1, || async {

@@ -32,8 +32,8 @@ impl Rig {
         self.timekeeper.do_send(Applied { tip });
     }
 
-    /// Applies one block every 100 ms with a latency of 30 ms, starting at timestamp `from`. Returns the
-    /// timestamp of the next block.
+    /// Applies one block every 100 ms, each 30 ms after it was built. The first block has the timestamp
+    /// `from`. Returns the timestamp that the next block would have.
     async fn live(&mut self, from: Timestamp, blocks: u64) -> Timestamp {
         let mut time = from;
         for _ in 0..blocks {
@@ -47,7 +47,7 @@ impl Rig {
 }
 
 #[test]
-fn a_leaders_clock_that_agrees_with_this_one_is_no_news() {
+fn a_clock_that_agrees_with_the_leaders_raises_no_alarm() {
     sim_run(1, || async {
         let mut rig = Rig::showing(START);
         rig.live(START, 300).await;
@@ -85,7 +85,7 @@ fn a_node_whose_clock_starts_ahead_uses_the_chains_time() {
 }
 
 #[test]
-fn a_replay_says_nothing_about_clocks() {
+fn replayed_blocks_are_ignored_in_the_clock_comparison() {
     sim_run(1, || async {
         let mut rig = Rig::showing(START.plus(Duration::from_secs(36_000)));
         for second in 0..600 {

@@ -140,8 +140,9 @@ fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
     check_follows(&full, &machine);
 }
 
-/// Regression test for seed 27128. The disk was full when the node found the evidence. The node stopped
-/// following, so no later write reopened its store, and the evidence was lost.
+/// Regression test for seed 27128. A full node found evidence of censorship, but could not store it because
+/// the disk was full. The node then stopped following the chain. Only a later write would have reopened the
+/// failed store, and the node made no more writes. So the evidence was lost.
 #[test]
 fn e7_evidence_is_kept_when_the_disk_is_full_as_it_is_found() {
     let machine = produced(76, false);

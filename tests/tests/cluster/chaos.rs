@@ -24,8 +24,8 @@ fn submit_anywhere(cluster: &mut Cluster, random: &mut StdRng, number: usize) {
     }
 }
 
-/// Nodes lose power, and their unsynced writes, at a random side effect. In some runs, two nodes fail
-/// together.
+/// Nodes lose power at a random I/O operation, such as a disk write or a DA submission. They may lose
+/// unsynced writes as a result. In some runs, two nodes fail together.
 #[test]
 fn power_lost_at_any_effect_of_any_member_breaks_no_promise() {
     listed_seeds("power_lost_at_any_effect_of_any_member_breaks_no_promise", 12, |seed| {
@@ -53,8 +53,9 @@ fn power_lost_at_any_effect_of_any_member_breaks_no_promise() {
     });
 }
 
-/// Applies crashes, one-way and two-way partitions, delay, packet loss, restarts and transfers in random
-/// order. Afterwards all members must have the same chain, and it must grow.
+/// Injects these events in random order: crashes, restarts, one-way and two-way partitions, delay, packet
+/// loss, and leadership transfers. Afterwards all members must have the same chain, and that chain must keep
+/// growing.
 #[test]
 fn nothing_that_happens_breaks_a_promise() {
     listed_seeds("nothing_that_happens_breaks_a_promise", 10, |seed| {

@@ -29,8 +29,9 @@ fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
     told.expect("the node is up");
 }
 
-/// Only the leader has enough free disk space, so it must stop producing. More blocks would fill the
-/// followers' disks. Their stores could then not be reopened, and the quorum would be lost.
+/// Both followers are low on disk space, so the leader must stop producing. More blocks would fill the
+/// followers' disks completely. A store on a full disk cannot be reopened, so the cluster would lose its
+/// quorum.
 #[test]
 fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     cluster_run(66, |seed| {
@@ -53,9 +54,12 @@ fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     });
 }
 
-/// The leader is the only eligible member. The followers commit an entry before the leader's disk has it. The
-/// leader loses the entry in a power failure and restarts at once. With its shorter log it cannot win an
-/// election. The followers must not mistake its status messages for those of a leader (P6).
+/// The leader is the only eligible member. Its disk hangs, so an entry is committed with only the two
+/// followers' copies. The leader then loses that entry in a power failure, and restarts at once. Its log is
+/// now too short to win an election.
+///
+/// The former leader still sends status messages. The followers must not take these as a sign that it leads,
+/// or they would never start an election (P6).
 #[test]
 fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
     cluster_run(61, |seed| {
@@ -78,7 +82,8 @@ fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
         cluster.restart(leader);
         cluster.pass(HEARTBEAT);
         assert!(cluster.heights()[leader] < had, "it lost its tail");
-        // An ineligible member must lead until the old leader has caught up, and must then hand off to it.
+        // One of the ineligible members must lead until the old leader has caught up. That member must then
+        // hand leadership back to the old leader.
         cluster.reach(had.0 + 10);
         assert_eq!(cluster.leader(), Some(leader));
         cluster.come_to_rest();
@@ -87,7 +92,7 @@ fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
 
 /// The leader and another eligible member are at different sites. The link between the sites is cut, but a
 /// witness still reaches both. The leader then becomes ineligible. It receives no status from the other site,
-/// so it has no hand-off target.
+/// so it has no hand-off target. The other member must become leader anyway.
 #[test]
 fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
     cluster_run(64, |seed| {
@@ -100,7 +105,8 @@ fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
         });
         let leader = cluster.wait_for_leader();
         let other = 1 - leader;
-        // The leader's heartbeats still arrive, and prevent an election until the leader stops them.
+        // Cut only the direction towards the leader. The leader's heartbeats still arrive, so no election
+        // starts until the leader itself stops sending them.
         cluster.cut_one_way(other, leader);
         make_ineligible(&mut cluster, leader);
         let before = cluster.heights()[leader];
@@ -129,16 +135,16 @@ fn begin_change(cluster: &mut Cluster, index: usize, change: MemberChange) {
     }));
 }
 
-/// Regression test: a leader dies between the two steps of a membership change. The next leader is busy with
-/// an operator's request, and cannot complete the change at once. It did not retry, so the change stayed
-/// unfinished for the whole term and blocked all other changes and hand-offs.
+/// Regression test: a leader died between the two steps of a joint-consensus membership change. The next
+/// leader was busy with an operator's request, so its attempt to complete the change failed. It did not
+/// retry. The change stayed unfinished for the whole term, and blocked all other changes and hand-offs.
 #[test]
 fn a_busy_new_leader_completes_an_unfinished_membership_change() {
     cluster_run(62, |seed| {
         let mut cluster = running_cluster(seed);
         let learner = cluster.join();
         cluster.until("the learner to follow", |cluster| cluster.heights()[learner].0 >= 10);
-        // This node runs but is unreachable.
+        // This node runs but is unreachable. A request to add it will keep the next leader busy.
         let mute = cluster.add_machine(Bootstrap::Join((0..3).map(address).collect()));
         cluster.restart(mute);
         cluster.partition(&[mute]);
@@ -171,8 +177,8 @@ fn a_busy_new_leader_completes_an_unfinished_membership_change() {
     });
 }
 
-/// The leader dies while it replaces a running member. The next leader completes the change, so a repeated
-/// request succeeds without further work.
+/// The leader dies in the middle of a membership change that replaces a running member. The next leader
+/// completes the change. If the operator then repeats the request, it succeeds and changes nothing.
 #[test]
 fn an_unfinished_replacement_is_completed_by_the_next_leader() {
     cluster_run(67, |seed| {
@@ -185,7 +191,8 @@ fn an_unfinished_replacement_is_completed_by_the_next_leader() {
         make_ineligible(&mut cluster, out);
         let replace = move || MemberChange::Replace { old: name(out), new: name(learner) };
         begin_change(&mut cluster, first, replace());
-        // The leader first checks that the old member has no queued transactions.
+        // The change does not begin at once, because the leader first checks that the old member has no
+        // queued transactions. Wait until joint consensus has begun.
         while !is_joint(&mut cluster, first) {
             assert!(cluster.elapsed() < Duration::from_secs(60), "the change does not begin");
             cluster.pass(Duration::from_millis(1));
@@ -272,8 +279,8 @@ fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
     });
 }
 
-/// All replies to the new leader are lost from its election onwards. Its heartbeats arrive, but no quorum
-/// ever acknowledges them.
+/// From the moment of its election, the new leader receives no replies. Its heartbeats reach the followers,
+/// but it never gets an acknowledgement from a quorum. Another member must replace it.
 #[test]
 fn a_new_leader_that_is_never_acknowledged_is_replaced() {
     cluster_run(64, |seed| {

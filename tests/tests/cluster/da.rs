@@ -7,7 +7,8 @@ use sim::{Cluster, ClusterPlan, cluster_run, listed_seeds};
 
 use super::{highest_tip, running_cluster};
 
-/// Duration of a DA outage after which a simulated leader polls the other members.
+/// The time that a simulated leader tolerates a DA outage. After this time, it asks the other members whether
+/// they can reach DA.
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Returns the highest included height known to any running member.
@@ -33,11 +34,12 @@ fn the_leader_alone_loses_da(seed: u64, plan: ClusterPlan) {
     assert!(took < LIMIT * 2, "L3: it took {took:?}");
     let tip = highest_tip(&cluster);
     reach_on_da(&mut cluster, Height(tip.0 + 10));
-    // Leadership stays with a member that reaches DA, although the old leader is otherwise healthy.
+    // The old leader is healthy apart from its DA connection. Leadership must not return to it.
     let leader = cluster.wait_for_leader();
     cluster.pass(LIMIT * 4);
     assert_eq!(cluster.leader(), Some(leader));
-    // A member without DA access can still be elected, and then transfers leadership again.
+    // A member without DA access can still be elected. It must then pass leadership on to a member that
+    // reaches DA.
     cluster.elect(cut);
     let tip = highest_tip(&cluster);
     reach_on_da(&mut cluster, Height(tip.0 + 100));
@@ -65,7 +67,8 @@ fn a_leader_that_alone_cannot_read_what_is_forced_is_succeeded() {
     });
 }
 
-/// The DA backlog fills up and production stops. Another leader would be in the same position.
+/// No member reaches DA, so the DA backlog fills up and production stops. A transfer would not help, so the
+/// leader must stay.
 #[test]
 fn an_outage_that_all_share_moves_no_leadership() {
     listed_seeds("an_outage_that_all_share_moves_no_leadership", 4, |seed| {

@@ -11,10 +11,10 @@ use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run};
 
 use super::{highest_tip, running_cluster};
 
-/// The corrupt record is read only when the next snapshot is built. The node must report it and stop (P8),
-/// instead of reopening its store repeatedly. The other members continue.
+/// A follower has a corrupt record, which it first reads when it builds its next snapshot. The follower must
+/// then report the damage and stop (P8). It must not keep reopening its store. The other members continue.
 #[test]
-fn damage_that_only_a_snapshot_meets_is_told_and_ends_the_node() {
+fn corruption_found_while_building_a_snapshot_stops_the_node() {
     cluster_run(71, |seed| {
         let plan = ClusterPlan { snapshot_after: 20, keep_entries: 10, ..ClusterPlan::default() };
         let mut cluster = Cluster::start_with(3, seed, plan);
@@ -31,10 +31,11 @@ fn damage_that_only_a_snapshot_meets_is_told_and_ends_the_node() {
     });
 }
 
-/// Regression test (P8): only the sequencer reads the queue, and it retried a corrupt record every second.
-/// The node accepted and forwarded nothing, and never reported the damage.
+/// Regression test (P8): a record in the queue was corrupt. Only the sequencer reads the queue, and it just
+/// retried the read every second. So the node accepted and forwarded no transactions, and never reported the
+/// damage.
 #[test]
-fn a_damaged_queue_is_told_and_ends_the_node() {
+fn a_corrupt_queue_is_reported_and_stops_the_node() {
     cluster_run(74, |seed| {
         let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
@@ -55,7 +56,8 @@ fn a_damaged_queue_is_told_and_ends_the_node() {
     });
 }
 
-/// A corrupt block must be rejected by its first reader, and never enter another member's chain.
+/// The first node that reads a corrupt block must reject it. The block must never enter another member's
+/// chain.
 #[test]
 fn a_damaged_body_is_never_served_to_others() {
     cluster_run(72, |seed| {
@@ -84,7 +86,8 @@ fn a_damaged_body_is_never_served_to_others() {
     });
 }
 
-/// Raft writes nothing on a node without a cluster, but the failed store must still be reopened (P8).
+/// A node that has not joined a cluster yet writes nothing to its Raft log, so Raft does not see a disk
+/// failure. The failed store must be reopened anyway (P8).
 #[test]
 fn a_node_waiting_for_a_cluster_reopens_its_failed_store() {
     cluster_run(73, |seed| {

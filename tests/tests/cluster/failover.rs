@@ -90,14 +90,15 @@ fn one_broken_line_deposes_no_leader() {
 }
 
 #[test]
-fn a_leader_whose_lines_all_break_costs_an_election_at_most() {
+fn resetting_all_leader_connections_costs_at_most_two_terms() {
     for seed in 0..20 {
         let (before, after) = with_broken_lines(seed, 2);
         assert!(after <= before + 2, "seed {seed}: from term {before} to {after}");
     }
 }
 
-/// Combines resets of a live leader's connections, half-open connections, and restarts within the election
+/// Combines three faults that can make followers misjudge whether the leader is alive. A live leader's
+/// connections are reset, connections work in only one direction, and the leader restarts within the election
 /// timeout.
 #[test]
 fn misleading_resets_never_fork_or_stop_the_chain() {
@@ -152,8 +153,8 @@ fn a_leader_in_the_minority_makes_no_block_and_comes_back() {
     });
 }
 
-/// Hazard S9: the leader's heartbeats arrive, but all replies are lost. Followers start an election only
-/// because a leader without a quorum stops its heartbeats.
+/// Hazard S9: the leader's heartbeats arrive, but all replies are lost. The followers start no election while
+/// they receive heartbeats. So a leader without a quorum must stop sending them.
 #[test]
 fn a_leader_that_receives_no_replies_is_replaced() {
     cluster_run(4, |seed| {
@@ -192,9 +193,9 @@ fn a_node_that_is_not_heard_disturbs_nobody() {
     });
 }
 
-/// Hazard S6: a vote, like a block, needs a sync on two disks. If a sync takes longer than the election
-/// timeout, blocks still commit, but every election with the configured timeouts would fail. The cluster must
-/// elect a leader anyway.
+/// Hazard S6: every disk is slow. Committing a block needs a sync on two disks, and so does winning an
+/// election. Blocks still commit, only slowly. But an election takes longer than the configured election
+/// timeout, so with that timeout every election would fail. The cluster must elect a leader anyway.
 #[test]
 fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     cluster_run(7, |seed| {
@@ -215,7 +216,8 @@ fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     });
 }
 
-/// Hazard S6: clients keep every disk busy, so no member would be a better leader.
+/// Hazard S6: every disk is slow, and clients keep all of them busy. No member would be a better leader, so
+/// the chain must keep growing despite the slow disks.
 #[test]
 fn l3_disks_that_are_all_slow_under_load_do_not_stop_the_chain() {
     cluster_run(8, |seed| {

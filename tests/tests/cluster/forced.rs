@@ -14,8 +14,8 @@ use baton_storage::memory::Keep;
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, Machine, cluster_run, listed_seeds};
 
-/// DA blocks per epoch. The simulated DA layer makes one block per submission, up to 20 per second, and its
-/// head is polled five times per second.
+/// DA blocks per epoch. The simulated DA layer makes one block per submission, and up to 20 blocks per
+/// second. So an epoch can pass within a second. The nodes poll the DA head five times per second.
 const EPOCH: u64 = 20;
 
 /// Starts a cluster and waits until forced inclusion is active.
@@ -82,7 +82,8 @@ impl Users {
 
 /// Waits until every posted transaction is in the chain.
 fn wait_for_inclusion(cluster: &mut Cluster, users: &Users) {
-    // DA advances as long as the leader posts blocks, so the last epoch eventually ends.
+    // An epoch's transactions are included only after the epoch has ended. It does end, because the leader's
+    // own submissions keep adding DA blocks.
     for _ in 0..400 {
         cluster.pass(HEARTBEAT * 10);
         let leader = cluster.wait_for_leader();
@@ -96,8 +97,10 @@ fn wait_for_inclusion(cluster: &mut Cluster, users: &Users) {
     panic!("E7: {} of {} are in the chain, which is at {position:?}", places.len(), users.posted.len());
 }
 
-/// Checks the deadline as a full node does. Each epoch is followed by a grace period of one epoch. If a block
-/// reaches DA after that period, no later block may contain a transaction that was forced in the epoch.
+/// Checks the deadline of each forced transaction, as a full node does.
+///
+/// A transaction is forced in some epoch. The next epoch is its grace period. The deadline is the first block
+/// that reaches DA after the grace period: the transaction must be in that block or in an earlier one.
 fn check_deadlines(machine: &Machine, reader: &Reader, users: &Users) {
     let mut places: BTreeMap<Tx, Height> = BTreeMap::new();
     for (tx, height) in users.posted.iter().zip(users.places(reader)) {
@@ -137,7 +140,7 @@ fn forced_txs_come_first_in_da_order_after_their_epoch_ends() {
 }
 
 #[test]
-fn more_than_a_block_holds_spills_over_into_the_next_ones() {
+fn forced_txs_that_exceed_one_block_continue_in_the_next_blocks() {
     cluster_run(62, |seed| {
         let mut cluster = started(seed);
         let mut users = Users::default();
@@ -157,7 +160,7 @@ fn leader_crashes_neither_repeat_nor_skip_forced_transactions() {
     listed_seeds(test, 24, leaders_die);
 }
 
-/// Posts forced transactions while leaders crash, either immediately or at a chosen side effect.
+/// Posts forced transactions while leaders crash and restart.
 fn leaders_die(seed: u64) {
     cluster_run(seed, move |seed| {
         let mut cluster = started(seed);
@@ -170,7 +173,8 @@ fn leaders_die(seed: u64) {
             cluster.pass(HEARTBEAT * (4 + number as u32 % 7));
             let leader = cluster.wait_for_leader();
             cluster.crash(leader, if seed % 2 == 0 { Keep::None } else { Keep::All });
-            // In every other round, the restarted node loses power again at a later side effect.
+            // In every other round, the restarted node loses power again after `effects` I/O operations, such
+            // as disk writes and syncs.
             let effects = 40 + (seed * 13 + round * 29) % 60;
             cluster.restart_with(leader, if round % 2 == 0 { Cut::AtEffect(effects) } else { Cut::Never });
             cluster.pass(HEARTBEAT * 20);
@@ -186,10 +190,11 @@ fn leaders_die(seed: u64) {
     });
 }
 
-/// The planted bug keeps the forced position per node, as ev-node does.
+/// Plants a bug that makes each node keep its own forced position, as ev-node does. The scenario
+/// `leaders_die` must detect this bug.
 #[cfg(feature = "mutations")]
 #[test]
-fn a_local_position_of_forced_inclusion_is_found() {
+fn the_planted_bug_of_a_per_node_forced_position_is_detected() {
     use baton_messages::mutation::{Mutation, plant};
     plant(Some(Mutation::LocalForcedPosition));
     let found = (0..10).find(|seed| std::panic::catch_unwind(|| leaders_die(*seed)).is_err());
@@ -233,7 +238,8 @@ fn without_da_production_stops_before_forced_txs_are_overdue() {
         cluster.pass(Duration::from_secs(1));
         machine.ledger.set_away(true);
         users.post(&machine, 3);
-        // The leader can only estimate when the epoch ends. Wait until that time, plus half an epoch.
+        // Without DA, the leader can only estimate when the epoch ends. It stops producing half an epoch
+        // after the estimated end, so wait for that long.
         cluster.pass(Duration::from_secs(7));
         let before = cluster.heights().into_iter().max();
         cluster.pass(Duration::from_secs(5));
@@ -249,7 +255,7 @@ fn without_da_production_stops_before_forced_txs_are_overdue() {
 }
 
 #[test]
-fn nobody_moves_the_position_before_every_voter_can_read_it() {
+fn forced_inclusion_starts_only_once_every_voter_supports_it() {
     cluster_run(65, |seed| {
         let command_versions = BTreeMap::from([(2, FORCED_VERSION - 1)]);
         let mut cluster = Cluster::start_with(3, seed, ClusterPlan { command_versions, ..plan() });

@@ -94,7 +94,7 @@ fn gossip_has_one_header_per_height_across_twenty_leader_kills() {
             cluster.reach_everywhere(height + 5);
             observer.listen(&net);
 
-            // The gossiped blocks must equal the chain, without gaps from crashed leaders.
+            // Every block of the chain must have been gossiped, including the blocks of leaders that crashed.
             let reader = cluster.reader(0);
             let last = *observer.headers.last_key_value().expect("blocks were told").0;
             assert!(last.0 > 60, "the chain has grown to {last} only");

@@ -28,7 +28,7 @@ fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     gaps.max().unwrap_or_default() as f64 / BLOCK_TIME.as_nanos() as f64
 }
 
-/// L4: a hand-off misses no slot, regardless of its timing relative to blocks and heartbeats.
+/// L4: a hand-off causes no missed block, wherever it falls between two blocks or two heartbeats.
 #[test]
 fn a_hand_off_misses_no_slot() {
     listed_seeds("a_hand_off_misses_no_slot", 10, |seed| {
@@ -128,8 +128,8 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
     });
 }
 
-/// Returns the cause of the last leader change on each running node. A node records the cause at the new
-/// leader's first block.
+/// Returns the cause of the last leader change, as each running node has recorded it. A node records the
+/// cause when it applies the new leader's first block.
 fn causes(cluster: &mut Cluster) -> Vec<&'static str> {
     let up: Vec<usize> = cluster.up().collect();
     let views =
@@ -146,12 +146,13 @@ fn a_failure_is_never_recorded_as_a_hand_off() {
             hand_off(&mut cluster, from, Some((from + 1) % 3)).expect("everybody is well");
             let height = highest_tip(&cluster).0;
             cluster.reach_everywhere(height + 3);
-            // Require only two of the three members. A member learns the cause from the new leader's vote
-            // request, and misses it if a heartbeat arrives first.
+            // Only two of the three members must record a hand-off as the cause. A member learns the cause
+            // from the new leader's vote request. If the new leader's first heartbeat overtakes that request,
+            // the member does not learn the cause.
             let known = causes(&mut cluster).into_iter().filter(|cause| *cause == "hand-off").count();
             assert!(known >= 2, "{moment}: {known}");
-            // The next leader dies soon after its election: before its grant, before its first block, or
-            // later.
+            // Hand off again, and kill the new leader soon after its election. Depending on the round, it
+            // dies before it gets its grant, before its first block, or later.
             let from = cluster.wait_for_leader();
             let to = (from + 1) % 3;
             hand_off(&mut cluster, from, Some(to)).expect("everybody is well");

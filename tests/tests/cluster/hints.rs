@@ -1,4 +1,5 @@
-//! Tests hints, which let followers verify the block that the leader's engine built instead of rebuilding it.
+//! Tests hints. A hint is the block that the leader's engine has built. Followers verify the hint instead of
+//! building the block again.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -7,8 +8,8 @@ use sim::{Cluster, ClusterPlan, cluster_run};
 
 use super::highest_tip;
 
-/// Starts a cluster in which only the members selected by `shares` use hints. The rest act like an older
-/// version.
+/// Starts a cluster in which a member uses hints only if `shares` returns `true` for its index. The other
+/// members behave like an older version without hints.
 fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
         wiring.settings.engine.hints = shares(index);
@@ -17,15 +18,15 @@ fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     Cluster::start_with(3, seed, plan)
 }
 
-/// Returns two counts of the blocks that a member has executed as a follower since its start: those verified
-/// from a hint, and those built without one.
+/// Counts the blocks that a member has executed as a follower since its start. Returns the number verified
+/// from a hint, and the number built without a hint.
 fn counted(cluster: &Cluster, index: usize) -> (u64, u64) {
     let engine = &cluster.metrics(index).engine;
     (engine.hints_used.get(), engine.hints_missing.get())
 }
 
 #[test]
-fn followers_build_no_block_that_their_leader_built() {
+fn followers_verify_hints_instead_of_rebuilding_blocks() {
     for seed in 0..2 {
         cluster_run(seed, |seed| {
             let mut cluster = start(seed, |_| true);
@@ -70,7 +71,7 @@ fn leaders_die_with_their_hints_and_the_chain_continues() {
 }
 
 #[test]
-fn members_that_share_nothing_follow_and_lead() {
+fn members_without_hint_support_can_follow_and_lead() {
     cluster_run(7, |seed| {
         let mut cluster = start(seed, |index| index == 0);
         cluster.reach_everywhere(5);

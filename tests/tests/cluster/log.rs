@@ -27,7 +27,8 @@ fn a_block_costs_one_round_and_one_fsync_per_node() {
             let syncs = cluster.machine(index).disk.syncs() - before;
             assert!(syncs <= entries + 2, "n{index}: {syncs} fsyncs for {entries} entries");
         }
-        // Each follower receives each entry once, plus a commit notification that needs no fsync.
+        // Allow two calls per follower and entry. One carries the entry. The other announces the commit, and
+        // needs no fsync.
         let calls = cluster.net().calls()["append"] - rounds;
         assert!(calls <= 4 * entries + 4, "{calls} calls for {entries} entries to two followers");
         cluster.come_to_rest();
@@ -69,7 +70,8 @@ fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
         cluster.step();
         let newer = StoreError::newer(2, 1).to_string();
         cluster.node(2).announce_alarm(&newer);
-        // The node advertises the newer version without supporting it.
+        // This node claims to support version 2, so the cluster activates that version. But the node can
+        // decode only version 1.
         cluster.node(2).pretend_to_know(1);
         cluster.elect(0);
         cluster.until("the older node to stop", |cluster| !cluster.node(2).alarms().is_empty());
@@ -80,8 +82,10 @@ fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
     });
 }
 
-/// Hazard A7: a deposed leader's last entry is either committed by the next leader, or refused by every
-/// member when it is applied. Hazard A6: the proposer never builds a second block for that height.
+/// Hazard A7: all members must reach the same outcome for a deposed leader's last entry. Either the next
+/// leader commits the entry, or every member refuses it while applying the log.
+///
+/// Hazard A6: the deposed leader never builds a second block for that height.
 #[test]
 fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
     for seed in 0..12 {
@@ -114,7 +118,7 @@ fn an_entry_of_a_deposed_leader_is_decided_the_same_everywhere() {
 /// Records an already committed block again in a new entry. Every member must reach the same verdict when it
 /// applies the entry.
 #[test]
-fn every_member_refuses_what_apply_refuses() {
+fn all_members_reach_the_same_verdict_on_a_repeated_block() {
     cluster_run(34, |seed| {
         let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();

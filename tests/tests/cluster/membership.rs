@@ -162,8 +162,9 @@ fn empty_nodes_never_form_a_cluster_beside_the_one_there_is() {
     });
 }
 
-/// A standalone node gets a new name when it becomes a cluster. Joining nodes first read the old membership,
-/// in which the leader still has its old name.
+/// A standalone node gets a new name when it is restarted as a cluster member. Joining nodes replay the log
+/// from its start, so they first see a membership in which the leader has its old name. They must follow the
+/// leader anyway.
 #[test]
 fn joining_nodes_follow_a_leader_that_was_renamed_while_growing() {
     cluster_run(18, |seed| {
@@ -256,10 +257,10 @@ fn a_late_learner_backfills_after_a_snapshot_and_can_lead() {
     });
 }
 
-/// All other voters are replaced while one voter is down. That voter then receives requests from an unknown
-/// leader.
+/// While one voter is down, all other voters are replaced. The voter returns, and receives requests from a
+/// leader that is not in its stored membership. It must follow that leader.
 #[test]
-fn a_member_that_was_away_finds_a_cluster_it_does_not_know() {
+fn a_returning_member_follows_after_all_other_voters_were_replaced() {
     cluster_run(19, |seed| {
         let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
@@ -303,7 +304,8 @@ fn a_joining_node_waits_for_a_cluster_and_then_joins_it() {
     });
 }
 
-/// openraft does not purge entries that it is replicating, and it retries dead members forever.
+/// openraft does not purge entries that it is still replicating, and it retries replication to dead members
+/// forever. Together, these two rules could keep the log from ever being purged.
 #[test]
 fn p9_the_log_is_purged_while_two_of_five_are_dead() {
     cluster_run(1, |seed| {

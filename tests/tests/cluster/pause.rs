@@ -1,4 +1,5 @@
-//! Tests that an operator's pause binds every leader until it is lifted through any member.
+//! Tests that an operator's pause applies to every leader until it is lifted. The operator can lift it
+//! through any member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,8 +84,8 @@ fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
     });
 }
 
-/// Waits until every running member knows that all committed blocks are included. Asserts that no block was
-/// added.
+/// Waits until every running member knows that all committed blocks are on DA. Asserts that the chain did not
+/// grow during the wait.
 fn drains(cluster: &mut Cluster) {
     let tip = highest_tip(cluster);
     cluster.until("everything committed to be DA-included", |cluster| {
@@ -142,8 +143,8 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
             pause(&mut cluster, leader).expect("it leads");
             cluster.pass(Duration::from_millis(500));
             assert!(lag(&cluster, leader) > 10, "P7: there is a tail to bring to DA");
-            // The leader hands off in round 0, and is killed in later rounds. In round 2, DA stays down for
-            // longer.
+            // In round 0, the leader hands off. In rounds 1 and 2, it is killed. In round 2, DA also stays
+            // down for five more seconds after the change of leader.
             match round {
                 0 => {
                     let asked = HandOff { to: None, reason: "scripted".to_owned() };

@@ -8,8 +8,8 @@ use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, cluster_run};
 use uuid::Uuid;
 
-/// Loses two of three members, and recovers the cluster from the survivor. Returns `false`, without
-/// recovering, if the survivor lacks a signed block.
+/// Destroys two of three members, and recovers the cluster from the survivor. If the survivor lacks a block
+/// that was already signed, this function skips the recovery and returns `false`.
 fn recovered(seed: u64) -> bool {
     let plan = ClusterPlan { snapshot_after: 20, keep_entries: 5, ..ClusterPlan::default() };
     let mut cluster = Cluster::start_with(3, seed, plan);

@@ -66,8 +66,8 @@ fn refuses_posts(cluster: &mut Cluster, index: usize, text: &str) {
     );
 }
 
-/// Regression test: a removed member kept accepting transactions that no leader would receive, even after a
-/// restart.
+/// Regression test: a removed member kept accepting transactions, even after a restart. No leader would ever
+/// receive these transactions.
 #[test]
 fn a_removed_member_rejects_transactions_until_it_is_readded() {
     cluster_run(71, |seed| {
@@ -116,7 +116,8 @@ fn a_member_without_a_leader_accepts_txs_and_they_commit_later() {
     });
 }
 
-/// After a removal, the member's queued transactions would never be committed.
+/// The leader must refuse to remove a member that has queued transactions, because these transactions would
+/// never be committed.
 #[test]
 fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
     cluster_run(73, |seed| {
@@ -132,7 +133,7 @@ fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
         for change in [&remove, &replace] {
             assert_eq!(cluster.change(leader, change.clone(), false), Err(has_txs(out, 2).into()));
         }
-        // A learner also forwards its queue, so the demotion is allowed.
+        // Demoting the member is allowed, because a learner still forwards its queue to the leader.
         cluster.change(leader, MemberChange::Demote(name(out)), false).expect("three voters are left");
         assert_eq!(cluster.change(leader, remove.clone(), false), Err(has_txs(out, 2).into()));
         resume(&mut cluster, leader);
@@ -158,7 +159,8 @@ fn fail_disk(cluster: &mut Cluster, index: usize) {
     post(cluster, index, "fails=1").expect_err("it cannot be stored");
 }
 
-/// A member that is reopening its store sends no status, but is still alive.
+/// A member sends no status while it reopens its store. It is still alive and still holds its queue, so the
+/// leader must refuse to remove it.
 #[test]
 fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     cluster_run(75, |seed| {
@@ -174,9 +176,9 @@ fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     });
 }
 
-/// Regression test: a removed member queried a node that was reopening its store. That node's Raft was down,
-/// so it did not know the membership. The removed member mistook the reply for a confirmation that it was
-/// still a member.
+/// Regression test: a removed member asked another node whether it was still a member. The other node was
+/// reopening its store, so its Raft instance was down and it did not know the membership. The removed member
+/// mistook that node's reply for a yes.
 #[test]
 fn a_removed_member_stays_removed_while_others_reopen_stores() {
     cluster_run(76, |seed| {

@@ -33,7 +33,8 @@ fn fill_disk(cluster: &mut Cluster, index: usize) {
     assert!(asked.is_some());
 }
 
-/// A witness needs no DA namespaces, so its settings hash differs from that of the other members.
+/// A witness needs no DA namespaces, so its settings hash differs from that of the other members. This
+/// difference must not keep it from passing leadership on.
 #[test]
 fn a_witness_leads_only_until_another_member_has_its_entries() {
     listed_seeds("a_witness_leads_only_until_another_member_has_its_entries", 6, |seed| {
@@ -62,7 +63,8 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
             assert_eq!(view.eligibility.reasons, [""; 0]);
             cluster.restart(leader);
             cluster.reach_everywhere(before + 25);
-            // A hand-off between the two full members works, because the witness's settings are ignored.
+            // A hand-off between the two members with an engine still works, because the witness's settings
+            // are ignored.
             let asked = HandOff { to: Some(name(leader)), reason: "scripted".to_owned() };
             let answer = cluster.ask(other, move |node| async move {
                 node.ports().hand_off.send(asked).timeout(Duration::from_secs(20)).await
@@ -73,7 +75,8 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
     });
 }
 
-/// The leader is the last member with the old settings when it becomes ineligible.
+/// During a rolling change of settings, only the leader still has the old settings. The leader then becomes
+/// ineligible. A member with the new settings must take over.
 #[test]
 fn an_unfit_leader_is_replaced_during_a_rolling_settings_change() {
     listed_seeds("an_unfit_leader_is_replaced_during_a_rolling_settings_change", 6, |seed| {

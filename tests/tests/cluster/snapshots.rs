@@ -11,8 +11,8 @@ use sim::{Cluster, ClusterPlan, P2pNet, Sources, cluster_run, name};
 
 use super::highest_tip;
 
-/// Returns a plan with short logs. A new member then receives a Raft snapshot with the tip, instead of log
-/// entries with the old blocks.
+/// Returns a plan in which members keep only a short log. A new member therefore cannot get the old blocks
+/// from log entries. It receives a Raft snapshot instead, which contains the tip.
 fn plan() -> ClusterPlan {
     ClusterPlan { snapshot_after: 20, keep_entries: 10, snapshots_every: Some(40), ..ClusterPlan::default() }
 }
@@ -79,7 +79,7 @@ fn a_member_joins_through_a_snapshot_while_leaders_die() {
 
 /// Downloaded chunks stay on disk, and the download resumes after the restart.
 #[test]
-fn a_member_that_dies_while_it_takes_a_snapshot_continues_it() {
+fn a_member_resumes_its_snapshot_download_after_a_crash() {
     cluster_run(42, |seed| {
         let mut cluster = Cluster::start_with(3, seed, plan());
         grow(&mut cluster, 120);
@@ -120,9 +120,10 @@ fn a_member_joins_a_cluster_whose_old_blocks_are_pruned() {
     });
 }
 
-/// Every member's newest snapshot is corrupt. Data that does not match its hash is skipped.
+/// Every member's newest snapshot is corrupt. The joining member must skip any data that does not match its
+/// hash, and must still catch up.
 #[test]
-fn damaged_snapshots_cost_a_joining_member_nothing_but_time() {
+fn a_joining_member_catches_up_despite_corrupt_snapshots() {
     cluster_run(43, |seed| {
         let mut cluster = Cluster::start_with(3, seed, plan());
         grow(&mut cluster, 120);
@@ -191,7 +192,7 @@ fn a_full_node_joins_through_a_snapshot_of_its_peers() {
 }
 
 #[test]
-fn a_full_node_with_a_history_keeps_it_complete() {
+fn a_full_node_with_stored_blocks_does_not_skip_to_a_snapshot() {
     cluster_run(49, |seed| {
         let net = P2pNet::new(seed);
         let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net), ..plan() });
@@ -217,7 +218,7 @@ fn banned(net: &P2pNet) -> Vec<String> {
 }
 
 #[test]
-fn a_peer_that_sends_another_chunk_is_banned() {
+fn a_peer_that_sends_a_wrong_snapshot_chunk_is_banned() {
     cluster_run(46, |seed| {
         let (mut cluster, net) = beside_a_full_node(seed, 160, |net| {
             for index in 0..2 {
@@ -237,9 +238,10 @@ fn a_peer_that_sends_another_chunk_is_banned() {
     });
 }
 
-/// Two of three peers offer a forged state under a header that the proposer signed.
+/// Two of three peers offer a snapshot with a forged state. The header in their offer is genuine and signed
+/// by the proposer.
 #[test]
-fn a_forged_state_costs_a_full_node_a_download() {
+fn a_full_node_refuses_a_forged_snapshot_and_bans_its_senders() {
     cluster_run(48, |seed| {
         let (mut cluster, net) = beside_a_full_node(seed, 160, |net| {
             for index in 0..2 {

@@ -63,11 +63,11 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
     });
 }
 
-/// Hazard B7: a follower's sequencer forwards a batch that is addressed to the previous leader. The new
-/// leader must not receive it. The new leader lacks the follower's earlier transactions, so it would commit
-/// the batch out of order.
+/// Hazard B7: the leader has changed, but a follower's sequencer still forwards a batch that is addressed to
+/// the old leader. The batch must not be delivered to the new leader. The new leader does not have the
+/// follower's earlier transactions yet, so it would commit the batch ahead of them.
 #[test]
-fn what_is_for_a_leader_of_before_is_not_given_to_its_successor() {
+fn a_batch_for_the_old_leader_is_not_forwarded_to_the_new_one() {
     cluster_run(46, |seed| {
         let mut cluster = Cluster::start(3, seed);
         cluster.reach_everywhere(3);
@@ -113,8 +113,9 @@ fn a_tx_stored_on_one_member_only_is_committed_after_a_restart() {
     });
 }
 
-/// A partitioned member accepts a transaction that the other members also commit. When the member returns,
-/// that block has left the replay window, and the member needs a snapshot to catch up.
+/// A partitioned member accepts a transaction. A client also submits the same transaction to the leader,
+/// which commits it. The member returns so late that this block has left the replay window, and that it needs
+/// a snapshot to catch up. The transaction must not be committed a second time.
 #[test]
 fn a_member_away_for_longer_than_the_window_runs_nothing_twice() {
     cluster_run(44, |seed| {

@@ -78,7 +78,7 @@ fn hashicorp_raft_695_late_requests_of_old_leaders_are_ignored() {
     assert!(leaders(&outcome).len() > 1, "nobody was succeeded: nothing came late");
 }
 
-/// Leadership was lost and regained between two checks, so the loss went unnoticed.
+/// A node lost and regained leadership between two checks of its role, so it did not notice the loss.
 #[test]
 fn nomad_4749_regained_leadership_requires_a_new_grant() {
     let mut plan = Plan::new();
@@ -137,7 +137,7 @@ fn openraft_1246_a_restart_applies_committed_entries_first() {
     });
 }
 
-/// Appends completed out of order, and acknowledged entries that were not stored yet.
+/// Appends completed out of order, so a node acknowledged entries that it had not stored yet.
 #[test]
 fn openraft_1960_slow_disk_appends_are_acknowledged_in_order() {
     let slow = |node| What::Disk { node, fault: DiskFault::Slow(25), for_ms: 4_000 };
@@ -177,7 +177,8 @@ fn openraft_1808_a_snapshot_does_not_restore_old_membership() {
     });
 }
 
-/// Election timeouts were randomised only once, so two survivors split the vote forever.
+/// Election timeouts were randomised only once instead of for each election. Two surviving nodes could
+/// therefore split the vote forever.
 #[test]
 fn fluree_db_1845_two_survivors_elect_one_of_them_every_time() {
     cluster_run(14, |seed| {
@@ -217,7 +218,8 @@ fn zksync_os_server_1295_a_returning_node_deposes_no_leader() {
     });
 }
 
-/// A follower truncated its log at the first entry of an append, and crashed before writing the entries.
+/// A follower handled an append by first truncating its log at the append's first index. It crashed before it
+/// had written the new entries, and so lost committed ones.
 #[test]
 fn async_raft_9540c904_a_crash_in_an_append_loses_no_commit() {
     cluster_run(16, |seed| {
@@ -295,9 +297,10 @@ fn async_raft_6c0ccaf3_a_restarted_node_does_not_elect_itself() {
     }
 }
 
-/// An isolated leader passed its leadership check, because the check required one reply too few.
+/// An isolated leader passed its own check that it still had a quorum. The check required one reply fewer
+/// than a quorum needs.
 #[test]
-fn async_raft_d60f1e85_a_leader_that_is_cut_off_says_so_itself() {
+fn async_raft_d60f1e85_an_isolated_leader_reports_its_lost_quorum() {
     cluster_run(17, |seed| {
         let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
@@ -383,7 +386,7 @@ impl Actor for Idle {
 
 /// A snapshot was taken before the first block existed.
 #[test]
-fn optimism_13363_a_snapshot_without_a_block_is_as_good_as_any() {
+fn optimism_13363_a_snapshot_taken_before_any_block_is_usable() {
     cluster_run(20, |seed| {
         let plan = ClusterPlan {
             snapshot_after: 1,
@@ -445,7 +448,7 @@ fn optimism_17899_growing_from_one_to_three_misses_no_block() {
     });
 }
 
-/// A transfer request that was retried after a slow reply ran twice.
+/// A client retried a transfer request because the reply was slow. The transfer then ran twice.
 #[test]
 fn optimism_22925_a_repeated_transfer_request_runs_once() {
     cluster_run(22, |seed| {
@@ -532,10 +535,10 @@ fn yugabyte_db_32875_acknowledged_writes_survive_power_loss() {
     });
 }
 
-/// Two leaders in one term were only logged, and the cluster kept running.
+/// When two nodes led in the same term, the event was only logged and the cluster kept running.
 #[cfg(feature = "mutations")]
 #[test]
-fn nuraft_531_two_leaders_of_one_term_end_the_run() {
+fn nuraft_531_two_leaders_in_one_term_fail_the_simulation() {
     use baton_messages::mutation::{Mutation, plant};
     plant(Some(Mutation::FormAlone));
     let broken =

@@ -6,8 +6,8 @@ use baton_messages::command::PAUSE_VERSION;
 
 use super::*;
 
-/// Returns how many voters can stop without halting the chain, according to one member. Returns `None`
-/// without a quorum.
+/// Asks one member how many voters can stop without halting the chain. Returns `None` if that member sees no
+/// quorum.
 async fn spare_voters(members: &Members, number: usize) -> Option<u64> {
     members.status(number).await?["cluster"]["spare_voters"].as_u64()
 }
@@ -81,7 +81,8 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
     verify_recovery(members, load).await;
 }
 
-/// Hazard F8: a rolling restart stops the next member before the previous one has caught up.
+/// Hazard F8: a rolling restart tries to stop the next member before the previous one has caught up. The stop
+/// would cost the cluster its quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;

@@ -25,8 +25,8 @@ async fn a_disk_that_hangs_costs_its_node_the_lead_and_not_the_chain() {
     verify_recovery(members, load).await;
 }
 
-/// Hazard E3: openraft runs on its own threads, and would keep sending heartbeats for a leader whose actors
-/// hang.
+/// Hazard E3: the leader's actors hang. openraft runs on its own threads, so it is unaffected. If it kept
+/// sending heartbeats, the followers would never elect a new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_actors_stand_still_is_succeeded() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -45,7 +45,7 @@ async fn a_leader_whose_actors_stand_still_is_succeeded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_costs_its_node_the_lead_and_not_the_chain() {
+async fn a_member_low_on_disk_space_follows_but_does_not_lead() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
     let leader = members.leader().await;
     members.terminate(leader).await;
@@ -107,7 +107,8 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
     // The copy uses the home directory and the ports of the fourth node.
     fs::remove_dir_all(members.home(3).root()).expect("there is a home");
     copy(members.home(copied).root(), members.home(3).root());
-    // Remove the peer list, which would be refused because the copy has different addresses.
+    // Remove the peer list from the copy's configuration. The copy has different addresses, so it would
+    // refuse that list at startup.
     let config = members.home(3).config();
     let text = fs::read_to_string(&config).expect("there is a configuration");
     let lines: Vec<_> = text.lines().filter(|line| !line.contains("n0@127.0.0.1")).collect();
@@ -129,8 +130,9 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
     verify_recovery(members, load).await;
 }
 
-/// Hazard A11: a disk is restored from a snapshot, and a service manager restarts the node repeatedly. Each
-/// start raises the boot number on the restored disk, so that number soon exceeds the original disk's.
+/// Hazard A11: a member's disk is restored from an old backup. Members can recognise an old copy by its lower
+/// boot number, which counts the starts on that disk. But here a service manager restarts the node
+/// repeatedly, so the boot number soon exceeds the original one. The rollback must be detected anyway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;

@@ -1,4 +1,5 @@
-//! Tests that a cluster rejects nodes with a foreign certificate, or from another cluster with the same key.
+//! Tests that a cluster rejects two kinds of nodes: those with a foreign certificate, and those that share
+//! its sequencer key but belong to another cluster.
 
 use super::*;
 
@@ -43,7 +44,7 @@ async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
     let ours = members.get(0, "/raft/node").await.expect("it answers");
     let strays = members.get(3, "/raft/node").await.expect("it answers");
     assert_ne!(ours["cluster_id"], strays["cluster_id"]);
-    // An attempt to add the node is refused with the reason.
+    // An attempt to add the node is refused, and the error names the node's own cluster.
     let leader = members.leader().await;
     let added = format!("n3@{}", members.cluster_address(3));
     let (code, output) = members.command(leader, &["cluster", "add", &added]).await;

@@ -46,8 +46,10 @@ async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
     stop_and_verify(members, load).await;
 }
 
-/// Stops the clients and verifies the chain. Clients retry at the remaining members, and the removed members
-/// left with empty queues, so no acknowledged transaction may be missing.
+/// Stops the clients, and verifies that no acknowledged transaction is missing from the chain.
+///
+/// This must hold even after members were removed. They had empty queues when they left, and clients retry at
+/// the remaining members.
 async fn stop_and_verify(mut members: Members, load: Load) {
     load.stop().await;
     let found = members.verify().await;
@@ -88,8 +90,8 @@ async fn a_witness_and_two_machines_survive_the_loss_of_either() {
     verify_recovery(members, load).await;
 }
 
-/// Only the witness has the last entries after the leader dies. The witness must lead briefly to pass them
-/// on, and must not produce.
+/// After the leader dies, only the witness has the last log entries. The witness must become leader briefly,
+/// to replicate these entries to the other member. It must not produce blocks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
     let (mut members, load) =
@@ -124,7 +126,8 @@ async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn if_all_engines_lag_one_catches_up_before_any_block_is_made() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
-    // Stop DA, because only blocks that are not final can be rolled back.
+    // The test rolls the engines back below, which is possible only for blocks that are not final. Stop DA,
+    // so that no more blocks become final.
     members.end_da().await;
     let height = members.height().await;
     members.reach(height + 40).await;

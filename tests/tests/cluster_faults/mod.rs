@@ -1,7 +1,7 @@
 //! Tests clusters of real processes under network, disk and clock faults, and under operator commands.
 //!
-//! Faults are injected without privileges, through a proxy on each connection, fail points, signals and clock
-//! offsets. Only the `namespaces` module needs kernel support.
+//! The tests need no privileges to inject faults. They use fail points, signals, clock offsets, and a proxy
+//! on each connection. Only the `namespaces` module needs kernel support.
 
 mod commands;
 mod disks;

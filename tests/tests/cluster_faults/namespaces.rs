@@ -11,8 +11,10 @@ use sim::process::{Apart, Namespaces};
 
 use super::*;
 
-/// Starts a cluster with one network namespace per member. Returns `None` in the outer process, which reruns
-/// `test` inside the namespaces.
+/// Starts a cluster with one network namespace per member.
+///
+/// The test runs in two processes. In the original process, this function runs `test` again in a child
+/// process inside the namespaces, and then returns `None`. In the child process, it returns the cluster.
 async fn apart(test: &str) -> Option<(Members, Arc<Namespaces>, Load)> {
     if Apart::of(test) == Apart::Done {
         return None;
@@ -76,7 +78,8 @@ async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
     (0..3).for_each(|number| nets.narrow(number, 1_000));
     let height = members.height().await;
     members.reach(height + 20).await;
-    // A returning member must catch up in batches that each fit within the request timeout.
+    // A member that was down must catch up over the slow link. This works only if each batch is small enough
+    // to arrive within the request timeout.
     let leader = members.leader().await;
     let away = (leader + 1) % 3;
     members.kill(away).await;
@@ -118,8 +121,8 @@ async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
         let mounted = mount.args(["-t", "tmpfs", "-o", "size=320m", "tmpfs"]).arg(&place).status();
         assert!(mounted.is_ok_and(|status| status.success()), "the mount namespace is the test's own");
         members.move_home(number, &place.join("home"));
-        // On a full disk, a node deletes its reserve file. Set `disk.min_free` so high that the freed space
-        // is not enough.
+        // When its disk is full, a node frees some space by deleting its reserve file. Set `disk.min_free`
+        // above the size of that file, so that the node still counts as low on space afterwards.
         members.set_flags(number, &["--disk.min_free", "67108864"]);
     }
     members.start_all().await;

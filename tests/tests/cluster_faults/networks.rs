@@ -40,7 +40,7 @@ async fn a_leader_in_the_minority_stops_with_a_reason_and_recovers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_way_and_flapping_links_stop_nobody_for_long() {
     let (members, load) = linked().await;
-    // Hold all traffic to the leader. Its own messages still arrive.
+    // Block all traffic to the leader. The leader's own messages still reach the followers.
     let leader = members.leader().await;
     for other in (0..3).filter(|other| *other != leader) {
         members.weather(other, leader, Weather { deaf: true, ..Weather::default() });

@@ -12,11 +12,13 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
     members.start_all().await;
     let (left, lost) = (0, [1, 2]);
-    // Clients use only the survivor, because the queues of the other members are lost with their disks.
+    // Clients post only to the member that will survive. The other members will lose their disks, and with
+    // them any transactions in their queues.
     let load = Load::over(&[members.kv_url(left)], &members.oracle, 3, Duration::from_millis(20));
     members.reach(members.height().await + 10).await;
 
-    // Recovery must be refused while the member is behind and the other members are running.
+    // Let the member fall behind. Recovery must then be refused twice: first because the other members still
+    // run, and then because DA has later blocks.
     members.kill(left).await;
     let stopped = members.height().await;
     members
@@ -76,7 +78,7 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
 
 /// Both members with an engine are lost. The witness has every block but cannot produce.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_witness_that_is_left_brings_the_chain_to_a_new_machine() {
+async fn a_surviving_witness_recovers_the_chain_for_a_new_member() {
     let mut members = Members::new(Wish { witnesses: vec![2], later: 1, ..Wish::of(3, &TIMES) }).await;
     members.start_all().await;
     let load = Load::over(&[members.kv_url(0)], &members.oracle, 3, Duration::from_millis(20));

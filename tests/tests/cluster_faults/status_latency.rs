@@ -5,7 +5,8 @@ use sim::process::Stalls;
 
 use super::*;
 
-/// Hazard S21: the time within which `/raft/node` must reflect a change, unless the machine stalls.
+/// Hazard S21: `/raft/node` must show a new leader within this time. The test allows extra time if the whole
+/// machine stalls.
 const MAX_DELAY: Duration = Duration::from_millis(100);
 /// Interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -92,8 +93,8 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             .await;
     }
     println!("from knowing a leader to naming it, and what the machine stalled: {late:?}");
-    // Require only that most samples are fast, because a busy machine delays some. The test still catches a
-    // status that is refreshed only periodically, which would delay most samples.
+    // A busy machine delays some samples, so only a majority of them must be fast. This is enough to catch a
+    // status that is refreshed only periodically, because such a status would delay most samples.
     for late in late {
         let slow =
             late.iter().filter(|(late, stalled)| *late > MAX_DELAY + POLL_INTERVAL + *stalled * 4).count();

@@ -49,7 +49,8 @@ async fn ask_everything(probe: PathBuf) {
     let block = call(&site, "StoreService/GetBlock", &json!({"height": height.to_string()})).await;
     let hash = place["header_hash"].as_str().expect("an executed transaction has a block").to_owned();
     let key = format!("rhb/{height}/h");
-    // The state changes with every block, so retry until no block arrives during the calls.
+    // The state changes with every block, so the results are comparable only if no block arrives during the
+    // calls. Retry until that is the case.
     let (state, printed) = loop {
         let before = call(&site, "StoreService/GetState", &json!({})).await["state"].clone();
         let mut asked = Command::new(&probe);
@@ -80,7 +81,8 @@ async fn ask_everything(probe: PathBuf) {
     assert_eq!(printed["metadata"], metadata["value"]);
     assert_eq!(printed["peers"], call(&site, "P2PService/GetPeerInfo", &json!({})).await["peers"]);
     assert_eq!(printed["net info"], call(&site, "P2PService/GetNetInfo", &json!({})).await["netInfo"]);
-    // ev-node declares the signer service in its protobuf files, but does not serve it either.
+    // Baton does not serve the signer service. ev-node does not serve it either, although its protobuf files
+    // declare it.
     assert_eq!([&printed["sign"], &printed["public key"]], ["Unimplemented", "Unimplemented"]);
     assert_eq!(printed["health"], "PASS");
     follower.terminate().await;

@@ -1,8 +1,8 @@
 //! Tests forced inclusion with ev-node as the proposer and as the full node.
 //!
-//! ev-node's aggregator (its sequencer) includes forced transactions only while it catches up. At any other
-//! time it halts at the first one (`docs/interop.md`). The tests therefore force transactions while the
-//! aggregator is stopped.
+//! ev-node calls its sequencer the aggregator. The aggregator includes forced transactions only while it
+//! catches up with DA after a start. At any other time, a forced transaction makes it halt
+//! (`docs/interop.md`). The tests therefore post forced transactions only while the aggregator is stopped.
 
 use std::path::Path;
 use std::time::Duration;
@@ -56,8 +56,8 @@ async fn aggregator(program: &std::path::Path, site: &Site) -> EvNode {
         "100ms",
         "--evnode.da.block_time",
         "1s",
-        // Submit once per DA block time. The aggregator reads one DA height per block, and must keep up with
-        // DA.
+        // Submit only once per DA block time, because each submission adds a DA height. The aggregator reads
+        // just one DA height per block that it produces, so it could not keep up with a faster DA layer.
         "--evnode.da.batching_strategy",
         "time",
     ];
@@ -111,7 +111,8 @@ async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
     assert_eq!(forced.iter().map(|tx| times(&blocks, tx)).collect::<Vec<_>>(), [1; 4]);
     assert_eq!(times(&blocks, "no assignment"), 0, "nobody can be forced to take that");
 
-    // Without the namespace, the aggregator is a censoring proposer.
+    // Start the aggregator without the forced-inclusion namespace. It now omits forced transactions, which is
+    // censorship.
     site.force("forced", &["censored=1"]).await;
     aggregator.start_with(&[]).await;
     lengthen(&site, 2 * EPOCH).await;
@@ -178,7 +179,8 @@ async fn ev_nodes_full_node_detects_if_a_node_omits_forced_txs() {
     full.stop().await;
     node.terminate().await;
 
-    // Confirm that ev-node does check: it must detect a proposer that includes no forced transactions.
+    // The success above would prove nothing if ev-node did not check forced inclusion at all. So confirm that
+    // it detects a proposer that omits forced transactions.
     let site = Site::new(&[&TESTAPP[..], &pace].concat()).await;
     let node = site.start(&[]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;

@@ -24,8 +24,8 @@ use sim::skip;
 /// Number of blocks to compare.
 const BLOCKS: u64 = 120;
 
-/// Height at which the requests in `ANSWERS` are sent to geth. `baton-evm` tests its JSON-RPC against the
-/// same file.
+/// The test sends the requests in `ANSWERS` to geth when the chain has this height. The crate `baton-evm`
+/// tests its own JSON-RPC against the same recorded responses.
 const REQUESTS_HEIGHT: u64 = 20;
 
 /// Recorded requests and geth's responses.
@@ -113,8 +113,9 @@ impl Geth {
         Ok(answer)
     }
 
-    /// Sends the recorded requests and compares the responses. If `BATON_WRITE_ANSWERS` names a file, writes
-    /// them there instead.
+    /// Sends the recorded requests to geth, and asserts that its responses equal the recorded ones. If
+    /// `BATON_WRITE_ANSWERS` names a file, this function writes a new recording to that file instead of
+    /// asserting.
     async fn check_answers(&self) {
         let mut all: Vec<Value> = serde_json::from_str(ANSWERS).unwrap();
         let mut different = vec![];

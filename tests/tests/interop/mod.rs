@@ -37,7 +37,8 @@ enum From {
     Both,
 }
 
-/// Follows 1 000 blocks of ev-node's aggregator with a Baton full node, restarting both on the way.
+/// Lets a Baton full node follow 1 000 blocks of ev-node's sequencer (the aggregator). Both nodes are
+/// restarted along the way.
 async fn follows_ev_node(program: &Path, from: From) {
     // The site provides only the DA server. Its node is never started.
     let site = Site::new(&[]).await;
@@ -133,7 +134,7 @@ async fn follows(full: &EvNode, goal: u64, block: impl AsyncFn(u64) -> Value) {
         assert!(theirs.is_object(), "height {height}: {}", full.tail());
         assert_eq!(theirs, block(height).await, "height {height}");
     }
-    // These ev-node components would log any error in Baton's data.
+    // If Baton's data were wrong, one of these ev-node components would log an error.
     for line in full.errors() {
         let ours = ["syncer", "da_retriever", "da_follower", "executor", "sync"];
         assert!(!ours.iter().any(|part| line.contains(&format!("component={part}"))), "{line}");
@@ -173,7 +174,8 @@ async fn ev_nodes_full_node_follows_a_node_from_da() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// Creates an ev-node full node for a cluster. With `From::Peers`, the node reads an unused DA namespace.
+/// Creates an ev-node full node for a cluster. With `From::Peers`, the node is given a DA namespace to which
+/// nobody posts, so it can get blocks only from peers.
 async fn full_node(program: &Path, members: &Members, from: From) -> EvNode {
     let url = members.da_url();
     let mut peers = Vec::new();

@@ -52,8 +52,10 @@ fn the_forced_position_skips_refused_txs_but_not_postponed_ones() {
     });
 }
 
-/// In lazy mode, the executor normally builds a block only if it has transactions. It must still build one to
-/// move past refused forced transactions, so that later ones meet their deadline.
+/// In lazy mode, the executor normally builds a block only if it has transactions. Here the engine refuses
+/// all forced transactions, so there are none. The executor must build an empty block anyway, because only a
+/// block can move the forced position past the refused transactions. Otherwise later forced transactions
+/// could miss their deadline.
 #[test]
 fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
     sim_run(36, || async {
@@ -65,14 +67,15 @@ fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
         let _executor = rig.start_at(clock_after_blocks(0));
         pass(500).await;
         let proposed = rig.proposed.take();
-        // The first block of a term is always built, so check the second.
+        // The executor always builds the first block of a term, even in lazy mode. So only the second block
+        // proves anything.
         let second = proposed.get(1).expect("it does not wait for the lazy interval");
         assert_eq!((second.block.txs(), second.forced.da_height), (&[][..], DaHeight(51)));
     });
 }
 
 #[test]
-fn a_block_in_doubt_is_proposed_again_with_the_position_it_had() {
+fn an_undecided_block_is_reproposed_with_the_same_forced_position() {
     sim_run(33, || async {
         let mut rig = Rig::new();
         with_forced(&mut rig, None, &["f=1"]);
@@ -117,7 +120,7 @@ fn while_an_epoch_may_be_due_blocks_hold_only_forced_txs() {
 }
 
 #[test]
-fn before_every_voter_knows_the_position_nothing_is_forced() {
+fn no_tx_is_forced_before_forced_inclusion_is_activated() {
     sim_run(35, || async {
         let mut rig = Rig::new();
         with_forced(&mut rig, None, &["f=1"]);

@@ -18,7 +18,8 @@ use baton_messages::p2p::{PublishBlock, PublishTail};
 
 use super::*;
 
-/// The executor's configuration and links, with well-behaved probes that record its messages.
+/// The executor's configuration and its links to other actors. Each link leads to a probe, which records the
+/// executor's messages and by default replies with success.
 struct Rig {
     stage: Stage,
     links: executor::Links,
@@ -32,14 +33,14 @@ struct Rig {
     alarms: Probe<IntegrityStop>,
 }
 
-/// Returns a signer view whose guard holds the block at `height`.
+/// Returns a probe for `GetSignerView`. The probe reports that the guard has recorded the block at `height`.
 fn guard_at(stage: &Stage, height: Option<u64>) -> Recipient<GetSignerView> {
     let guarded = height.map(Height).and_then(|height| Some((height, stage.reader().hash(height).ok()??)));
     let view = SignerView { signer: stage.signer(), guarded, refusal: None };
     probe(move |_: &GetSignerView| view.clone()).0
 }
 
-/// Returns an engine position that always equals the stage's tip.
+/// Returns a probe for `GetPosition`. The probe always reports that the engine has executed the stage's tip.
 fn engine_at_tip(stage: &Stage) -> Recipient<GetPosition> {
     let reader = stage.reader();
     probe(move |_: &GetPosition| {

@@ -25,7 +25,7 @@ fn with_forced_inclusion_production_waits_for_da_submission() {
 }
 
 #[test]
-fn production_goes_on_with_the_event_it_waits_for() {
+fn paused_production_resumes_at_once_on_check_again() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.config.retry_after = Duration::from_secs(60);
@@ -90,7 +90,7 @@ fn in_a_pause_no_block_is_built_but_existing_ones_are_signed() {
 }
 
 #[test]
-fn a_pause_that_comes_while_a_block_is_built_comes_first() {
+fn a_pause_during_block_building_prevents_that_block() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let stage = rig.stage.clone();

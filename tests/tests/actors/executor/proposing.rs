@@ -60,13 +60,14 @@ fn a_block_committed_with_a_lost_reply_is_in_the_chain_once() {
 }
 
 #[test]
-fn a_refused_proposal_makes_it_learn_the_tip() {
+fn after_a_refused_proposal_the_executor_builds_on_the_new_tip() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let stage = rig.stage.clone();
         let first = Cell::new(true);
-        // Another leader's block is committed first. In a real node the syncer would execute that block, so
-        // the fake engine follows the tip.
+        // Another leader's block is committed first, so the executor's proposal is refused. In a real node,
+        // the syncer would then execute the other leader's block. This test has no syncer, so the fake engine
+        // always reports that it is at the tip.
         let (propose, proposed) = probe(move |proposal: &ProposeBlock| {
             if first.replace(false) {
                 let other = stage.next_block(&root_of(Height(0)), &["other=1"]);
@@ -135,7 +136,8 @@ fn without_a_quorum_production_pauses_with_a_reason_and_resumes() {
 fn an_earlier_proposal_is_settled_before_production_starts() {
     sim_run(1, || async {
         let mut rig = Rig::new();
-        // A block of the previous executor is committed during `Settle`.
+        // The previous executor's last proposal is still in flight. It is committed while the new executor
+        // waits for the reply to `Settle`.
         let (committing, signer) = (rig.stage.clone(), rig.stage.signer().address);
         rig.links.settle = probe(move |_: &Settle| {
             let genesis = committing.reader().genesis().clone();

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn while_the_guard_refuses_nothing_is_proposed_and_it_says_why() {
+fn a_refusing_guard_pauses_production_with_a_reason() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.links.check_guard =
@@ -42,7 +42,7 @@ fn a_signer_that_fails_pauses_production_and_recovers() {
 }
 
 #[test]
-fn a_due_block_carries_the_signature_of_the_one_before() {
+fn each_proposal_carries_the_previous_blocks_signature() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.config.block_time = Duration::from_millis(1);
@@ -61,7 +61,7 @@ fn a_due_block_carries_the_signature_of_the_one_before() {
 }
 
 #[test]
-fn signing_ahead_hides_the_signer_and_needs_no_records() {
+fn signing_ahead_overlaps_commits_and_needs_no_extra_log_entries() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         (rig.config.block_time, rig.config.signs_ahead) = (Duration::from_millis(1), true);
@@ -102,7 +102,7 @@ impl Handler<ProposeBlock> for SlowRaft {
 }
 
 #[test]
-fn only_what_the_guard_can_prove_is_signed_outside_the_log() {
+fn unlogged_signatures_are_limited_to_one_or_two_if_signing_ahead() {
     sim_run(1, || async {
         for (signs_ahead, most) in [(false, 1), (true, 2)] {
             let mut rig = Rig::new();
@@ -138,7 +138,7 @@ fn the_parent_of_the_guarded_block_is_signed_again() {
 
 /// Regression test: with short block times, one slow guard sync stalled the leader for a full retry interval.
 #[test]
-fn a_slow_signature_delays_blocks_by_itself_and_no_longer() {
+fn a_slow_signature_delays_blocks_only_for_its_own_duration() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.config.block_time = Duration::from_millis(1);
@@ -153,7 +153,7 @@ fn a_slow_signature_delays_blocks_by_itself_and_no_longer() {
 }
 
 #[test]
-fn a_double_signature_needs_a_person() {
+fn a_double_sign_refusal_raises_an_integrity_alarm() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.links.sign = probe(|asked: &SignHeader| {
@@ -167,9 +167,10 @@ fn a_double_signature_needs_a_person() {
     });
 }
 
-/// The leader is deposed and does not know it yet. Its successor signs a block that was left unsigned. The
-/// notary finds that signature in the log, and advances the old leader's guard. The old leader then requests
-/// a signature below its guard, and the refusal must raise no alarm.
+/// The leader is deposed and does not know it yet. Its successor signs a block that the old leader left
+/// unsigned. The old leader's notary finds the successor's signatures in the log, and advances the guard. The
+/// old leader's executor then requests a signature for that block, which is now below the guard. The signer
+/// refuses. The block is already signed, so this refusal must raise no alarm.
 #[test]
 fn what_another_leader_has_signed_meanwhile_needs_no_person() {
     sim_run(1, || async {
@@ -194,7 +195,7 @@ fn what_another_leader_has_signed_meanwhile_needs_no_person() {
 }
 
 #[test]
-fn below_the_guard_and_not_in_the_log_needs_a_person() {
+fn an_unsigned_block_below_the_guard_raises_an_integrity_alarm() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.links.sign = probe(|asked: &SignHeader| {
@@ -264,8 +265,9 @@ impl Handler<CheckGuard> for SlowGuard {
     }
 }
 
-/// Regression test: a lagging guard refused to sign before it had been compared with the chain. The refusal
-/// ended the process and required manual intervention.
+/// Regression test: the executor requested a signature before the guard had been compared with the chain. The
+/// guard was still behind the chain, so the signer refused. The refusal ended the process and required manual
+/// intervention.
 #[test]
 fn nothing_is_signed_before_the_guard_was_compared() {
     sim_run(1, || async {

@@ -14,7 +14,8 @@ fn a_stop_during_the_wait_for_a_signature_completes_the_due_block() {
             pass(1).await;
             made = rig.proposed.count();
         }
-        // The signature takes another 3 ms, and the next block is due in 1 ms.
+        // The next block is due in 1 ms, but the previous block's signature takes another 3 ms. So the stop
+        // below arrives while a block is due and the executor is waiting for that signature.
         pass(1).await;
         assert_eq!(rig.proposed.count(), made);
         executor.send(stop_request()).timeout(REPLY).await.expect("it answers");
@@ -53,7 +54,8 @@ fn a_stop_shortly_before_a_block_completes_exactly_that_block() {
     });
 }
 
-/// The supervisor waits only two seconds for a stop, regardless of the block time.
+/// The supervisor gives the executor only two seconds to stop, regardless of the block time. So the executor
+/// must not wait for the next block, which is due in five seconds here.
 #[test]
 fn a_stop_long_before_a_block_does_not_wait_for_it() {
     sim_run(1, || async {
@@ -68,7 +70,7 @@ fn a_stop_long_before_a_block_does_not_wait_for_it() {
 }
 
 #[test]
-fn asked_to_stop_with_a_block_in_doubt_it_first_learns_its_fate() {
+fn a_stop_waits_for_the_outcome_of_an_undecided_block() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let decided = Rc::new(Cell::new(false));
@@ -99,7 +101,7 @@ fn asked_to_stop_with_a_block_in_doubt_it_first_learns_its_fate() {
 }
 
 #[test]
-fn after_it_was_asked_to_stop_it_records_nothing() {
+fn a_stopped_executor_appends_nothing_to_the_log() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         let (record, recorded) = probe(|_: &Record| Ok(()));

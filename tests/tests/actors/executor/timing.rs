@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn time_rises_on_a_clock_that_stands_still() {
+fn block_timestamps_increase_even_with_a_frozen_clock() {
     sim_run(1, || async {
         let rig = Rig::new();
         let _executor = rig.start();
@@ -16,7 +16,7 @@ fn time_rises_on_a_clock_that_stands_still() {
 }
 
 #[test]
-fn each_block_has_a_second_of_its_own_where_the_engine_needs_it() {
+fn timestamps_rise_by_whole_seconds_if_the_engine_requires_it() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.config.rising_seconds = true;
@@ -31,7 +31,7 @@ fn each_block_has_a_second_of_its_own_where_the_engine_needs_it() {
 }
 
 #[test]
-fn short_delays_are_made_up_for_and_long_ones_are_not() {
+fn missed_slots_are_made_up_only_after_a_short_stall() {
     sim_run(1, || async {
         for (stall, expected) in [(5, 100..=101), (40, 60..=63)] {
             let mut rig = Rig::new();
@@ -46,9 +46,10 @@ fn short_delays_are_made_up_for_and_long_ones_are_not() {
     });
 }
 
-/// A signature arrives at the same instant at which the wait for it times out.
+/// The executor waits for a signature, with a timeout. Here the signature and the timeout arrive at the same
+/// instant. The executor must still start the next block only once.
 #[test]
-fn two_events_at_once_begin_one_block() {
+fn a_simultaneous_signature_and_timeout_start_only_one_block() {
     sim_run(1, || async {
         let mut rig = Rig::new();
         rig.config.block_time = Duration::from_millis(1);
@@ -75,7 +76,8 @@ fn lazy_mode_waits_for_transactions_or_the_lazy_interval() {
     });
 }
 
-/// Returns the milliseconds until the first proposal, given the age of the last header.
+/// Starts an executor `ago_ms` milliseconds after the last block's timestamp. Returns how many milliseconds
+/// pass until its first proposal.
 fn first_proposal_after(ago_ms: i64) -> u64 {
     sim_run(1, move || async move {
         let rig = Rig::new();

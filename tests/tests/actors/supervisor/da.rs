@@ -6,12 +6,14 @@ fn da_heads(heads: &[(u64, u64)]) -> BTreeMap<MemberId, DaHeight> {
     heads.iter().map(|(id, height)| (MemberId(*id), DaHeight(*height))).collect()
 }
 
-/// Returns a configuration without effective stall detection, so that only DA trouble causes a transfer.
+/// Returns a configuration in which a leader counts as stalled only after an hour. In these tests, only DA
+/// trouble can then cause a transfer.
 fn no_stall_detection() -> supervisor::Config {
     supervisor::Config { stalled_after: Duration::from_secs(3_600), ..supervisor::Config::default() }
 }
 
-/// Keeps the leader's DA layer unavailable for a minute.
+/// Reports for a minute that the leader cannot reach DA. Asserts that the leader asks the other members for
+/// their DA heads only at the end of that minute.
 async fn without_da(rig: &Rig, others: &[Condition]) {
     rig.advance(60, others).await;
     let trouble = Some("the DA layer is not available: connection refused".to_owned());
@@ -55,7 +57,7 @@ fn a_leader_with_a_stalled_da_node_transfers_leadership() {
 }
 
 #[test]
-fn when_nobody_reaches_da_the_leader_stays_and_goes_on_asking() {
+fn if_no_member_reaches_da_the_leader_stays_and_keeps_polling() {
     sim_run(1, || async {
         let rig = Rig::with(no_stall_detection(), vec![]).leading();
         let others = [fit(2), fit(3)];
@@ -95,7 +97,7 @@ fn a_leader_waiting_for_da_polls_members_but_not_while_paused() {
 }
 
 #[test]
-fn a_da_layer_that_comes_and_goes_moves_no_leadership() {
+fn intermittent_da_outages_cause_no_leadership_transfer() {
     sim_run(1, || async {
         let rig = Rig::with(no_stall_detection(), vec![]).leading();
         *rig.da.borrow_mut() = da_heads(&[(2, 7), (3, 7)]);

@@ -39,8 +39,11 @@ fn a_caught_up_member_reports_at_once_to_a_waiting_leader() {
     });
 }
 
-/// A former leader has restarted without its committed entries, and no longer leads. openraft still reports
-/// it as leader, because the stored vote names it. This ineligible node must start an election anyway.
+/// Member 2 was the leader. It has lost committed entries in a restart, and no longer leads. openraft still
+/// reports member 2 as the leader, because the stored vote names it.
+///
+/// The node under test is ineligible, but must start an election anyway. If it wins, it becomes a caretaker:
+/// a leader that cannot produce, and leads only until an eligible member can take over.
 #[test]
 fn a_returned_former_leader_does_not_prevent_a_caretaker() {
     sim_run(1, || async {
@@ -58,7 +61,7 @@ fn a_returned_former_leader_does_not_prevent_a_caretaker() {
 }
 
 #[test]
-fn who_is_not_fit_stands_only_when_no_leader_appears() {
+fn an_ineligible_node_campaigns_only_if_no_leader_appears() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).following();
         rig.advance(3_000, &[fit(2), fit(3)]).await;

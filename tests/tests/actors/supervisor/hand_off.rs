@@ -19,7 +19,8 @@ fn a_hand_off_completes_the_last_block_and_transfers_leadership() {
             matches!(&*end.borrow(), Some(Ok(done)) if done.to == "n2" && done.term == Term(2)),
             "{end:?}"
         );
-        // Raft has not reported the new leader yet. No producer may restart in the transferred term.
+        // Raft has not reported the new leader yet, so the supervisor still sees itself as the leader of the
+        // old term. It must not restart its producers in that term.
         rig.advance(300, &[fit(2), fit(3)]).await;
         assert_eq!(rig.view().await.grant, None);
         assert_eq!(log.borrow().len(), 5);
@@ -49,7 +50,7 @@ fn a_target_lost_during_the_last_block_aborts_the_hand_off() {
         let rig = Rig::new(vec![finishing(&log, 400)]).leading();
         rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
-        // The target sends no more heartbeats.
+        // The target stops reporting its condition, so the leader considers it unreachable.
         pass(1_000).await;
         assert!(matches!(&*end.borrow(), Some(Err(HandOffError::Aborted(_)))), "{end:?}");
         assert_eq!(rig.transfers.count(), 0);
@@ -73,7 +74,7 @@ fn a_last_block_that_is_not_decided_in_time_aborts_the_hand_off() {
 }
 
 #[test]
-fn there_is_one_hand_off_at_a_time_and_one_transfer() {
+fn a_second_hand_off_is_refused_while_one_is_in_progress() {
     sim_run(1, || async {
         let log = Log::default();
         let rig = Rig::new(vec![finishing(&log, 50)]).leading();
@@ -148,7 +149,7 @@ fn a_leader_that_shuts_down_with_nobody_to_take_over_just_stops() {
 }
 
 #[test]
-fn a_node_that_is_needed_says_so_before_it_stops() {
+fn an_unforced_stop_is_refused_if_the_cluster_needs_the_node() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
         rig.advance(60, &[fit(2)]).await;

@@ -39,7 +39,7 @@ fn without_an_eligible_member_the_leader_stays_as_caretaker() {
 }
 
 #[test]
-fn a_caretaker_waits_until_the_best_voter_is_level() {
+fn a_caretaker_transfers_only_after_the_target_has_caught_up() {
     sim_run(1, || async {
         let config = supervisor::Config { witness: true, ..supervisor::Config::default() };
         let rig = Rig::with(config, vec![]).of_three();
@@ -90,7 +90,8 @@ fn a_sole_voter_whose_disk_hangs_only_pauses() {
         pass(1_000).await;
         assert_eq!(*log.borrow(), ["start a", "gone a"]);
         assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0));
-        // Client load keeps the slow disk busy, so it is never healthy for long.
+        // Client load keeps the slow disk busy, with only short idle periods. Production must restart anyway,
+        // and must then keep running.
         for busy in [Some(Duration::from_millis(450)), None].repeat(10) {
             rig.busy.set(busy);
             pass(300).await;
@@ -119,7 +120,7 @@ fn a_stalled_leader_transfers_leadership_but_not_repeatedly() {
 }
 
 #[test]
-fn who_waits_for_transactions_is_not_taken_for_stalled() {
+fn a_leader_waiting_for_transactions_does_not_count_as_stalled() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
         pass(10).await;

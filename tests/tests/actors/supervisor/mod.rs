@@ -93,7 +93,7 @@ struct Rig {
     stage: Stage,
     /// Time that the storage thread has spent on its current operation.
     busy: Rc<Cell<Option<Duration>>>,
-    /// Raft's reply to a leadership transfer.
+    /// The reply that the Raft probe gives to each `TransferLeadership`.
     answer: Rc<RefCell<Result<(Term, MemberId), TransferError>>>,
     /// DA head of each member that can reach DA.
     da: Rc<RefCell<BTreeMap<MemberId, DaHeight>>>,
@@ -183,7 +183,8 @@ impl Rig {
         self.supervisor.do_send(MembersChanged { own: MemberId(1), voters, ..MembersChanged::default() });
     }
 
-    /// Advances time, and delivers the conditions of `members` once per heartbeat.
+    /// Advances time. Once per heartbeat interval, it delivers each `Condition` in `members` to the
+    /// supervisor. A condition is the status report of another member.
     async fn advance(&self, milliseconds: u64, members: &[Condition]) {
         for _ in 0..milliseconds.div_ceil(30) {
             for condition in members {
@@ -229,7 +230,8 @@ fn supervisor(producers: Vec<Producer>) -> (Addr<Supervisor>, Probe<IntegritySto
     (rig.supervisor, rig.alarms)
 }
 
-/// Returns the event that the engine has reached the tip of an empty chain.
+/// Returns the event by which the syncer reports that the engine is at the tip. The chain is empty, so the
+/// tip is height 0.
 fn caught_up() -> ExecutionFollowed {
     ExecutionFollowed { height: Height(0), root: root_of(Height(0)) }
 }

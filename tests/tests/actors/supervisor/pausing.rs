@@ -28,7 +28,8 @@ fn a_leader_paused_by_an_operator_keeps_leadership_and_grant() {
 fn a_pause_in_the_log_applies_from_startup_and_in_every_term() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).of_three();
-        // A pause that arrives in a snapshot causes no notification.
+        // Store the pause without notifying the supervisor. The same happens in a real node when a pause
+        // arrives in a snapshot.
         rig.stage.apply(Command::Pause(Some("a look".to_owned())));
         rig.advance(60, &[fit(2)]).await;
         for term in 1..4 {

@@ -65,7 +65,7 @@ impl Handler<CheckAgain> for Checking {
 }
 
 #[test]
-fn a_producer_that_pauses_is_told_of_changes_and_no_other() {
+fn producers_get_check_again_only_while_production_is_paused() {
     sim_run(1, || async {
         let checks = Rc::new(Cell::new(0));
         let count = checks.clone();
@@ -107,7 +107,8 @@ fn shutdown_during_startup_stops_all_producers_for_good() {
         let log = Log::default();
         let (supervisor, alarms) = supervisor(vec![logging("a", &log), logging("b", &log)]);
         elect(&supervisor, 1);
-        // The shutdown is queued right behind the election, so it arrives before the producers first run.
+        // `Shutdown` follows the election messages directly in the supervisor's mailbox. The supervisor
+        // therefore handles it before the new producers have run for the first time.
         supervisor.send(Shutdown).await.expect("answered when they are gone");
         let started = log.borrow().iter().filter(|line| line.starts_with("start")).count();
         let gone = log.borrow().iter().filter(|line| line.starts_with("gone")).count();
@@ -135,9 +136,10 @@ fn an_integrity_error_in_execution_stops_production() {
     });
 }
 
-/// An isolated leader still has no quorum after its engine recovers and its grant is renewed.
+/// An isolated leader has no quorum. Its engine fails and recovers, so the supervisor issues the grant again.
+/// The supervisor must still report that the quorum is missing.
 #[test]
-fn a_grant_that_is_given_again_does_not_bring_the_quorum_back() {
+fn renewing_a_grant_does_not_clear_a_lapsed_lease() {
     sim_run(1, || async {
         let (supervisor, _) = supervisor(vec![]);
         elect(&supervisor, 3);
@@ -289,7 +291,8 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
         starts.set(starts.get() + started);
         slow.set(slow.get() + hanging);
     });
-    // A single seed may not reach these thresholds.
+    // Check that the runs covered enough starts and slow stops. Skip this check if `BATON_SEED` selects a
+    // single seed, because one run may be too short.
     if std::env::var_os("BATON_SEED").is_none() {
         assert!(starts.get() > 300, "only {} starts", starts.get());
         assert!(slow.get() > 10, "only {} stops took longer than their limit", slow.get());

@@ -18,7 +18,8 @@ fn a_new_leaders_settings_are_the_reference_for_eligibility() {
     });
 }
 
-/// Hazard D11: settings that all members must share are changed one member at a time.
+/// Hazard D11: an operator changes a shared setting on one member at a time, so the members differ for a
+/// while. A leader that shuts down during this time must still transfer leadership.
 #[test]
 fn shutdown_transfers_leadership_despite_differing_settings() {
     sim_run(1, || async {
@@ -48,7 +49,8 @@ fn differs() -> String {
     format!("settings: {DIFFERS}")
 }
 
-/// A witness needs none of the settings that the other members must share.
+/// A witness needs none of the settings that the other members must share, so its settings differ from
+/// theirs. This difference must not keep a witness from transferring leadership.
 #[test]
 fn a_leading_witness_transfers_despite_differing_settings() {
     sim_run(1, || async {
@@ -65,7 +67,7 @@ fn a_leading_witness_transfers_despite_differing_settings() {
 }
 
 #[test]
-fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
+fn settings_do_not_count_as_different_while_a_witness_leads() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).of_three();
         rig.supervisor.do_send(caught_up());
@@ -83,8 +85,11 @@ fn who_follows_a_witness_has_no_other_settings_than_its_leader() {
     });
 }
 
-/// A rolling change of settings is half finished, and the leader can no longer produce. It must transfer
-/// leadership anyway. If it crashed instead, a member with the new settings would continue the chain too.
+/// A rolling change of settings is half finished: only the leader still has the old settings. The leader then
+/// becomes unable to produce. It must transfer leadership, although the target's settings differ.
+///
+/// This transfer is no worse than a crash of the leader. After a crash, a member with the new settings would
+/// also take over.
 #[test]
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
@@ -99,7 +104,7 @@ fn a_leader_without_grant_transfers_despite_differing_settings() {
 }
 
 #[test]
-fn a_leader_without_a_grant_prefers_its_own_settings() {
+fn a_leader_without_a_grant_prefers_a_target_with_equal_settings() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
         let others = [Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) }, fit(3)];
@@ -110,7 +115,9 @@ fn a_leader_without_a_grant_prefers_its_own_settings() {
     });
 }
 
-/// The leader's engine recovers while the target is catching up, so the leader resumes production.
+/// The leader's engine fails, so the leader prepares a transfer to a member with different settings. The
+/// engine recovers while that member is still catching up. The leader must cancel the transfer and resume
+/// production.
 #[test]
 fn a_transfer_to_differing_settings_ends_if_the_leader_recovers() {
     sim_run(1, || async {
