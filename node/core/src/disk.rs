@@ -1,11 +1,12 @@
-//! Watches the free space on the store's file system, and maintains a reserve file. The reserve file only
-//! occupies space that can be released in an emergency.
+//! Watches the free space on the store's file system, and maintains a reserve file. The reserve file is a
+//! placeholder: deleting it frees space in an emergency.
 //!
-//! `DiskWatch` polls a `Prober`, which runs on its own thread, and sends `DiskHealthChanged` to its
-//! listeners.
+//! `DiskWatch` polls a `Prober` that runs on its own thread. `DiskWatch` then reports changes to its
+//! listeners with `DiskHealthChanged`.
 //!
-//! Production stops at a limit well before the disk is full, and resumes with hysteresis (P9, hazard S2). At
-//! half of the limit, the reserve file is removed so that the store can still finish its writes.
+//! Production stops when the free space falls below `min_free`, well before the disk is full. It resumes at
+//! 1.5 times `min_free` (P9, hazard S2). Below half of `min_free`, the reserve file is removed so that the
+//! store can still finish its writes.
 
 use std::fs::{self, File};
 use std::io;
@@ -104,8 +105,8 @@ fn hangs(directory: &Path) -> String {
     )
 }
 
-/// A request to measure the free space once. On a hanging mount it blocks indefinitely, so it is handled on a
-/// dedicated thread.
+/// A request to measure the free space once. The measurement blocks indefinitely if the mount hangs, so it
+/// runs on a dedicated thread.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<(Room, u64)>")]
 struct Probe;
@@ -124,8 +125,8 @@ impl Prober {
         Self { config, metrics, room: Room::Enough, quiet: LogThrottle::default() }
     }
 
-    /// Measures the free space and manages the reserve file. Returns the level and the free bytes, or `None`
-    /// if they cannot be read.
+    /// Measures the free space and manages the reserve file. Returns the level and the number of free bytes,
+    /// or `None` if the measurement fails.
     fn probe(&mut self) -> Option<(Room, u64)> {
         let free = match free_bytes(&self.config.directory) {
             Ok(free) => free,
@@ -225,7 +226,7 @@ pub struct DiskWatch {
     prober: Recipient<Probe>,
     listeners: Vec<Recipient<DiskHealthChanged>>,
     room: Room,
-    /// The last reported reason, while space is low.
+    /// The message last sent to the listeners about low space; `None` while there is enough space.
     low: Option<String>,
     /// The start time of the probe in flight.
     probing_since: Option<Instant>,
@@ -277,7 +278,8 @@ impl DiskWatch {
         let hung = std::mem::take(&mut self.hangs);
         let (now, free) = match seen {
             Some(seen) => seen,
-            // The free space is unknown, so report the last known state.
+            // The file system responds again, but the measurement failed. Replace the report of the hang with
+            // the last known state.
             None if hung => return self.notify_listeners(self.low.clone()),
             None => return,
         };
@@ -328,7 +330,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_comes_back_later_than_it_went() {
+    fn free_space_is_classified_with_hysteresis() {
         assert_eq!(room(100, 100, Room::Enough), Room::Enough);
         assert_eq!(room(99, 100, Room::Enough), Room::Low);
         assert_eq!(room(149, 100, Room::Low), Room::Low);
@@ -337,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reserve_is_taken_once_and_given_up() {
+    fn the_reserve_file_is_created_and_removed() {
         let directory = tempfile::tempdir().expect("a directory");
         let config = Config {
             relief: None,
@@ -389,7 +391,7 @@ mod tests {
     }
 
     #[actix::test]
-    async fn a_mount_that_hangs_is_reported_once_and_that_it_is_back() {
+    async fn a_hanging_mount_and_its_recovery_are_each_reported_once() {
         tokio::time::pause();
         let recorder = Recorder::default();
         let reports = recorder.0.clone();

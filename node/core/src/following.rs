@@ -36,7 +36,8 @@ pub struct Settings {
     /// whichever is higher.
     pub retriever: da_retriever::Config,
     pub syncer: syncer::Config,
-    /// The syncer's configuration for following. If `headers_only` is set, `syncer.executes` must be `false`.
+    /// The syncer's additional settings for a node that follows a chain. If `headers_only` is set,
+    /// `syncer.executes` must be `false`.
     pub follow: follow::Config,
     /// The configuration of peer sync.
     pub gatherer: peer_sync::Config,
@@ -126,8 +127,8 @@ pub struct FullNode {
     pub net_info: Option<Recipient<GetNetInfo>>,
     /// Requests the peers' latest headers; `None` if the node follows only DA.
     pub heads: Option<Recipient<FetchHead>>,
-    /// Receives the reasons why a restored sequencer cannot produce yet. Such a sequencer runs as a full node
-    /// until it has caught up.
+    /// Receives the reasons why a restored sequencer cannot produce yet. A restored sequencer is one that has
+    /// lost its store. It runs as a full node until it has caught up.
     pub waits: Recipient<ProductionWaits>,
     /// Receives hints about the DA heights of blocks; `None` if the node does not read DA.
     pub hint: Option<Recipient<DaHint>>,

@@ -6,8 +6,8 @@
 //!    cluster at the chain's last block. Further members join as usual.
 //!
 //! Two sequencers with the same key cause an irreversible fork (hazards M1 to M6). The node therefore never
-//! produces before step 2. That step checks for any sign of a running sequencer or a later block. Afterwards,
-//! a node produces only if it has the old chain's last block.
+//! produces before step 2. Step 2 looks for any sign that the old sequencer still runs, or that a later block
+//! exists. Even after step 2, a node produces only if it has the old sequencer's last block.
 
 pub mod facts;
 pub mod finish;
@@ -121,8 +121,9 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
         old_key: old.files.signer(),
         finished: None,
     };
-    // Write the import record first, because it prevents the node from forming a cluster. If an interrupted
-    // import left a record, replace it, so that the current arguments apply.
+    // Write the import record before any other file, because the record prevents the node from forming a
+    // cluster. An interrupted import may have left a record. Replace that record, so that the current
+    // arguments apply.
     record.write(files, Overwrite::Replace)?;
     let path = config_file(root);
     let text = template(&config.settings);
@@ -172,7 +173,7 @@ impl OldHome {
         }
         let settings = Settings::gather(Some(&file), &Flags::default(), &Env::default())?;
         // ev-node stores the signer path as it was passed to `init`, so the path may be relative to an
-        // unknown directory. If the key is not found there, look in `config`.
+        // unknown directory. If there is no key at that path, look in the old home's `config` directory.
         let files = settings.files(from);
         let files = if files.signer().exists() { files } else { files.with_signer_path("config") };
         refuse_raft(&settings, flags)?;
@@ -235,15 +236,15 @@ fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<Config, Ex
     let mut flags = args.node.flags.clone();
     let is_unset = |flags: &Flags, key: &str| !flags.0.contains_key(key);
     flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
-    // Use the new home's `config` directory, because the key is copied there and the guard is created next to
-    // it.
+    // By default, the key is copied to the new home's `config` directory, and the guard is created there too.
+    // Point the signer path at that directory.
     if is_unset(&flags, table::SIGNER_SIGNER_PATH.name) {
         flags.0.insert(table::SIGNER_SIGNER_PATH.name, "config".to_owned());
     }
     if is_unset(&flags, table::DB_PATH.name) && Path::new(&old.settings.value(table::DB_PATH)).is_absolute() {
         flags.0.insert(table::DB_PATH.name, "data".to_owned());
     }
-    // ev-node's key-value app has its own format of state roots.
+    // ev-node's key-value app has its own format of state roots, so the new node must use that format too.
     if !is_evm(&flags)
         && is_unset(&flags, table::ENGINE_KV_ROOTS.name)
         && !old.settings.setting(table::ENGINE_KV_ROOTS).is_set()
@@ -316,13 +317,13 @@ fn save_old_node_key(files: &Home, old: &Home) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Returns the last imported block for a node that is about to produce, or `None` if the home has no import
-/// record.
+/// Returns the old sequencer's last block, or `None` if the home has no import record. Called before a node
+/// starts to produce.
 ///
 /// # Errors
 ///
-/// Returns an error with exit code 70 if the store has a different block at that height, or 78 if the import
-/// is not finished.
+/// Returns an error with exit code 70 if the store has a different block at that height. Returns an error
+/// with exit code 78 if the import is not finished.
 pub fn begins_at(
     files: &Home,
     reader: &baton_storage::Reader,
@@ -373,8 +374,8 @@ pub fn refuse_init(files: &Home) -> Result<(), ExitError> {
     )))
 }
 
-/// Copies the record of a finished import along with the key, so that a new member also waits for the last
-/// imported block.
+/// Copies the record of a finished import to a home that receives the chain's key. With this record, a new
+/// member produces only once it has the old sequencer's last block.
 ///
 /// # Errors
 ///

@@ -3,9 +3,9 @@
 //! The store is created last, so a home with a store is complete. The command refuses to run in such a home.
 //! An interrupted init is resumed: existing files are validated and kept.
 //!
-//! A node forms a cluster only if this command has prepared its home, never from an empty data directory. A
-//! node created with `--member` forms a cluster only together with other members. A node that reuses the key
-//! of a chain with blocks must catch up before it produces.
+//! A node forms a cluster only if this command has prepared its home. An empty data directory is not enough.
+//! A node created with `--member` forms a cluster only together with other members. If the node's key belongs
+//! to a chain that already has blocks, the node must catch up with that chain before it produces.
 
 pub mod args;
 pub(crate) mod member;
@@ -80,7 +80,8 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         keys::guard_from_committed(files, &genesis, &keys::Committed::default(), true)?;
     }
     member::mark_kind(&config, args)?;
-    // The marker file showed that the key has signed nothing. The guard shows that from now on.
+    // Until now, this marker file was the proof that the new key has signed nothing. The guard now provides
+    // that proof, so the marker can be removed.
     member::unmark(&files.beginning_mark())?;
     let store = Store::create(open_options(files, &genesis), Uuid::new_v4())?;
     store.close();
@@ -187,8 +188,10 @@ fn random_namespace() -> String {
     (0..10).map(|_| char::from(random.sample(rand::distr::Alphanumeric))).collect()
 }
 
-/// Checks the passphrase file, so that a wrong path is not written to the configuration. A pipe is not
-/// checked, because it can be read only once and the passphrase is needed later for the key.
+/// Checks the passphrase file, so that a wrong path is not written to the configuration.
+///
+/// A pipe is not checked. It can be read only once, and that one read is needed later to encrypt or decrypt
+/// the key.
 fn check_passphrase(file: &Path) -> Result<(), keys::KeysError> {
     let is_pipe = file == Path::new("-") || file.metadata().is_ok_and(|file| !file.is_file());
     if is_pipe { Ok(()) } else { keys::read_passphrase(file).map(drop) }
@@ -239,8 +242,8 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
     let reply = runtime.block_on(async { timeout(DA_WITHIN, da.head()).await });
     let why = match reply {
         Ok(Ok(head)) => return Ok(head.height),
-        // A refusal by the DA node points to a wrong setting. Fail instead of warning, because the start
-        // height in the genesis cannot be corrected later.
+        // If the DA node refuses the request, a setting is probably wrong. Fail instead of warning, because
+        // the start height in the genesis cannot be corrected later.
         Ok(Err(error @ DaError::Other(_))) => {
             return Err(ExitError::config(format!(
                 "the DA node refused to report its height, which the genesis needs for ever: {error}. Correct {} or the \

@@ -1,7 +1,7 @@
 //! `baton keys`: manages the sequencer's key, its guard, and the peer-to-peer key.
 //!
-//! Secrets are read from files or stdin, never from the command line. Key exports, key imports and guard
-//! replacements are written to the audit file.
+//! Secrets are read from files or stdin, never from the command line. The audit file records every key
+//! export, key import and guard replacement.
 
 use std::fmt;
 use std::io::Read;
@@ -339,14 +339,14 @@ impl fmt::Display for Plan {
 /// Sets the guard to the last signature in the store. An operator uses this if the guard is lost, damaged or
 /// outdated.
 ///
-/// The store may have unsigned blocks above that signature. They are committed, so the node can sign only one
-/// header at each of these heights. It signs them as it does after any crash.
+/// The store may have unsigned blocks above that signature. The node signs them later, as it does after any
+/// crash. That is safe: the blocks are committed, so only one header is possible at each of these heights.
 ///
 /// The node must be stopped. The change is audited, and is durable when this returns.
 ///
 /// # Errors
 ///
-/// Returns `Confirm` with the plan unless `yes` is set, and `GuardInOrder` if the guard is valid. Returns
+/// Returns `Confirm` with the plan if `yes` is not set. Returns `GuardInOrder` if the guard is valid. Returns
 /// another error if the guard is in use, belongs to another chain or has a newer format.
 pub fn guard_from_committed(
     home: &Home,
@@ -463,8 +463,8 @@ pub fn committed(reader: &Reader) -> Result<Committed, ExitError> {
     let tip = reader.tip();
     let mut height = tip.height;
     let mut last_signed = None;
-    // Only the last few blocks can be unsigned, so this search is short. Without any signature, it ends at
-    // the first block.
+    // Only the last few blocks can be unsigned, so this search is short. If no block is signed, the search
+    // ends at the chain's first block.
     while height >= reader.initial_height() && height > Height(0) {
         if reader.signature(height)?.is_some() {
             let hash = reader.hash(height)?;

@@ -1,7 +1,7 @@
 //! Generates `docs/metrics.md`, the metrics reference, from the declared metrics.
 //!
-//! The lists in this module mirror the structs that `run` registers. A test with real processes fails if a
-//! node exports a metric that the page lacks.
+//! The `add_*` functions must list the same metric structs that the `run` module registers. A test with real
+//! processes checks this: it fails if a node exports a metric that the page lacks.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -90,7 +90,8 @@ fn row(family: &str, kind: &str, help: &str) -> Row {
         "info" => "_info",
         _ => "",
     };
-    // The registry appends a full stop to a help text; collectors do not.
+    // The registry appends a full stop to each help text, but the collectors that run at each scrape do not.
+    // Strip it, so that all rows look alike.
     (format!("{family}{suffix}"), kind.to_owned(), help.trim_end_matches('.').to_owned())
 }
 

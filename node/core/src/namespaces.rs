@@ -35,7 +35,8 @@ pub enum Role {
     FullNode,
 }
 
-/// Compares the configured namespaces with those in the store, and records them if they may be used.
+/// Compares the configured namespaces with those in the store. If the configured namespaces are allowed,
+/// saves them in the store.
 ///
 /// # Errors
 ///
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn another_namespace_is_named_with_the_way_back_and_on() {
+    fn a_changed_namespace_is_refused_with_both_values_and_a_remedy() {
         let refused =
             refusal(&namespaces("t", None), &namespaces("\"t\"", None), Height(9)).expect("refused");
         let (before, now) = ("t".to_owned(), "\"t\"".to_owned());
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn forced_inclusion_may_begin_and_neither_move_nor_end() {
+    fn the_forced_namespace_can_be_set_but_not_changed_or_unset() {
         let [none, one, other] = [None, Some("f"), Some("g")].map(|forced| namespaces("t", forced));
         assert_eq!(refusal(&none, &one, Height(9)), None);
         for now in [&none, &other] {

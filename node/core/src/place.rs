@@ -174,7 +174,8 @@ pub fn open_options(files: &Home, genesis: &Genesis) -> OpenOptions {
     }
 }
 
-/// Makes the flags' paths to secret files absolute, so that they stay valid in another working directory.
+/// Converts the paths of secret files in `flags` to absolute paths, so that they stay valid in another
+/// working directory.
 pub(crate) fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
     for key in [table::SIGNER_PASSPHRASE_FILE.name, table::EVM_JWT_SECRET_FILE.name] {
         if let Some(file) = flags.0.get_mut(key).filter(|file| !matches!(file.as_str(), "" | "-")) {
@@ -207,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_leaves_nothing_in_the_home_of_another_user() {
+    fn root_may_not_write_to_the_home_of_another_user() {
         let refused = refuse_root(Path::new("/var/lib/baton"), 997, 0).unwrap_err();
         assert!(refused.to_string().contains("sudo -u '#997' baton"), "{refused}");
         for (owner, user) in [(0, 0), (997, 997), (997, 1000)] {

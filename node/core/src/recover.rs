@@ -1,9 +1,9 @@
 //! `baton recover`: continues a cluster from a single member after the quorum is permanently lost.
 //!
 //! Raft waits indefinitely for a quorum, so an operator must confirm that the other members are gone. The
-//! command first checks that none of them replies. It also checks that this member has every block known to
-//! DA, the guard or the operator. Otherwise the key would sign the height of a missing block a second time
-//! (P1).
+//! command first checks that none of them replies. It also checks that this member has every block that DA,
+//! the guard or the operator knows of. If a block were missing, the key would sign a second block at that
+//! height (P1).
 
 use std::fmt;
 use std::time::Duration;
@@ -61,11 +61,11 @@ pub struct RecoverArgs {
 /// Timeout for connecting to a member.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
-/// Number of DA blocks below the last recorded DA height at which the scan starts. Headers and data are
-/// posted concurrently, so the scan needs this overlap.
+/// The scan starts this many DA blocks below the last DA height recorded in the store. The overlap is needed
+/// because headers and data are posted concurrently.
 const DA_OVERLAP_BLOCKS: u64 = 16;
 
-/// Number of DA blocks above which the command warns that reading is slow.
+/// If the scan covers more DA blocks than this, the command warns that it will take a while.
 const SLOW_SCAN_BLOCKS: u64 = 5_000;
 
 /// The guard's name as a source of evidence.
@@ -178,8 +178,8 @@ fn judge(
         }
     }
     // This member's last block may be uncommitted, and the cluster may have committed a different block at
-    // that height. If a source knows a block at that height, only its hash can show that the two are the
-    // same.
+    // that height. So if a source reports a block at that height, the height alone proves nothing. Some
+    // source must also give the hash, to show that it is the same block.
     let at_last =
         |with_hash| shown.iter().any(|shown| shown.height == last && shown.theirs.is_some() == with_hash);
     if last > rest.committed && at_last(false) && !at_last(true) {
@@ -275,8 +275,9 @@ fn refused(error: RecoverError) -> ExitError {
     }
 }
 
-/// Returns the addresses at which a running node would dial `member`: the `raft.dial` override, or else the
-/// membership address and the `raft.peers` address.
+/// Returns the addresses at which a running node would dial `member`. If `raft.dial` has an entry for the
+/// member, that is the only address. Otherwise they are the member's addresses in the Raft membership and in
+/// `raft.peers`.
 fn dial_addresses<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
     let cluster = config.raft.cluster.as_ref();
     if let Some(dialled) = cluster.and_then(|cluster| cluster.dial.get(&member.name)) {
@@ -333,7 +334,8 @@ mod tests {
         Hash::of(of.as_bytes())
     }
 
-    /// Returns a member state in which block 9 is in the log and block 8 is known to be committed.
+    /// Returns the state of a member whose log ends with block 9. Only the blocks up to 8 are known to be
+    /// committed.
     fn rest() -> SurvivorState {
         SurvivorState {
             last: (Height(9), hash("9")),
@@ -378,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_read_on_da_is_for_a_person_to_say() {
+    fn an_incomplete_da_scan_prevents_recovery() {
         let gap = Gap::Spreading(DaHeight(7));
         let judge = |shown| judge(&rest(), &[known(&shown)], None, Some(&gap));
         assert_eq!(judge(("--at", 8, None)), Err(Refusal::DaIncomplete(gap.clone())));

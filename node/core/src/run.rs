@@ -61,8 +61,9 @@ use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2
 /// early.
 pub fn run(start: Start) -> Result<(), ExitError> {
     fail_stop_on_panic();
-    // Raft and HTTP do not share the actors' thread. Running everything on one thread gives up to a quarter
-    // more blocks and posts on two cores, but a slow write would then stop the heartbeats.
+    // Raft and HTTP run on worker threads, separate from the actors' thread. With a single thread for
+    // everything, two cores handle up to 25% more blocks and posted transactions. However, a slow write would
+    // then stop the heartbeats.
     //
     // Three other changes gave no measurable gain: running Raft on one thread, tuning tokio's
     // `event_interval`, and scheduling with `SCHED_BATCH`.
@@ -289,8 +290,8 @@ fn intake(node: &Node, has_pool: bool) -> Intake {
     }
 }
 
-/// Refuses to start if a queued transaction no longer fits into a block. An accepted transaction must not be
-/// dropped (P3) or overtaken.
+/// Refuses to start if a queued transaction no longer fits into a block. The transaction was accepted, so the
+/// node may neither drop it (P3) nor let later transactions overtake it.
 fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
     let room = max_block_bytes.saturating_sub(TX_FRAME);
     let largest = store.queue().load()?.into_iter().map(|(_, tx)| tx.0.len()).max().unwrap_or(0);
@@ -309,9 +310,9 @@ fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
 /// After a crash, the store may be behind the guard until Raft has reapplied its log. The signer then refuses
 /// to sign, but only until the store has caught up.
 ///
-/// `last_signed` covers only blocks since this member became the sole voter, because only those signatures
-/// are certainly its own. The guard may lag behind signatures made by other members, and is advanced later
-/// (`docs/adr/0007-double-sign-guard.md`).
+/// `last_signed` considers only blocks produced since this member became the sole voter, because only those
+/// were certainly signed by this member. Other members may have signed the earlier blocks. The guard is
+/// allowed to lag behind their signatures, and is advanced later (`docs/adr/0007-double-sign-guard.md`).
 fn progress(reader: &Reader) -> Result<Progress, ExitError> {
     let mut height = reader.tip().height;
     let last_block = height;

@@ -52,7 +52,7 @@ impl From<NoProducer> for ExitError {
 #[derive(Debug)]
 pub struct Start {
     pub config: Config,
-    /// The genesis. If there is a key, it matches the genesis' proposer.
+    /// The genesis. If `key` is set, that key belongs to the proposer named in the genesis.
     pub genesis: Genesis,
     /// The signing key. Witnesses, full nodes and light nodes have none.
     pub key: Option<FileKey>,
@@ -115,7 +115,8 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
         return Ok(genesis);
     }
     genesis::check_proposer(&files.genesis(), &genesis, &files.signer(), keys::address(files)?)?;
-    // Skip stdin: it can be read only once, and the passphrase there is meant for `baton start`.
+    // Do not check a passphrase on stdin. Stdin can be read only once, and `baton start` still needs to read
+    // the passphrase.
     if let Some(file) = config.passphrase_file.as_deref().filter(|file| *file != Path::new("-")) {
         keys::read_passphrase(file)?;
     }
@@ -131,12 +132,14 @@ pub fn check_produces(store: &Store) -> Result<(), ExitError> {
     if store.reader().follow().is_some() { Err(NoProducer::Follows.into()) } else { Ok(()) }
 }
 
-/// Prevents a node from forming a new single-node cluster if its home was created to join a cluster or to
-/// restore a sequencer. `belongs` is true if the store already belongs to a cluster.
+/// Prevents a node from starting a second chain. A home that was created to join a cluster or to restore a
+/// sequencer must not form a new single-node cluster.
+///
+/// `belongs` is true if the store already belongs to a cluster. The check then always passes.
 ///
 /// # Errors
 ///
-/// Returns an error if such a node belongs to no cluster and its settings would make it start a second chain.
+/// Returns an error if the node has such a home, and its settings would make it form a cluster alone.
 pub fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
     let alone = config.raft.cluster.as_ref().is_none_or(|cluster| cluster.first == BootstrapMode::Alone);
     if !belongs && alone && config.node.catch_up.is_none() && config.files.restored_mark().exists() {

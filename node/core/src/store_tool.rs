@@ -111,8 +111,8 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
     let (reader, identity) = (store.reader(), store.identity());
     let tip = reader.tip();
     let mut engine = app::engine(&place.files, &place.settings, genesis, store)?;
-    // An engine that never ran has no position, which is not an error. An external engine needs a runtime for
-    // its connection.
+    // An engine that never ran has no position, so a failure here is ignored. The call runs on a tokio
+    // runtime, because an external engine needs one for its connection.
     let position = this_thread()?.block_on(engine.position()).ok();
     let membership = reader.membership();
     let members = membership.membership().nodes();

@@ -196,7 +196,8 @@ fn write(pair: &Pair, cert: &Path, key: &Path, others: &[(&Path, &String)]) -> R
     let all = write_all(pair, key, public, &mut written);
     if all.is_err() {
         for path in written {
-            // If the removal fails, the next attempt reports the leftover file.
+            // A failed removal is ignored here, because the next run of the command reports the leftover
+            // file.
             let _ = std::fs::remove_file(path);
         }
     }
@@ -243,11 +244,12 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_whole_leaves_nothing_behind() {
+    fn a_failed_write_leaves_no_files_behind() {
         let home = tempfile::tempdir().unwrap();
         let pair = Pair { cert: "certificate".to_owned(), key: Zeroizing::new("key".to_owned()) };
         let (key, cert) = (home.path().join("node.key"), home.path().join("none").join("node.pem"));
-        // No output file exists, but the certificate's directory cannot be created.
+        // No output file exists yet, so the key is written. Writing the certificate then fails, because a
+        // plain file has the name of its directory.
         std::fs::write(home.path().join("none"), "").unwrap();
         write(&pair, &cert, &key, &[]).unwrap_err();
         assert!(!key.exists());
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_and_a_node_are_made_with_private_keys() {
+    fn ca_and_node_files_have_the_right_modes_names_and_expiry() {
         let home = tempfile::tempdir().unwrap();
         let (authority, out) = (home.path().join("ca"), home.path().join("n1"));
         run(&ca(&authority)).unwrap();
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_exists_is_not_overwritten_and_nothing_is_half_done() {
+    fn no_file_is_written_if_any_output_file_exists() {
         let home = tempfile::tempdir().unwrap();
         let (authority, out) = (home.path().join("ca"), home.path().join("n1"));
         run(&ca(&authority)).unwrap();
@@ -318,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_does_not_outlast_its_authority() {
+    fn a_node_certificate_expires_no_later_than_its_ca() {
         let home = tempfile::tempdir().unwrap();
         let (authority, out) = (home.path().join("ca"), home.path().join("n1"));
         run(&TlsCommand::Ca { out: authority.clone(), days: 30 }).unwrap();

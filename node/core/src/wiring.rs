@@ -1,11 +1,11 @@
 //! Connects the actors of a node. This is the only module that refers to all of them.
 //!
-//! [`Wiring`] starts a cluster member, and [`crate::following::Following`] starts a full or light node. Seeded
-//! simulations depend on the order in which the actors are created and started.
+//! [`Wiring`] starts a cluster member, and [`crate::following::Following`] starts a full or light node.
+//! Seeded simulations depend on the order in which the actors are created and started.
 //!
-//! The contexts of the long-lived actors are created first and run later, so that each actor can be given the
-//! others' addresses. The fields of [`Wiring`] are public, so a test can replace any actor or external
-//! dependency before the node starts.
+//! Each long-lived actor needs the addresses of the others. Their actix contexts are therefore created first,
+//! which provides the addresses, and the actors are run later. The fields of [`Wiring`] are public, so a test
+//! can replace any actor or external dependency before the node starts.
 
 mod full_node;
 mod member;
@@ -161,7 +161,7 @@ pub struct Wiring {
     pub raft: Option<RaftPorts>,
     /// An interceptor between the producers and Raft.
     pub proposals: Option<Between<RaftPorts>>,
-    /// A recipient of other members' status reports, in place of the supervisor.
+    /// If set, this recipient gets the status reports of the other members, and the supervisor does not.
     pub told: Option<Recipient<ConditionReceived>>,
     /// Recipients of membership changes, in addition to the supervisor.
     pub members: Vec<Recipient<MembersChanged>>,
@@ -169,8 +169,8 @@ pub struct Wiring {
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// A replacement for the sequencer.
     pub sequencer: Option<SequencerPorts>,
-    /// The remaining ports of a replacement sequencer. The built-in sequencer keeps running unless both
-    /// `sequencer` and this field are set.
+    /// The ports of a replacement sequencer that are not in `sequencer`. The built-in sequencer is left out
+    /// only if both fields are set.
     pub sequencer_events: Option<SequencerEvents>,
     /// A replacement for the engine actor.
     pub engine: Option<EnginePorts>,
@@ -180,8 +180,8 @@ pub struct Wiring {
     pub da: Option<DaPorts>,
     /// A replacement for the syncer.
     pub syncer: Option<SyncerPorts>,
-    /// An interceptor for messages to the supervisor. The real supervisor always runs, and starts the
-    /// producers based on the messages that reach it.
+    /// An interceptor for messages to the supervisor. The supervisor cannot be replaced. It starts the
+    /// producers based on the messages that the interceptor lets through.
     pub supervisor: Option<Between<SupervisorPorts>>,
     /// A replacement for the peer-to-peer actor.
     pub p2p: Option<P2pPorts>,

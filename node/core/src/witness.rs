@@ -1,4 +1,4 @@
-//! A stub for the engine, the signer and the DA client, which a witness does not have.
+//! A stub that replaces the engine, the signer and the DA client on a witness, which has none of these.
 //!
 //! A witness never holds a grant, so the stub should receive no requests. It refuses any request that does
 //! arrive, with an error that names the missing component.

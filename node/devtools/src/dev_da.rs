@@ -357,7 +357,7 @@ fn respond(status: StatusCode, body: String) -> Response {
     (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
-/// Executes one request with fault injection, and returns its id and its JSON result.
+/// Executes one request, with any injected delay or failure. Returns the request's id and the JSON result.
 async fn answer(shared: &Arc<ServerState>, text: Bytes) -> (Option<Value>, Result<String, RpcError>) {
     let request = match Request::read(&text) {
         Ok(request) => request,

@@ -186,8 +186,8 @@ impl From<Error> for ExitError {
     }
 }
 
-/// Returns the devnet's exit code for a child that failed to start. Baton's specific exit codes are passed
-/// through.
+/// Returns the exit code of the devnet after a child has failed to start. If the child exited with one of
+/// Baton's specific exit codes, the devnet uses the same code.
 fn code_of_child(code: Option<i32>) -> ExitCode {
     let codes = [ExitCode::Usage, ExitCode::Integrity, ExitCode::RetryLater, ExitCode::Config];
     codes.into_iter().find(|known| code == Some(*known as i32)).unwrap_or(ExitCode::Other)

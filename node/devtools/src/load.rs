@@ -369,8 +369,8 @@ mod tests {
         let (summary, _) =
             post(&args(&["--url", &both, "--for", "300ms", "--connections", "2"])).await.unwrap();
         assert!(summary.accepted > 0 && summary.posted_again > 0);
-        // A failed transaction is retried on the other node until the run ends. Each of the two connections
-        // can therefore record at most one failure, in its last attempt.
+        // A failed transaction is retried on the other node, and counts as a failure only if the run ends
+        // first. Each of the two connections can therefore record at most one failure.
         assert!(summary.back_pressure + summary.failed <= 2, "{summary:?}");
         assert!(node.posted.load(Ordering::SeqCst) >= summary.accepted);
     }

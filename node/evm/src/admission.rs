@@ -53,7 +53,8 @@ pub fn admit(shared: &EvmHandle, backend: &dyn Backend, raw: &Tx) -> Result<Pend
 
 /// Like `admit`, but also succeeds if the transaction is already pending or executed.
 ///
-/// A client that repeats a request can then get the transaction's status from the sequencer's queue.
+/// A client that repeats a request is therefore not rejected here. Its request reaches the sequencer's queue,
+/// which reports the transaction's status.
 ///
 /// # Errors
 ///

@@ -1,7 +1,8 @@
 //! Executes the transactions of one block.
 //!
-//! The caller supplies the block environment (time, fees, limits, parent). The node derives it from the
-//! chain, and Ethereum's public tests read it from fixture files.
+//! The caller supplies the block environment (time, fees, limits, parent). A running node derives the
+//! environment from the chain. When Ethereum's public test suite is run, the environment comes from the
+//! fixture files instead.
 
 use std::collections::BTreeMap;
 
@@ -140,8 +141,8 @@ fn refusal(error: &BlockExecutionError) -> Refusal {
 pub(crate) fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
     let mut changes = BTreeMap::new();
     for (address, account) in bundle.state {
-        // No older storage needs clearing. Since Cancun, an account can be destroyed only by the transaction
-        // that created it.
+        // Since Cancun, an account can be destroyed only by the transaction that created it. A destroyed
+        // account therefore has no storage from earlier blocks that would need to be cleared.
         let slots: BTreeMap<U256, U256> = account
             .storage
             .iter()

@@ -17,7 +17,8 @@ pub struct Builder<'a> {
     pub chain: &'a Chain,
     /// The store. It must contain the parent block.
     pub backend: &'a dyn Backend,
-    /// The state after the parent block. It must be recreated after an error, or if the batch is not written.
+    /// The state after the parent block. The caller must recreate this `State` if building fails, or if it
+    /// does not write the batch.
     pub state: &'a mut State,
     /// Output batch for the state, trie nodes, undo log, receipts and block record.
     pub batch: &'a mut Batch,

@@ -48,8 +48,8 @@ impl std::fmt::Debug for StateAt<'_> {
 }
 
 impl<'a> StateAt<'a> {
-    /// Creates a view of the current state. Only the task that writes the state may use this view, because a
-    /// concurrent write would change it.
+    /// Creates a view of the current state. Only the task that writes the state may use this view. For any
+    /// other task, the state could change between two reads.
     #[must_use]
     pub fn now(backend: &'a dyn Backend) -> Self {
         Self { backend, number: None, failure: Failure::default() }

@@ -1,8 +1,9 @@
 //! Validates events of Ethereum's deposit contract (EIP-6110).
 //!
 //! Since Prague, a header commits to the block's deposits, and a malformed deposit event makes the block
-//! invalid. Malformed events are possible here, because a genesis can name any contract as the deposit
-//! contract. The engine skips a transaction that emits a malformed event. Otherwise the chain would halt.
+//! invalid. On a Baton chain such events can occur, because a genesis can name any contract as the deposit
+//! contract. An invalid block would halt the chain, so the engine skips any transaction that emits a
+//! malformed event.
 
 use alloy_evm::eth::eip6110::{DepositEvent, MAINNET_DEPOSIT_CONTRACT_ADDRESS};
 use alloy_evm::eth::spec::EthExecutorSpec;
@@ -14,8 +15,8 @@ use crate::chain::Chain;
 /// Length of a deposit event's data, in bytes.
 const LENGTH: usize = 576;
 
-/// The constant words of a deposit event, as `(byte position, value)`: five field offsets, then five field
-/// lengths.
+/// The 32-byte words that are the same in every well-formed deposit event, as `(byte position, value)`. The
+/// first five hold the offsets of the event's fields, and the last five hold their lengths.
 const LAYOUT: [(usize, u64); 10] = [
     (0, 160),
     (32, 256),

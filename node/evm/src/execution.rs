@@ -3,7 +3,7 @@
 //! All results of a block are written in one unsynced batch: state, tries, receipts, undo log and the
 //! engine's position (how far it has executed). In the store's write-ahead log, that batch comes after the
 //! block itself. After a crash, the engine can therefore be behind the stored blocks but never ahead of them
-//! (P4). The missing blocks are then executed again.
+//! (P4). Blocks whose results were lost are executed again.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -109,8 +109,8 @@ pub struct Evm {
     pub(crate) shared: EvmHandle,
     /// The engine's in-memory state. `None` before `init_chain`.
     at: Option<LoadedState>,
-    /// Whether `at` must be reloaded before use, because a failed write may have left it different from the
-    /// store.
+    /// Whether `at` must be reloaded from the store before use. After a failed write, `at` may differ from
+    /// the store.
     needs_reload: bool,
     /// The store generation from which `at` was loaded. The generation changes when the store is reopened.
     generation: u64,
@@ -158,7 +158,8 @@ pub fn block_record(backend: &dyn Backend, number: u64) -> Result<Option<BlockRe
     bytes.map(|bytes| tables::decode("a block", &bytes)).transpose()
 }
 
-/// Reads the block number and index of a transaction. Returns `None` if no stored block executed it.
+/// Reads where a transaction was executed: the number of its block, and its index in that block. Returns
+/// `None` if no stored block executed it.
 ///
 /// # Errors
 ///
@@ -245,7 +246,8 @@ impl Evm {
     }
 
     fn loaded_state(&mut self) -> Result<Option<&mut LoadedState>, EngineError> {
-        // A reopened store may have lost its most recent unsynced writes.
+        // A reopened store may have lost its most recent unsynced writes, so reload the state if the
+        // generation has changed.
         let generation = self.backend.generation();
         if self.needs_reload || generation != self.generation {
             self.at = LoadedState::load(self.backend.as_ref()).map_err(failed)?;
@@ -288,7 +290,8 @@ impl Evm {
         Ok(())
     }
 
-    /// Decodes transactions and recovers their senders, reusing entries of the pool.
+    /// Decodes transactions and recovers their senders. Transactions that are in the pool are taken from
+    /// there, already decoded.
     fn read(&self, txs: &[Tx]) -> Vec<Result<Sent, Refusal>> {
         let known = |tx: &Tx| self.shared.pool.by_id(&tx.hash()).map(|waiting| (*waiting.tx).clone());
         let known: Vec<Option<Sent>> = txs.iter().map(known).collect();
@@ -315,7 +318,8 @@ impl Evm {
         }
         let txs = self.read(block.txs());
         let time = block.header().time.0 / 1_000_000_000;
-        // The in-memory state is ahead of the store until the batch is written.
+        // Execution changes the in-memory state before the batch is written. Set the flag now, so that the
+        // state is reloaded if anything fails in between.
         self.needs_reload = true;
         let result = self.run(hash, time, &txs);
         let (ran, batch, head, record) = result.map_err(failed)?;
@@ -353,8 +357,8 @@ impl Evm {
         Ok((ran, batch, head, record))
     }
 
-    /// Removes a block's transactions from the pool. Also removes their senders' transactions with lower
-    /// nonces.
+    /// Removes a block's transactions from the pool. For each one, also removes any transaction from the same
+    /// sender that has a lower nonce.
     fn remove_from_pool(&self, txs: &[Result<Sent, Refusal>]) {
         for tx in txs.iter().flatten() {
             self.shared.pool.forget(tx.tx_hash());
@@ -408,8 +412,8 @@ impl Evm {
         self.commit(batch, head, Some(parent))
     }
 
-    /// Reports a corruption error as temporary if the store was reopened during the call, so that the caller
-    /// retries.
+    /// Turns a corruption error into a temporary error if the store was reopened during the call, so that the
+    /// caller retries. A reopened store may have lost recent writes, which can look like corruption.
     fn retryable_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
@@ -430,10 +434,10 @@ impl Evm {
     }
 }
 
-/// Prunes the states of the blocks before block `below`. Always keeps the states from the last final block
-/// onwards, because a rollback may need them.
+/// Prunes the states of all blocks with a number less than `below`. The states of the last final block and of
+/// all later blocks are always kept, because a rollback may need them.
 ///
-/// Prunes at most 16 states per call, because pruning delays the block being executed.
+/// Prunes at most 16 states per call, because pruning delays the execution of the current block.
 fn prune_states(
     backend: &dyn Backend,
     batch: &mut Batch,

@@ -66,8 +66,8 @@ impl Filter<'_> {
                 Err(_) => statuses[index] = FilterStatus::Remove,
             }
         }
-        // A forced transaction may use the same nonce as a queued one. If a sender has a forced transaction,
-        // its queued transactions therefore wait for the next block.
+        // A forced transaction may use the same nonce as a queued transaction from the same sender. To avoid
+        // that conflict, the sender's queued transactions wait for the next block.
         let forced: Vec<Address> = forced
             .iter()
             .zip(&statuses)
@@ -81,7 +81,8 @@ impl Filter<'_> {
                 true => vec![],
                 false => self.select_for_sender(candidates, &account, &mut statuses),
             };
-            // Sort the sender's transactions by nonce, within the queue positions that they already occupy.
+            // Reorder the sender's transactions by nonce. They only swap queue positions among themselves, so
+            // the transactions of other senders do not move.
             let mut sorted = runs.clone();
             sorted.sort_unstable();
             places.extend(runs.into_iter().zip(sorted));
@@ -127,8 +128,8 @@ impl Filter<'_> {
         }
     }
 
-    /// Decodes and checks queued transactions. Those already in the pool are reused, and new valid ones are
-    /// added to it.
+    /// Decodes and checks queued transactions. A transaction that is already in the pool is taken from there.
+    /// Any other valid transaction is added to the pool.
     fn read(&self, queued: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
         let known: Vec<Option<PendingTx>> = queued.iter().map(|raw| self.pool.by_id(&raw.hash())).collect();
         let unknown: Vec<&Tx> =
@@ -145,7 +146,8 @@ impl Filter<'_> {
 
     /// Returns the indices of one sender's executable transactions, in nonce order.
     ///
-    /// Marks replaced, stale, expired and unaffordable transactions for removal in `statuses`.
+    /// Marks a transaction for removal in `statuses` if it was replaced, its nonce is already used, it has
+    /// waited too long, or the sender cannot afford it.
     fn select_for_sender(
         &self,
         mut candidates: Vec<Candidate>,

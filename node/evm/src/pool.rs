@@ -1,8 +1,8 @@
 //! The mempool: an in-memory index of pending transactions by sender and nonce.
 //!
-//! The durable queue belongs to the sequencer. This index serves queries about pending transactions. It
-//! admits new transactions by geth's rules, which wallets rely on. On the leader it also contains the
-//! transactions forwarded by other members.
+//! The transactions themselves are stored durably in the sequencer's queue. The pool serves queries about
+//! pending transactions. It also admits new transactions by geth's rules, because wallets rely on those
+//! rules. On the leader, the pool also contains the transactions that other members have forwarded.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,8 +22,9 @@ const PRICE_BUMP: u128 = 10;
 /// Maximum number of transactions per sender that wait behind a nonce gap.
 const MAX_GAPPED: usize = 1024;
 
-/// Pool size, in transactions and in bytes, from which new transactions behind a nonce gap are rejected. If
-/// the gap is never filled, they would occupy the pool for hours.
+/// The pool counts as busy once it holds `BUSY_TXS` transactions or `BUSY_BYTES` bytes. A busy pool rejects
+/// new transactions that would wait behind a nonce gap. If the gap were never filled, they would occupy the
+/// pool for hours.
 const BUSY_TXS: usize = 25_000;
 const BUSY_BYTES: usize = 16 << 20;
 
@@ -36,7 +37,7 @@ pub struct PendingTx {
     pub tx: Arc<Sent>,
     /// The transaction's id in the sequencer's queue.
     pub id: Hash,
-    /// Timestamp of the latest block when the transaction arrived, in seconds.
+    /// The timestamp, in seconds, of the block that was the latest one when the transaction arrived.
     pub since: u64,
 }
 
@@ -92,8 +93,8 @@ impl Pool {
 
     /// Adds a transaction that is already in the sequencer's queue, without admission checks.
     ///
-    /// If the pool has a transaction with the same sender and nonce, the new one must pay enough to replace
-    /// it.
+    /// If the pool has a transaction with the same sender and nonce, the new transaction is added only if it
+    /// pays enough to replace the old one.
     pub fn note(&self, waiting: PendingTx) {
         let mut inner = self.lock();
         let same_nonce =
@@ -237,8 +238,8 @@ impl Inner {
         self.bytes += waiting.bytes();
         if let Some(old) = self.by_sender.entry(sender).or_default().insert(nonce, waiting) {
             self.bytes -= old.bytes();
-            // The same transaction can be inserted twice. In that case, the index entries of `old` are the
-            // ones just written, so keep them.
+            // The same transaction can be inserted twice. `old` then has the same index keys as the new
+            // entry, so removing them would drop the new entry from the indexes.
             if *old.tx.tx_hash() != hash {
                 self.by_hash.remove(old.tx.tx_hash());
                 self.by_id.remove(&old.id);
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn when_too_many_txs_wait_nonce_gaps_are_refused_at_admission() {
+    fn a_busy_pool_refuses_transactions_behind_a_nonce_gap() {
         let (pool, rich) = (Pool::default(), Account { balance: U256::MAX, ..Account::EMPTY });
         pool.admit(waiting(1, 5), &rich).unwrap();
         (0..BUSY_TXS as u64).for_each(|sender| pool.note(waiting(sender + 10, 0)));

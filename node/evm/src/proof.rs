@@ -29,7 +29,7 @@ pub struct Proof {
     pub account: Account,
     /// Trie nodes on the path from the state root to the account.
     pub nodes: Vec<Bytes>,
-    /// For each requested slot, its value and the trie nodes on the path from the storage root.
+    /// For each requested slot: its value, and the trie nodes on the path from the storage root to that slot.
     pub slots: Vec<(U256, Vec<Bytes>)>,
 }
 

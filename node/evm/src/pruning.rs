@@ -11,15 +11,16 @@ use crate::snapshot::HISTORY;
 use crate::state;
 use crate::tables::{Head, Key};
 
-/// Limits on the blocks pruned per write batch and per call. The engine serves no other request during a
-/// call.
+/// Maximum number of blocks pruned in one write batch, and in one call. A call must stay short, because the
+/// engine serves no other request meanwhile.
 const BLOCKS_PER_BATCH: u64 = 256;
 const MAX_BLOCKS_PER_CALL: u64 = 4_096;
 
 impl Evm {
     /// Prunes blocks up to the given height, or until the limit per call is reached.
     ///
-    /// Keeps blocks that are not final or that `BLOCKHASH` can still access.
+    /// Blocks that are not final are kept. So are the recent blocks whose hashes the `BLOCKHASH` opcode can
+    /// read.
     pub(crate) fn prune_blocks(&mut self, up_to: u64) -> Result<(), EngineError> {
         let head = self.at()?.head.clone();
         let up_to = up_to.min(head.finalized).min(head.number.saturating_sub(HISTORY));
@@ -39,8 +40,9 @@ impl Evm {
         let mut head = self.at()?.head.clone();
         let mut batch = Batch::default();
         let mut add = |head: &mut Head| -> Result<(), StoreError> {
-            // A rollback needs the record of its target block, so it cannot go below the first retained
-            // block. Delete the undo logs up to and including that block.
+            // A rollback needs the record of its target block, so no rollback can go below `last + 1`, the
+            // first block that is kept. The undo log of that block only leads to the block below it, so
+            // delete that log along with the earlier ones.
             for number in head.oldest.max(first - 1) + 1..=last + 1 {
                 state::forget(&mut batch, number, &state::undo(backend.as_ref(), number)?);
                 head.oldest = number;

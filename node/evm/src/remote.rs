@@ -53,8 +53,8 @@ impl Dialect {
     /// The dialect names accepted in the configuration.
     pub const NAMES: &'static [&'static str] = &["evolve", "testing"];
 
-    /// Returns whether each block needs a later timestamp than its parent. ev-reth allows several blocks per
-    /// second.
+    /// Returns whether each block's timestamp must be at least one second later than its parent's. ev-reth
+    /// does not require this: it allows several blocks with the same timestamp.
     #[must_use]
     pub const fn needs_rising_seconds(self) -> bool {
         matches!(self, Self::Testing)
@@ -101,7 +101,8 @@ pub struct Config {
     /// Maximum total size of a block's transactions, including forced ones.
     pub block_bytes: usize,
     /// Whether another sequencer still drives the client, for example while this node imports that
-    /// sequencer's chain. The node then only compares blocks and never modifies the client.
+    /// sequencer's chain. The node then never modifies the client. It only checks that the client's blocks
+    /// match the chain's blocks.
     pub follows: bool,
     /// The wall clock in seconds, for JWT timestamps.
     pub clock: Seconds,

@@ -24,8 +24,8 @@ pub struct Env(pub BTreeMap<String, String>);
 impl Env {
     /// Collects this process's variables that start with `BATON_`.
     ///
-    /// Invalid UTF-8 is converted to replacement characters, which validation rejects in the settings where
-    /// they matter.
+    /// Invalid UTF-8 is converted to replacement characters. Validation later rejects these characters in any
+    /// setting where they matter.
     #[must_use]
     pub fn of_process() -> Self {
         let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
@@ -159,8 +159,8 @@ impl Settings {
 
     /// Cleans up the value of a key with `Rule::Name`.
     ///
-    /// A value from the file is used verbatim. A value from a flag or the environment is stripped of
-    /// surrounding quotes and white space, unless it equals the key's current value.
+    /// A value from the file is used verbatim. So is a value that equals the key's current value. Any other
+    /// value is stripped of surrounding quotes and white space.
     fn clean_name<'a>(&self, key: &Key, written: &'a str, source: &Source) -> Result<&'a str, String> {
         let is_from_file = matches!(source, Source::File { .. });
         if key.rule != Rule::Name || is_from_file || self.get(key.name).typed::<String>() == written {
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_an_orchestrator_are_left_alone() {
+    fn orchestrator_variables_are_not_treated_as_misspelt_keys() {
         for name in
             ["BATON_DA_SERVICE_HOST", "BATON_DA_PORT", "BATON_DA_PORT_80_TCP", "BATON_HOME", "BATON_X_Y"]
         {

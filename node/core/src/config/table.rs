@@ -1,7 +1,9 @@
-//! The table of all settings: ev-node's keys, with how Baton handles each, and Baton's own keys.
+//! The table of all settings. It lists Baton's own keys and ev-node's keys. For each key of ev-node, it
+//! records how Baton handles that key.
 //!
-//! The file parser, the flags, the environment variables, the documentation and the typed keys are all derived
-//! from this table. Code reads a setting through its typed key: `settings.value(table::NODE_BLOCK_TIME)`.
+//! The file parser, the flags, the environment variables, the documentation and the typed keys are all
+//! derived from this table. Code reads a setting through its typed key:
+//! `settings.value(table::NODE_BLOCK_TIME)`.
 
 use baton_messages::codec::MAX_BLOCK_BYTES;
 
@@ -309,7 +311,7 @@ mod tests {
     use crate::config::key::Treatment;
 
     #[test]
-    fn every_default_keeps_its_own_rule() {
+    fn every_key_has_a_valid_default_and_a_description() {
         for key in KEYS {
             assert!(key.read(key.default).is_ok(), "{}", key.name);
             assert!(!key.doc.is_empty() && key.doc.ends_with('.'), "{}", key.name);
@@ -331,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_of_ev_node_has_a_treatment_and_we_invented_none() {
+    fn the_table_lists_exactly_the_keys_of_ev_node() {
         let list = include_str!("../../../tests/evnode-keys.txt");
         let listed = list.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
         let listed: BTreeSet<_> = listed.collect();
@@ -342,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_accepted_can_be_read() {
+    fn accepted_values_of_unsupported_keys_are_valid() {
         for key in KEYS {
             if let Treatment::Unsupported(accepted, _) = key.treatment {
                 assert!(accepted.iter().all(|text| key.read(text).is_ok()), "{}", key.name);

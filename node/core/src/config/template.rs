@@ -49,7 +49,8 @@ fn yaml(value: &Value) -> String {
             return format!("[{}]", values.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(", "));
         }
         Value::Duration(_) => Yaml::from(value.to_string()),
-        // `-` refers to this command's stdin, which a later command cannot read.
+        // The value `-` means stdin. A later command cannot read this command's stdin, so write an empty
+        // value instead.
         Value::Text(text) if text == "-" => return quoted(""),
         Value::Text(text) => return quoted(text),
     };
@@ -67,7 +68,7 @@ mod tests {
     use crate::config::{Env, Flags};
 
     #[test]
-    fn a_secret_of_the_environment_is_not_written() {
+    fn a_secret_from_the_environment_is_not_written_to_the_file() {
         let env = Env([("BATON_DA_AUTH_TOKEN".to_owned(), "token-1".to_owned())].into());
         let settings = Settings::gather(None, &Flags::default(), &env).unwrap();
         assert!(settings.iter().any(|setting| setting.value.to_string() == "token-1"), "it counts");

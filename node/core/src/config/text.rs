@@ -16,13 +16,14 @@ pub fn tidy(text: &str) -> &str {
     }
 }
 
-/// Returns the first character that is invisible or looks like an ordinary space.
+/// Returns the first character that is invisible, or that could be mistaken for an ordinary space.
 #[must_use]
 pub fn hidden(text: &str) -> Option<char> {
     text.chars().find(|letter| is_hidden(*letter))
 }
 
-/// Joiners (U+200C, U+200D) do not count as hidden, because some scripts and emoji need them.
+/// Returns whether `letter` is invisible or could be mistaken for an ordinary space. Joiners (U+200C, U+200D)
+/// do not count, because some writing systems and emoji need them.
 fn is_hidden(letter: char) -> bool {
     letter.is_control()
         || matches!(
@@ -56,7 +57,7 @@ pub fn name(letter: char) -> String {
 /// Resolves a user-supplied path.
 ///
 /// A path that exists is used literally. Otherwise quotes are stripped and `~` expands to the user's home
-/// directory. A shell expands `~` in `--home ~/x`, but not in `--home=~/x`.
+/// directory. The expansion is needed because a shell expands `~` in `--home ~/x`, but not in `--home=~/x`.
 #[must_use]
 pub fn path(written: &str) -> PathBuf {
     path_in(Path::new(""), written, std::env::home_dir().as_deref())
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stands_around_a_value_is_taken_off() {
+    fn tidy_strips_surrounding_space_quotes_and_invisible_characters() {
         for text in ["t", " t ", "t\r", "\"t\"", "'t'", "\u{feff}t", "\u{a0}t\u{200b}", "\" t\"\r\n"] {
             assert_eq!(tidy(text), "t", "{text:?}");
         }
@@ -117,7 +118,8 @@ mod tests {
         assert_eq!(meant("\"/run/p\"\r"), Path::new("/run/p"));
         assert_eq!(meant("data"), Path::new("data"));
         assert_eq!(meant("~you/x"), Path::new("~you/x"));
-        // An earlier version may have created a literal `~` directory that now holds the node's data.
+        // An earlier version of Baton may have put the node's data in a directory literally named `~`. If
+        // that directory exists, the path must not be expanded.
         std::fs::create_dir_all(here.join("~/x")).unwrap();
         assert_eq!(meant("~/x"), Path::new("~/x"));
         assert_eq!(path_in(here, "~/y", None), Path::new("~/y"));

@@ -78,7 +78,8 @@ impl Value {
             },
             Kind::Text => Ok(Self::Text(text.to_owned())),
             Kind::List => {
-                // All lists hold addresses, and an address never contains one of these separators.
+                // Splitting at these separators is safe, because every list holds addresses and no address
+                // contains a separator.
                 let items = text.split(|letter: char| matches!(letter, ',' | ';') || letter.is_whitespace());
                 let items = items.map(tidy).filter(|item| !item.is_empty());
                 Ok(Self::List(items.map(str::to_owned).collect()))
@@ -137,7 +138,7 @@ pub enum Rule {
     /// One of the listed strings.
     OneOf(&'static [&'static str]),
     NotEmpty,
-    /// A name that other nodes compare or hash, so it must not contain invisible characters.
+    /// A name that other nodes compare or hash. It must not contain invisible characters.
     Name,
     /// A valid prefix for metric names.
     MetricName,
@@ -327,8 +328,8 @@ fn is_url(text: &str) -> bool {
     })
 }
 
-/// Returns whether `text` is a single word, and so probably a misspelt log level. `tracing` would treat the
-/// word as a module name and silence all other modules.
+/// Returns whether `text` is a single word. A single word that is not a log level is probably a typo. It must
+/// be rejected, because `tracing` would treat it as a module name and silence all other modules.
 fn is_word(text: &str) -> bool {
     text.chars().all(|letter| letter.is_ascii_alphabetic())
 }
@@ -342,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_that_was_bound_is_asked_on_this_machine() {
+    fn a_wildcard_host_is_replaced_with_loopback() {
         for (bound, asked) in [
             (":7331", "127.0.0.1:7331"),
             ("0.0.0.0:7331", "127.0.0.1:7331"),
@@ -354,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_log_level_is_no_module() {
+    fn a_misspelt_log_level_is_rejected() {
         for good in ["info", "WARN", "disabled", "info,libp2p=warn", "baton_actors=debug"] {
             assert!(Rule::LogLevel.holds_for_text(good), "{good}");
         }
@@ -379,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shown_duration_is_read_again() {
+    fn a_formatted_duration_parses_to_the_same_value() {
         for millis in [0, 1, 70, 1_000, 61_001, 5_400_000, 90_000_000] {
             let duration = Duration::from_millis(millis);
             let shown = show_duration(duration);

@@ -26,10 +26,12 @@ use crate::exit::ExitError;
 /// Timeout of a request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(3);
 
-/// Maximum number of DA blocks that this command reads. A running node reads a larger backlog faster.
+/// Maximum number of DA blocks that this command reads. If more are unread, the operator should start the
+/// node, because a running node reads them faster.
 const MAX_DA_BLOCKS: u64 = 2_000;
 
-/// Returns an error message for the first of `paths` that exists but that this user cannot read.
+/// Finds the first of `paths` that exists but is unreadable for this user, and returns an error message about
+/// it.
 #[must_use]
 pub fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
     paths.find_map(|path| match File::open(path) {
@@ -114,8 +116,8 @@ fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)
     std::iter::successors(Some(error), |error| (*error).source())
 }
 
-/// Scans DA from height `from` for blocks of the chain. The result shows whether DA has blocks above `last`,
-/// this node's last block.
+/// Scans DA for the chain's blocks, starting at DA height `from`. `last` is this node's last block. The
+/// result shows whether DA has any block above `last`.
 pub async fn seen_on_da(
     config: &Config,
     genesis: &Genesis,
@@ -157,12 +159,12 @@ const MAX_UNREADABLE: u32 = 16;
 /// A reason why DA may hold later blocks than the scan found.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Gap {
-    /// DA has a block's data but not its header. The header was signed too, because the key signs it before
-    /// the data.
+    /// DA has a block's data but not its header. The key signs the header before the data, so a signed header
+    /// for that block must exist.
     #[error("DA has the data of block {0}, so that block was signed, but not its header")]
     NoHeader(Height),
-    /// One DA node reported a new DA block, but the block has not yet reached the DA node that serves the
-    /// reads.
+    /// One DA node reported a new DA block as its head. The request for that block went to another DA node,
+    /// which does not have it yet.
     #[error("DA block {0} has not reached all DA nodes yet")]
     Spreading(DaHeight),
     /// A DA block could not be read.
@@ -180,10 +182,11 @@ pub enum Gap {
     Behind {
         /// The DA node's newest block.
         head: DaHeight,
-        /// A later block that this node has read or posted to.
+        /// A later DA block. This node has already read it, or has posted blobs to it.
         known: DaHeight,
     },
-    /// Too many DA blocks are unread. A running node reads them faster.
+    /// Too many DA blocks are unread for this command. The operator should start the node, which reads them
+    /// faster.
     #[error("{0} DA blocks are still to be read: start the node again to read them")]
     Backlog(u64),
     /// No DA node is configured, or the DA node does not report its head.
@@ -191,12 +194,13 @@ pub enum Gap {
     NoHead(String),
 }
 
-/// The headers and data signed by the proposer that were found on DA.
+/// The result of a DA scan: the highest header and the highest data that the proposer has signed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shown {
     /// The highest header.
     pub header: Option<(Height, Hash)>,
-    /// The height of the highest signed data. Data is signed after its header, but may reach DA first.
+    /// The height of the highest signed data. It may exceed the height of `header`, because a block's data
+    /// can reach DA before its header.
     data: Option<Height>,
     /// A reason why DA may have more blocks.
     pub unread: Option<Gap>,
@@ -208,8 +212,8 @@ impl Shown {
         Self { unread: Some(why), ..Self::default() }
     }
 
-    /// Returns the height of a block above `last` whose data is on DA without its header. Such a block was
-    /// signed, but cannot be restored from DA.
+    /// Returns the height of a block whose data is on DA but whose header is not. Only blocks above `last`
+    /// count. Such a block was signed, but cannot be restored from DA.
     pub fn headless(&self, last: Height) -> Option<Height> {
         let seen = last.max(self.header.map_or(Height(0), |(height, _)| height));
         self.data.filter(|height| *height > seen)
@@ -275,8 +279,8 @@ async fn shown(
                     }
                 }
             }
-            // A different DA node must have reported the head. The DA node that replied here may be many
-            // blocks behind.
+            // The DA node that replied does not have this block yet, so the head must have come from a
+            // different DA node. This one may be many blocks behind, so keep reading the older blocks.
             Err(DaError::FromTheFuture(_)) => {
                 shown.unread.get_or_insert(Gap::Spreading(height));
             }
@@ -294,8 +298,8 @@ async fn shown(
 
 /// Returns the range of DA blocks that have not been read yet.
 ///
-/// Fails if the DA head is below the blocks that were already read. The DA node then lags or serves another
-/// network, so it cannot rule out later blocks.
+/// Fails if the DA head is below a DA block that this node has already read. In that case the DA node lags or
+/// serves another network, so its replies cannot prove that the chain has no later blocks.
 fn unread(from: DaHeight, head: DaHeight) -> Result<RangeInclusive<u64>, Gap> {
     let from = from.0.max(1);
     if head.0.saturating_add(1) < from {
@@ -355,7 +359,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_key_has_signed_counts_whatever_else_cannot_be_read() {
+    async fn the_scan_finds_signed_blocks_despite_unreadable_da_blocks() {
         let broken = || Err(DaError::Other("pruned".to_owned()));
         let (hash, nine) = header(9, &key());
         let stranger = FileKey::from_seed(&[8; 32]);

@@ -48,8 +48,8 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     let genesis = genesis::load(&files.genesis())?;
     let mut record = match Record::read(files)? {
         Some(record) => record,
-        // This command also lets an operator force a restored sequencer to stop catching up and take over.
-        // Such a node has no import record, so build one.
+        // A restored sequencer (one that has lost its store) has no import record, so build one. An operator
+        // can then use this command to end that node's catch-up and force the takeover.
         None if config.node.catch_up.is_some() => Record {
             from: root.to_owned(),
             chain_id: genesis.chain_id.clone(),
@@ -83,8 +83,9 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     ))
 }
 
-/// Maximum number of stored blocks that were not found on DA. Above this number, the operator must confirm
-/// the takeover. Some lag is normal, because the old sequencer posts its blocks a few seconds late.
+/// Maximum number of blocks that this node may have in its store without having found them on DA. Above this
+/// number, the operator must confirm the takeover. Some lag is normal, because the old sequencer posts its
+/// blocks a few seconds late.
 const MAX_BLOCKS_AHEAD_OF_DA: u64 = 1_000;
 
 /// Runs all checks and then takes over the chain, which cannot be undone. Also completes an interrupted
@@ -118,9 +119,9 @@ fn take_over(
             ))));
         }
         let old = facts::old_sequencer(&record.old_rpc).await;
-        // The old home may have been copied from another machine. Its loopback address then refers to that
-        // machine. A refused connection on this machine therefore does not prove that the old sequencer has
-        // stopped.
+        // The old home may have been copied from another machine. A loopback address in its configuration
+        // then means that other machine, but the probe went to this one. So a refused connection does not
+        // prove that the old sequencer has stopped.
         let old = match old {
             Old::Stopped if record.old_data.is_empty() && is_loopback(&record.old_rpc) => Old::Unknown(format!(
                 "nothing listens at {} on this machine, but the old sequencer may run on another one: set --old-rpc to its \
@@ -167,8 +168,8 @@ async fn scan_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<
     Ok(facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, reader.tip().height).await)
 }
 
-/// Verifies an earlier takeover if the store is already converted. That takeover either finished or was
-/// interrupted after converting the store.
+/// Handles a store that an earlier run of this command has already converted. Checks that the earlier run
+/// took over at the same block. That run either finished, or was interrupted after it converted the store.
 fn verify_earlier_takeover(record: &Record, reader: &Reader, height: Height) -> Result<Finished, ExitError> {
     let Some(finished) = record.finished else {
         return Err(ExitError::config(
@@ -210,8 +211,8 @@ fn check_guard(
 
 /// Sets the guard to the last imported block, so that the key signs only later blocks.
 ///
-/// Returns the term recorded in the guard. If the guard is left over from a lost store, that is the term of
-/// its last signature.
+/// Returns the term recorded in the guard. A restored sequencer may still have the guard that it used before
+/// it lost its store. The returned term is then the term of that guard's last signature.
 pub(crate) fn guard(
     files: &Home,
     genesis: &Genesis,
@@ -221,7 +222,8 @@ pub(crate) fn guard(
     let committed = check_guard(files, genesis, reader, finished)?;
     match keys::guard_from_committed(files, genesis, &committed, true) {
         Ok(_) => {}
-        // The guard was already set by an interrupted takeover, or before the store was lost.
+        // The guard already records this block. Either an interrupted takeover set it, or the sequencer
+        // signed the block before it lost its store.
         Err(KeysError::GuardInOrder { height, .. }) if height == finished.height => {}
         Err(error) => return Err(error.into()),
     }
@@ -235,8 +237,8 @@ pub(crate) fn read_guard(files: &Home, genesis: &Genesis) -> Result<Option<Guard
     Guard::open(&slots, &chain).map_err(ExitError::config)
 }
 
-/// Refuses the takeover if the guard records a block above `height`, or a block that differs from the
-/// store's. Otherwise the key would sign a height twice (P2).
+/// Refuses the takeover if the guard records a block above `height`, or a block that differs from the store's
+/// block at the same height. In both cases, a takeover would make the key sign a height twice (P2).
 ///
 /// A damaged guard is also refused, because only an operator can determine what it recorded.
 fn refuse_other(files: &Home, genesis: &Genesis, reader: &Reader, height: Height) -> Result<(), ExitError> {

@@ -1,7 +1,7 @@
 //! Decides whether this node may take over the chain.
 //!
-//! This module does no I/O. It takes `Facts`, and returns either warnings or a `Refusal` with the reason and
-//! the remedy.
+//! This module does no I/O. Its input is `Facts`. If the takeover is allowed, it returns a list of warnings.
+//! Otherwise it returns a `Refusal` with the reason and the remedy.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -13,9 +13,10 @@ use baton_messages::types::{Hash, Height};
 pub enum Seen {
     /// The source is not configured. The text gives the reason.
     Nobody(String),
-    /// The source may have later blocks. The text gives the reason.
+    /// The source could not be checked completely, so it may have later blocks. The text gives the reason.
     Silent(String),
-    /// The height and hash of the source's highest header from the proposer, if it has any.
+    /// The height and hash of the highest header that the source has; `None` if it has no header. Only
+    /// headers signed by the proposer count.
     Highest(Option<(Height, Hash)>),
 }
 
@@ -233,8 +234,8 @@ impl Facts {
         self.others.iter().map(|(origin, seen)| (*origin, seen))
     }
 
-    /// Returns the highest block that any source has, with that source's name, if the block is above the
-    /// operator's `--at`.
+    /// Returns the highest block above the operator's `--at` that any source has, and the name of that
+    /// source.
     fn later(&self) -> Option<(&'static str, Height)> {
         let known = self.others().filter_map(|(origin, seen)| match seen {
             Seen::Highest(Some((theirs, _))) => Some((origin, *theirs)),
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn another_height_than_the_stores_is_refused() {
+    fn a_height_other_than_the_tip_is_refused() {
         let behind = Facts { height: Height(101), ..facts() };
         assert_eq!(judge(&behind, Waived::default()), Err(Refusal::Behind { tip: TIP, height: Height(101) }));
         let ahead = Facts { height: Height(99), ..facts() };
@@ -313,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_no_consent_unless_it_is_taken_for_it() {
+    fn an_inconclusive_source_prevents_takeover_unless_waived() {
         let silent = Facts { others: vec![("DA", Seen::Silent("refused".into()))], ..facts() };
         assert!(matches!(judge(&silent, Waived::default()), Err(Refusal::Silent { origin: "DA", .. })));
         let notes = judge(&silent, Waived { silence: true, key_stays: false }).unwrap();
@@ -321,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_key_must_be_gone_or_its_staying_be_said() {
+    fn a_key_left_in_the_old_home_prevents_takeover_unless_waived() {
         let stays = Facts { key: Some("/old/config/signer.json".into()), ..facts() };
         let refused = judge(&stays, Waived::default()).unwrap_err();
         assert!(refused.to_string().contains("mv /old/config/signer.json"), "{refused}");

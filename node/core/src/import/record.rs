@@ -1,8 +1,8 @@
-//! The import record, `config/import.json`: the origin of an import and the block at which the chain was
-//! taken over.
+//! The import record, `config/import.json`. It names the old home, and the block at which the chain was taken
+//! over.
 //!
-//! The record is kept next to the key instead of in the store, so that it survives removing or restoring the
-//! store.
+//! The record is kept next to the key instead of in the store, so that it survives if the store is removed or
+//! restored.
 
 use std::path::{Path, PathBuf};
 
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_is_not_taken_for_none() {
+    fn a_damaged_record_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let files = Home::new(dir.path());
         record(None).write(&files, Overwrite::Refuse).unwrap();

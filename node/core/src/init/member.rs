@@ -1,7 +1,7 @@
-//! The parts of `baton init` that set up a home for an existing chain: a cluster member (`--member`), a
-//! restored sequencer or a full node.
+//! The parts of `baton init` that set up a home for an existing chain. The home is for a cluster member
+//! (`--member`), a full node, or a restored sequencer, which replaces a sequencer whose store was lost.
 //!
-//! They copy the chain's files, and prevent the new home from starting a second chain.
+//! These functions copy the chain's files, and prevent the new home from starting a second chain.
 
 use std::path::{Path, PathBuf};
 
@@ -159,9 +159,11 @@ fn check_follows(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
 
 /// Copies the genesis and the key into the home.
 ///
-/// A member gets no copy of the guard, because another member's guard could let it sign conflicting headers
-/// (hazards A11, A15). A restored sequencer does get the guard. It replaces a lost machine, whose guard is
-/// the best record of the key's signatures.
+/// A member gets no copy of the guard. With another member's guard, it could sign conflicting headers
+/// (hazards A11, A15).
+///
+/// A restored sequencer does get the guard. This node replaces a lost machine, and that machine's guard is
+/// the best record of what the key has signed.
 pub(super) fn copy_chain_files(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
     if let Some(from) = &args.genesis {

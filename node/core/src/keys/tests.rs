@@ -70,7 +70,7 @@ fn committed(tip: u64, signed: u64) -> Committed {
 }
 
 #[test]
-fn what_is_exported_can_be_imported_elsewhere() {
+fn an_exported_key_can_be_imported_into_another_home() {
     let (here, there) = (Fixture::new(), Fixture::new());
     let created = create(&here.home, &passphrase(), Kdf::INSECURE).unwrap();
     let exported = export(&here.home, &passphrase()).unwrap();
@@ -85,7 +85,7 @@ fn what_is_exported_can_be_imported_elsewhere() {
 }
 
 #[test]
-fn address_and_public_key_are_ev_nodes() {
+fn address_and_public_key_match_ev_node() {
     let fixture = Fixture::new();
     let shown = import(&fixture.home, private_hex().as_bytes(), &passphrase(), FAST).unwrap();
     assert_eq!(shown.address, "56475aa75463474c0285df5dbf2bcab73da651358839e9b77481b2eab107708c");
@@ -107,7 +107,7 @@ fn a_key_is_replaced_only_by_force() {
 }
 
 #[test]
-fn what_is_no_key_is_refused_and_not_repeated() {
+fn an_invalid_key_is_refused_and_not_echoed_in_the_error() {
     let fixture = Fixture::new();
     let mut mismatched = private_hex();
     mismatched.replace_range(126.., "00");
@@ -167,7 +167,7 @@ fn a_missing_guard_is_set_to_the_last_signature_if_confirmed() {
 }
 
 #[test]
-fn a_guard_in_order_is_not_replaced() {
+fn a_valid_guard_is_not_replaced() {
     let fixture = Fixture::new();
     guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), true).unwrap();
     let again = guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), true).unwrap_err();
@@ -202,7 +202,7 @@ fn the_guard_of_another_chain_is_not_replaced() {
 }
 
 #[test]
-fn a_guard_in_use_can_be_shown_and_not_replaced() {
+fn a_guard_in_use_can_be_shown_but_not_replaced() {
     let fixture = Fixture::new();
     guard_from_committed(&fixture.home, &genesis(), &committed(9, 7), true).unwrap();
     let _running = FileGuard::open(&fixture.home.guard()).unwrap();
@@ -212,7 +212,7 @@ fn a_guard_in_use_can_be_shown_and_not_replaced() {
 }
 
 #[test]
-fn the_hosts_key_is_made_once_and_is_private() {
+fn the_p2p_key_is_created_once_with_private_permissions() {
     let fixture = Fixture::new();
     let made = node_key(&fixture.home).unwrap();
     assert_eq!(node_key(&fixture.home).unwrap().public(), made.public());
@@ -221,7 +221,7 @@ fn the_hosts_key_is_made_once_and_is_private() {
 }
 
 #[test]
-fn the_hosts_key_file_is_ev_nodes() {
+fn the_p2p_key_file_has_the_format_of_ev_node() {
     // The expected bytes are ev-node's `node_key.json` for this seed.
     let key = FileKey::from_seed(&std::array::from_fn(|i| u8::try_from(0x20 + i).unwrap()));
     let json = concat!(
@@ -235,7 +235,7 @@ fn the_hosts_key_file_is_ev_nodes() {
 }
 
 #[test]
-fn a_damaged_key_of_the_host_is_refused_and_kept() {
+fn a_damaged_p2p_key_is_refused_and_not_overwritten() {
     for damage in
         ["", "{}", "[]", r#"{"priv_key":"AAAA","pub_key":"AAAA"}"#, r#"{"priv_key":7,"pub_key":""}"#]
     {

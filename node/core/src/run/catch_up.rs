@@ -24,7 +24,7 @@ use crate::import::record::{Finished, Record};
 use crate::place::open_options;
 use crate::start::Start;
 
-/// The chain counts as idle after this many block times without a new block, but no sooner than
+/// Number of block times without a new block after which the chain counts as idle. The wait is at least
 /// `MIN_IDLE_TIME`.
 const IDLE_BLOCK_TIMES: u32 = 10;
 const MIN_IDLE_TIME: Duration = Duration::from_secs(5);
@@ -69,7 +69,8 @@ pub(super) fn begin(
         true => config.node.lazy_block_interval * 2,
         false => config.node.block_time * IDLE_BLOCK_TIMES,
     };
-    // The old sequencer may delay its blobs to fill a batch, so the required idle time must cover that delay.
+    // The old sequencer may hold back its blobs to fill a batch. The chain must stay idle for longer than
+    // that delay before this node takes over.
     let posts = match config.da.batching.strategy {
         Strategy::Immediate => config.da.block_time,
         Strategy::Size | Strategy::Time | Strategy::Adaptive => {
@@ -92,15 +93,15 @@ pub(super) fn begin(
     }))
 }
 
-/// Makes this node the chain's sequencer after the given block.
+/// Makes this node the sequencer for all blocks above the given block.
 ///
 /// The guard is updated first, so that the key never signs below that block. The store is then updated in one
-/// batch. After a crash between these steps, the takeover is repeated.
+/// batch. If the node crashes between these steps, it repeats the takeover.
 ///
 /// # Errors
 ///
-/// Returns an error if the guard or the store refuses the takeover. The store then remains that of a full
-/// node, and the takeover can be retried.
+/// Returns an error if the guard or the store refuses the takeover. The store then remains a full node's
+/// store, and the takeover can be retried.
 pub(super) async fn take_over(
     config: &Config,
     genesis: &Genesis,

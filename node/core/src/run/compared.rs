@@ -46,7 +46,7 @@ mod tests {
     use crate::config::{Env, Flags};
 
     #[test]
-    fn a_witness_shows_what_it_has() {
+    fn a_witness_reports_no_engine_settings() {
         let all = Settings::gather(None, &Flags::default(), &Env::default()).unwrap();
         let member = settings(&all, false);
         assert_eq!(member["sequencer.replay_window"], "1000");

@@ -17,7 +17,8 @@ pub(super) struct Engine {
     pub(super) execution: Option<Make<Box<dyn Execution>>>,
     /// Read access to the key-value app's state.
     pub(super) view: Option<View>,
-    /// The opened app, unless it is the key-value app. Its engine factory has been moved to `execution`.
+    /// The registered app; `None` if the engine is the key-value app. The app's engine factory has been moved
+    /// to `execution`.
     pub(super) app: Option<Opened>,
 }
 

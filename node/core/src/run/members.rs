@@ -80,8 +80,9 @@ pub(super) async fn listen(
     let parts = cluster::Parts {
         world: world.clone(),
         lives: Arc::new(FileBootStore::new(config.files.lives())),
-        // The transport identifies a peer by its storage id. Until Raft runs, look up the member's name in
-        // the store, so that a node with a copied disk cannot pass as the original member.
+        // The transport identifies a peer by its storage id, but a node with a copied disk has the same id as
+        // the original member. The transport therefore also checks the peer's name. Until Raft runs, the
+        // expected name comes from the store.
         names: Some(Arc::new(move |storage| {
             let member = reader.member(MemberId::of(storage));
             member.filter(|member| !member.address.is_empty()).map(|member| member.name)
@@ -124,11 +125,11 @@ struct AddressPreference {
 /// Number of timeouts after which a member's other address is tried first.
 ///
 /// Connecting to a vanished machine often hangs instead of failing. An urgent call then times out before it
-/// can try the other address. Without this switch, the other address would never be tried and no leader could
-/// be elected.
+/// can try the other address. If the order never changed, the other address would never be tried and no
+/// leader could be elected.
 const TIMEOUTS_BEFORE_SWITCH: u32 = 2;
-/// The same limit for an address at which the member has replied before. It is higher, because the member has
-/// probably only paused.
+/// Replaces `TIMEOUTS_BEFORE_SWITCH` if the member has replied at the preferred address before. This limit is
+/// higher, because such a member has probably only paused and not moved.
 const TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED: u32 = 40;
 
 /// The address preference for each member, by name. Clones share the same map.
@@ -149,8 +150,8 @@ impl AddressPreferences {
 
     fn timed_out(&self, name: &str, by_settings: bool) {
         self.with(name, |preference| {
-            // Ignore timeouts at the other address. Otherwise concurrent calls would switch the preference
-            // back and forth.
+            // Count only timeouts at the currently preferred address. Calls that began before a switch could
+            // otherwise switch the preference back.
             if preference.by_settings == by_settings {
                 preference.timeouts += 1;
                 if preference.timeouts
@@ -168,11 +169,11 @@ impl AddressPreferences {
     }
 }
 
-/// A transport that can dial members at other addresses than those in the Raft membership.
+/// A transport that can dial a member at an address other than the one in the Raft membership.
 ///
 /// An address in `raft.dial` is always used. An address in `raft.peers` is a fallback for a member that is
-/// not reachable at its membership address. The fallback is needed when all members move at once, because no
-/// quorum could then update the membership.
+/// not reachable at its membership address. The fallback is needed when all members change their addresses at
+/// once. Without it, they could not form the quorum that is needed to update the membership.
 struct Redialled {
     transport: Arc<dyn Transport>,
     dial: BTreeMap<String, String>,
@@ -210,7 +211,8 @@ impl Transport for Redialled {
             let again = match &called {
                 Err(CallError::Unreachable(_)) => true,
                 // The refusal may come from a different node that now has this address, so try the other
-                // address. The exception is a refusal that reports this node's disk as copied or rolled back.
+                // address. Do not retry if the refusal reports that this node's own disk was copied or rolled
+                // back.
                 Err(error @ CallError::Refused(_)) => !error.is_outlived(),
                 Err(CallError::TimedOut(_)) if class == Class::Urgent => {
                     preferences.timed_out(&name, by_settings);
@@ -310,7 +312,7 @@ mod tests {
         }
     }
 
-    /// After all machines restart, a member's old address may belong to another member or service.
+    /// After all machines restart, another member or service may be listening at a member's old address.
     #[tokio::test]
     async fn a_member_at_a_reused_address_is_called_at_the_configured_one() {
         let refused = || CallError::Refused("n3 answers".to_owned());
@@ -338,7 +340,8 @@ mod tests {
         }
     }
 
-    /// A call that times out while connecting leaves no time to try the other address.
+    /// A call that times out while connecting leaves no time to try the other address. Later calls must
+    /// therefore start with that other address.
     #[tokio::test]
     async fn after_timeouts_a_member_is_called_at_its_configured_address() {
         let timeout = || CallError::TimedOut(Duration::from_millis(50));
@@ -359,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_of_a_member_that_has_answered_is_no_move() {
+    fn an_address_that_has_answered_is_kept_through_more_timeouts() {
         let preferences = AddressPreferences::default();
         preferences.answered("n2", false);
         (1..TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED).for_each(|_| preferences.timed_out("n2", false));

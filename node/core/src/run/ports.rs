@@ -122,8 +122,8 @@ impl Ports {
     }
 }
 
-/// Starts the runtime that serves posted transactions, with one thread per two cores. It is separate from
-/// Raft's runtime, so that a flood of posts cannot delay heartbeats.
+/// Starts the runtime that handles posted transactions. It has one thread for every two cores. It is separate
+/// from Raft's runtime, so that a flood of posts cannot delay heartbeats.
 fn intake_threads() -> std::io::Result<Handle> {
     let count = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 4));
     let runtime =

@@ -89,7 +89,8 @@ pub(super) struct Running {
 impl Resources {
     /// Opens the engine, the event journal, the peer-to-peer network and the snapshots.
     ///
-    /// `catches_up` disables snapshots, because a restored sequencer needs every block.
+    /// `catches_up` is set for a sequencer that has lost its store and is fetching the chain again. That node
+    /// needs every block, so snapshots are disabled.
     ///
     /// # Errors
     ///
@@ -157,7 +158,7 @@ impl Resources {
         Ports::bind(config, app.as_ref(), *limits, rpc_metrics, registry).await
     }
 
-    /// Returns the details on the node's web page that are common to all kinds of node.
+    /// Returns the details that the node's web page shows for every kind of node.
     pub(super) fn about(&self) -> rpc::About {
         let config = &self.config;
         rpc::About {
@@ -171,7 +172,8 @@ impl Resources {
         }
     }
 
-    /// Starts the servers, the disk watch, and the status reports to the log and the service manager.
+    /// Starts the servers and the disk watch. Also starts the task that reports the node's status to the log
+    /// and to the service manager.
     pub(super) fn serve(self, ports: Ports, running: Running, servers: &mut Servers) -> Reports {
         let Self { config, genesis, store, signer, app, registry, view, .. } = self;
         let Running { condition, position, net_info, about, intake, gather, cluster, disk, engine_metrics } =

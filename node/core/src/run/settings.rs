@@ -145,8 +145,8 @@ pub(super) fn settings(
             settings: common_settings(config, agreement),
             disk_limit: (config.raft.election_timeout_max * 3).max(Duration::from_millis(500)),
             stalled_after: (config.node.block_time * 10).max(config.raft.election_timeout_max * 10),
-            // Wait long enough that a single hanging call or a few full DA blocks do not count as a DA
-            // outage.
+            // The limit is generous, so that a single hanging call does not count as a DA outage. Neither do
+            // a few DA blocks that are full.
             da_limit: (config.da.block_time * 5).max(config.da.request_timeout),
             da_every: config.da.block_time.max(Duration::from_secs(1)),
             ..supervisor::Config::default()
@@ -171,12 +171,12 @@ pub(super) fn settings(
 
 /// Returns the maximum size of a forced transaction.
 ///
-/// A block with such a transaction must fit into a blob and into a message between members. Anyone can post a
-/// forced transaction, and a block that cannot be replicated would halt the chain.
+/// A block with such a transaction must fit into a blob, and into a message between members. Otherwise anyone
+/// could halt the chain by posting a forced transaction whose block cannot be replicated.
 ///
 /// The limit must also be as high as possible, because ev-node's full nodes expect the chain to include every
-/// forced transaction that fits into a blob. Only the length of the chain id, and 1 KiB for the block's
-/// signature and framing, are therefore subtracted from the blob size.
+/// forced transaction that fits into a blob. So only two things are subtracted from the blob size: the length
+/// of the chain id, and 1 KiB for the block's signature and framing.
 pub(super) fn largest_forced(max_blob_bytes: usize, chain_id: &str) -> usize {
     max_blob_bytes.saturating_sub(FORCED_OVERHEAD + chain_id.len()).min(MAX_BLOCK_BYTES)
 }
@@ -186,14 +186,15 @@ const FORCED_OVERHEAD: usize = 1 << 10;
 /// Hashes the settings that must be equal on all members. A member with a different hash is not chosen as
 /// leader.
 ///
-/// With different values, a new leader would post blobs to another namespace or treat a duplicate transaction
-/// as new (hazard D11). `block.max_bytes` is excluded, because members accept blocks regardless of that
-/// setting. A witness uses none of these settings, so its hash is never compared.
+/// If these settings differed, a new leader could post blobs to another namespace, or treat a duplicate
+/// transaction as new (hazard D11). `block.max_bytes` is not hashed, because a member accepts the leader's
+/// blocks even if they exceed its own limit. A witness uses none of these settings, so its hash is never
+/// compared.
 fn common_settings(config: &Config, agreement: &str) -> Hash {
     let Config { da, replay_window, engine, .. } = config;
     let mut text = format!("{}\n{}\n{replay_window}", da.namespace, da.data_namespace);
-    // Append optional values only if they differ from the default, so that older versions compute the same
-    // hash.
+    // Append the following values only if they differ from the default. With the defaults, the hash then
+    // stays the same as in older versions of Baton.
     if engine.kv_roots == Roots::Testapp {
         text.push_str("\ntestapp");
     }

@@ -12,8 +12,9 @@ use tracing::{error, info, warn};
 use crate::exit::ExitError;
 use crate::failpoints;
 
-/// Timeouts for stopping the actors, including the hand-off, and for closing the store. Together with the
-/// servers' timeout, they stay below the 30 seconds after which the service manager kills the process.
+/// `PARTS_WITHIN` is the timeout for stopping the actors, including the hand-off. `CLOSE_WITHIN` is the
+/// timeout for closing the store. The service manager kills the process after 30 seconds, so these two and
+/// the servers' timeout must add up to less than that.
 const PARTS_WITHIN: Duration = Duration::from_secs(15);
 
 const CLOSE_WITHIN: Duration = Duration::from_secs(8);
@@ -21,7 +22,7 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(8);
 /// Minimum time that each actor gets to stop, even if earlier actors have used up `PARTS_WITHIN`.
 const MIN_PART_WITHIN: Duration = Duration::from_secs(2);
 
-/// An actor that logs integrity errors and forwards the first to the main task.
+/// An actor that logs every integrity error and forwards the first one to the main task.
 pub(super) struct Alarm(Option<oneshot::Sender<String>>);
 
 impl Alarm {

@@ -26,7 +26,8 @@ pub(super) fn plan(
     signer: &Signer,
 ) -> Result<SnapshotPlan, ExitError> {
     let path = config.files.snapshots();
-    // Production stops below `disk.min_free`, so a snapshot must leave twice that much space free.
+    // Production stops if the free space falls below `disk.min_free`. As a safety margin, a snapshot must
+    // leave twice that much space free.
     let files = Directory::new(&path, config.min_free_disk.saturating_mul(2));
     let opened = Snapshots::open(Arc::new(files), genesis.hash(), config.snapshot.keep);
     let snapshots = opened.map_err(|error| ExitError::retry_later(format!("{}: {error}", path.display())))?;

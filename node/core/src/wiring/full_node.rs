@@ -90,7 +90,7 @@ impl Following {
         Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
     }
 
-    /// Prepares the store for following, and returns the syncer's state for it.
+    /// Prepares the store for following a chain. Returns the state that the syncer keeps while it follows.
     async fn begin_following(&mut self, actors: &Actors) -> Result<follow::Following, FollowError> {
         let mut forks = mem::take(&mut self.forks);
         forks.push(port(&actors.observer));
@@ -109,18 +109,20 @@ impl Following {
         let links = engine::Links {
             executed: vec![port(&actors.observer)],
             health: port(&actors.observer),
-            // A hint is a block as the leader's engine built it. A full node has no use for hints, because it
-            // receives each block long after it was built.
+            // An engine hint is a block that the leader's engine has just built. A full node receives each
+            // block long after it was built, so it has no use for these hints.
             hints: None,
         };
         let (config, metrics) = (self.settings.engine.clone(), self.metrics.engine.clone());
         builder.start_engine(self.parts.execution.take(), config, links, metrics)
     }
 
-    /// Creates the observer. `left_out` describes a recorded violation of forced inclusion.
+    /// Creates the observer. If the store records that the chain has left out a forced transaction,
+    /// `left_out` describes that violation.
     fn observer(&self, left_out: Option<String>) -> Observer {
         let evidence = self.parts.store.reader().evidence();
-        // Report the fork with the lowest height, because no block becomes final from that height on.
+        // The store may hold evidence of several forks. Report the lowest one, because no block at or above
+        // its height becomes final.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
         let fork =
             lowest.map(|evidence| follow::forks::describe(evidence, self.settings.follow.headers_only));

@@ -87,7 +87,8 @@ impl Wiring {
         node
     }
 
-    /// Starts the actors that the sequencer, Raft, the syncer, the supervisor and the producers depend on.
+    /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
+    /// supervisor and the producers depend on them.
     fn start_dependencies(
         &mut self,
         builder: &Builder,
@@ -156,14 +157,14 @@ impl Wiring {
     fn start_p2p(&mut self, builder: &Builder, raft: &Addr<Raft>) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
-        // A member receives blocks only through the Raft log, so the p2p actor validates gossip against the
-        // store.
+        // A member receives blocks only through the Raft log, so it does not pass gossip to the syncer. The
+        // p2p actor validates gossip against the store instead.
         let links = p2p::Links { members: Some(port(raft)), ..p2p::Links::default() };
         Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
     }
 
-    /// Starts the inbox if the chain uses forced inclusion. Every member reads forced transactions ahead, so
-    /// that a new leader already has those that are due.
+    /// Starts the inbox if the chain uses forced inclusion. Every member reads forced transactions from DA in
+    /// advance. A member that becomes leader then already has the transactions that it must include next.
     fn start_inbox(&self, da: &DaPorts) -> Option<executor::Inbox> {
         let config = self.settings.inbox.clone()?;
         let every = config.da_block_time;
@@ -297,7 +298,8 @@ impl Wiring {
 
     fn into_raft(self, actors: Actors, reads_da: bool) -> Raft {
         let Actors { supervisor, sequencer_events: sequencer, syncer, .. } = actors;
-        // The engine actor, if it exchanges built blocks (hints) with the engines of other members.
+        // A hint is a block that the leader's engine has built and shares with the other members. `hinted` is
+        // the engine actor if it uses hints, and otherwise `None`.
         let hinted = actors.engine.actor.as_ref().filter(|_| self.settings.engine.hints);
         let leadership = [supervisor.leadership, sequencer.leadership].into_iter();
         let leadership = leadership.chain(actors.p2p.as_ref().map(port)).chain(hinted.map(port));

@@ -143,8 +143,8 @@ where
     Producer::new(name, move |StartProducing { grant }| child::spawn(name, |_| make(grant)).1)
 }
 
-/// Like [`finishing_producer`], but the actor also receives `CheckAgain`. That message signals a change in a
-/// condition that the actor may be waiting for.
+/// Like [`finishing_producer`], but the actor also receives `CheckAgain`. An actor that is waiting for some
+/// condition should check it again when that message arrives.
 pub fn checking_producer<A>(name: &'static str, make: impl Fn(Grant) -> A + 'static) -> Producer
 where
     A: Handles<StopProducing> + Handles<CheckAgain> + Actor<Context = Context<A>>,

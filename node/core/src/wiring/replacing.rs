@@ -22,8 +22,8 @@ pub struct Links {
     pub reaper: reaper::Links,
     pub sequencer: sequencer::Links,
     pub syncer: syncer::Links,
-    /// Receives a replacement engine's health. That engine need not report its executed blocks, because the
-    /// wiring does so.
+    /// The recipient to which a replacement engine reports its health. There is no link for executed blocks,
+    /// because the wiring reports those on the engine's behalf.
     pub engine_health: Recipient<EngineHealthChanged>,
     /// The built-in Raft actor. It always runs, because it owns the log.
     pub raft: RaftPorts,
@@ -59,8 +59,8 @@ pub(super) fn report_executions(
 struct ExecutionReporter {
     execute: Recipient<ExecuteBlock>,
     listeners: Vec<Recipient<BlockExecuted>>,
-    /// The hash of the last reported block. On the leader, both the executor and the syncer request each
-    /// block, but listeners must receive it only once.
+    /// The hash of the last reported block, to filter out duplicates. On the leader, both the executor and
+    /// the syncer send `ExecuteBlock` for each block, but listeners must be notified only once.
     last_reported: Option<Hash>,
 }
 
@@ -71,8 +71,8 @@ impl Actor for ExecutionReporter {
 impl Handler<ExecuteBlock> for ExecutionReporter {
     type Result = ResponseActFuture<Self, Result<Executed, EngineError>>;
 
-    /// Forwards the request without a timeout. The caller has its own timeout, and a late execution must
-    /// still be reported.
+    /// Forwards the request without a timeout. The caller has its own timeout. If the engine finishes after
+    /// the caller has given up, the listeners must still be notified.
     fn handle(&mut self, message: ExecuteBlock, _: &mut Context<Self>) -> Self::Result {
         Box::pin(self.execute.send(message).into_actor(self).map(|reply, this, _| {
             let executed = reply.map_err(|error| EngineError::Unavailable(error.to_string()))??;

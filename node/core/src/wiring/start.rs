@@ -1,5 +1,5 @@
-//! Builds the actors and links that all kinds of nodes have: engine, DA adapter, peer-to-peer actor and the
-//! syncer's links.
+//! Builds the parts that every kind of node has: the engine actor, the DA adapter, the peer-to-peer actor and
+//! the syncer's links.
 
 use std::rc::Rc;
 
@@ -17,8 +17,8 @@ use baton_storage::Store;
 use super::{EnginePorts, Make, StatePorts, Threads};
 use crate::witness::Absent;
 
-/// Mailbox capacity of the long-lived actors. The actual limits on queued work are enforced by the actors'
-/// protocols.
+/// Mailbox capacity of the long-lived actors. This is not what bounds queued work: the protocols between the
+/// actors enforce their own limits.
 const MAILBOX: usize = 1024;
 
 /// The dependencies that the common actors share.
@@ -82,9 +82,9 @@ impl Builder {
 
     /// Returns the syncer's links for pruning, or `None` if the node keeps all blocks.
     ///
-    /// With `needs_snapshot`, a block is removed only if it is below a snapshot. Without `needs_snapshot`, no
-    /// snapshot is required. If the node takes periodic snapshots, it still keeps the blocks above the newest
-    /// snapshot, because peers that download the snapshot need them.
+    /// If `needs_snapshot` is true, a block is removed only if it is below a snapshot. If it is false, blocks
+    /// can be removed although no snapshot exists. Even then, a node that takes periodic snapshots keeps the
+    /// blocks above its newest snapshot. Peers that download that snapshot need those blocks.
     pub(super) fn pruning(
         &self,
         keep: Option<u64>,

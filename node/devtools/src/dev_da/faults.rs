@@ -48,7 +48,8 @@ impl Faults {
         Self { latency, error_rate, random: Mutex::new(StdRng::seed_from_u64(seed)) }
     }
 
-    /// Draws the faults for the next request. `submits` selects the errors of a submission instead of a read.
+    /// Draws the faults for the next request. `submits` is true if the request submits blobs. Submissions
+    /// fail with different errors than reads.
     pub fn draw(&self, submits: bool) -> InjectedFaults {
         // A panic cannot leave the generator inconsistent, so lock poisoning is ignored.
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
@@ -75,13 +76,13 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_makes_the_same_trouble() {
+    fn the_same_seed_produces_the_same_faults() {
         assert_eq!(fates(7, 0.5), fates(7, 0.5));
         assert_ne!(fates(7, 0.5), fates(8, 0.5));
     }
 
     #[test]
-    fn the_error_rate_is_kept_and_every_kind_of_failure_occurs() {
+    fn failures_match_the_error_rate_and_cover_every_kind() {
         assert!(fates(1, 0.0).iter().all(|fate| fate.failure.is_none()));
         assert!(fates(1, 1.0).iter().all(|fate| fate.failure.is_some()));
         let half = fates(1, 0.5).iter().filter(|fate| fate.failure.is_some()).count();

@@ -10,7 +10,8 @@ use std::io;
 const PREFIX: usize = 8;
 /// Size of a frame's fixed header, in bytes: prefix, height, time and number of blobs.
 pub const START: usize = PREFIX + 8 + 8 + 4;
-/// Maximum payload size, in bytes. The blobs of the largest request (100 MiB of base64) fit within it.
+/// Maximum payload size, in bytes. It is large enough for all blobs of the largest request, which is 100 MiB
+/// of base64.
 const MAX_PAYLOAD_BYTES: usize = 128 << 20;
 
 /// A submitted blob.
@@ -70,8 +71,8 @@ pub fn time(start: &[u8; START]) -> u64 {
     take(&mut rest).map(u64::from_le_bytes).expect("the start of a frame holds a time")
 }
 
-/// Verifies a frame's checksum and, if given, its height. Returns whether the block is empty, or `None` if a
-/// check fails.
+/// Verifies a frame's checksum. If `height` is given, also verifies that the frame has that height. Returns
+/// `None` if a check fails, and otherwise whether the block is empty.
 pub fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
     let mut rest = frame;
     take::<4>(&mut rest)?;
@@ -121,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_lies_in_the_file_as_it_always_did() {
+    fn the_frame_encoding_matches_the_golden_bytes() {
         let plain = StoredBlob {
             namespace: [1; 29],
             data: vec![2, 3],
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_with_any_bit_flipped_is_not_read() {
+    fn a_frame_with_a_flipped_bit_is_rejected() {
         let frame = encode(7, 8, &[]).unwrap();
         for bit in 32..frame.len() * 8 {
             let mut damaged = frame.clone();

@@ -62,7 +62,8 @@ pub fn call(
     }
 }
 
-/// Returns the JSON event that notifies a subscriber to `namespace` of a new block.
+/// Returns the JSON event that announces a new block to a subscriber. The event contains only the blobs in
+/// `namespace`.
 pub fn event(store: &Store, block: &NewBlock, namespace: [u8; 29]) -> String {
     let blobs = if block.namespaces.contains(&namespace) {
         store
@@ -174,8 +175,9 @@ fn blob_json(blob: StoredBlob) -> BlobJson {
 
 /// Returns a header in the JSON format of `local-da`.
 ///
-/// The real height appears only at the top level, as a string, and is omitted if it is zero. The nested
-/// height fields are always the number 0. The header at height zero carries the current time.
+/// The real height is a string in the top-level `height` field, which is omitted for height zero. The nested
+/// height fields are always the number 0. No block exists at height zero, so that header carries the current
+/// time.
 fn header(store: &Store, now: u64, height: u64) -> Result<String, RpcError> {
     const NO_TIME: &str = "0001-01-01T00:00:00Z";
     if height > store.height() {

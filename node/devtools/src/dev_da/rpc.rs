@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_json_is_told_apart_from_what_is_no_request() {
+    fn invalid_json_and_invalid_requests_have_different_error_codes() {
         for text in ["{", "GET / HTTP/1.1", "\u{0}\u{1}", r#"{"method":"a""#] {
             assert_eq!(code(text), -32700, "{text:?}");
         }
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_carries_the_id_it_was_asked_with() {
+    fn a_response_carries_the_id_of_its_request() {
         let id = Value::from(7);
         assert_eq!(response(Some(&id), &Ok("null".to_owned())), r#"{"id":7,"jsonrpc":"2.0","result":null}"#);
         let error = Err(RpcError::application("blob: not found"));

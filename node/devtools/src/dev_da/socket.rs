@@ -148,8 +148,9 @@ impl Connection {
         };
         self.channels += 1;
         let channel = self.channels;
-        // Subscribe before replying, so that no block is missed. Spawn the task after replying, so that the
-        // reply precedes the first event.
+        // The order matters. Subscribe to the store before replying, so that no block is missed. Spawn the
+        // task that sends events only after replying, so that the client gets the reply before the first
+        // event.
         let blocks = self.shared.store.subscribe();
         let (end, ended) = oneshot::channel();
         self.subscriptions.insert(key, end);

@@ -3,8 +3,8 @@
 //! The file holds a magic number, followed by one frame per block in height order (see `frame` for the
 //! format). Only the position of each frame is kept in memory.
 //!
-//! Opening the file removes an incomplete last frame left by a crash. A corrupt frame that is followed by a
-//! valid one is an error, because truncating the file would lose blobs.
+//! A crash may leave the last frame incomplete. Opening the file removes that frame. If a corrupt frame is
+//! followed by a valid one, opening fails instead, because truncating the file there would lose blobs.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
@@ -204,8 +204,8 @@ fn next_place(
     Ok(Some(FramePosition { offset, length, empty }))
 }
 
-/// Returns whether a valid frame follows the corrupt frame at `offset`. If so, the damage is not a torn
-/// write.
+/// Returns whether a valid frame follows the corrupt frame at `offset`. If one does, the damage cannot come
+/// from an interrupted write, which affects only the last frame.
 fn is_followed_by_a_block(reader: &mut (impl Read + Seek), offset: u64, end: u64) -> io::Result<bool> {
     reader.seek(SeekFrom::Start(offset))?;
     let Some(damaged) = read_frame(reader, end - offset)? else { return Ok(false) };
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_was_cut_anywhere_is_dropped_and_the_others_stay() {
+    fn a_truncated_last_block_is_dropped_and_earlier_blocks_are_kept() {
         let home = tempfile::tempdir().unwrap();
         let file = three_blocks(home.path());
         let whole = std::fs::read(&file).unwrap();
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_something_else_and_a_home_in_use_are_refused() {
+    fn a_foreign_file_and_a_locked_file_are_refused() {
         let home = tempfile::tempdir().unwrap();
         std::fs::write(home.path().join(FILE), b"something else").unwrap();
         assert!(matches!(Store::open(Some(home.path())), Err(DevDaError::NotOurs { .. })));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_home_nothing_stays_behind() {
+    fn a_store_without_a_home_leaves_no_file() {
         let store = Store::open(None).unwrap();
         assert_eq!(store.append(1, &[blob(9, 9)]).unwrap(), 1);
         assert_eq!(store.blobs(1).unwrap(), [blob(9, 9)]);

@@ -105,7 +105,7 @@ async fn every_submission_makes_a_block_that_can_be_read_back() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_told_apart_from_what_is_not_there_yet() {
+async fn a_missing_blob_and_a_future_height_give_different_errors() {
     let server = run(quiet(None)).await;
     let at = server.address;
     assert_eq!(call(at, "blob.Submit", json!([[blob(NAMESPACE, "AQ==")], {}])).await["result"], 1);
@@ -275,7 +275,7 @@ async fn every_subscription_gets_every_block_until_it_is_cancelled() {
 }
 
 #[tokio::test]
-async fn empty_blocks_come_with_the_time() {
+async fn empty_blocks_are_produced_periodically() {
     let mut config = quiet(None);
     config.block_time = Duration::from_millis(1);
     let server = run(config).await;
@@ -336,7 +336,7 @@ async fn injected_errors_use_celestias_messages_and_may_store_blobs() {
 }
 
 #[tokio::test]
-async fn settings_that_make_no_sense_and_a_taken_port_are_refused() {
+async fn invalid_settings_and_a_port_in_use_are_refused() {
     type Change = fn(&mut DevDaConfig);
     let refused: [(&str, Change); 5] = [
         ("error-rate", |config| config.error_rate = 1.5),

@@ -31,10 +31,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between polls of the processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum number of blocks to search for the block gap of a leader change. The gap is the longest time
-/// between two consecutive blocks.
+/// Maximum number of blocks that are read to find the block gap of a leader change. The block gap is the
+/// longest time between two consecutive blocks around that change.
 const MAX_GAP_SEARCH_BLOCKS: u64 = 64;
-/// Time limit for that search.
+/// Time limit for reading the blocks around a leader change.
 const GAP_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A started process and its last known state.
@@ -52,7 +52,7 @@ struct Running {
     first_height: Option<u64>,
     /// Whether the `producing` event has been printed.
     reported_producing: bool,
-    /// The block gap of this node's latest takeover as leader, in milliseconds.
+    /// The block gap, in milliseconds, measured when this node last became leader.
     failover: Option<u64>,
 }
 
@@ -155,7 +155,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Starts the next member once all earlier ones are listening, because nodes need the DA server.
+    /// Starts the next member once all earlier ones are listening. The wait ensures that the DA server is up
+    /// before any node starts.
     async fn start_next(&mut self) -> Result<(), Error> {
         if self.running.iter().any(|running| matches!(running.state, State::Starting(_))) {
             return Ok(());
@@ -208,8 +209,8 @@ impl Fleet {
                     Err(error) => failed(error.to_string()),
                 };
                 if let Detail::Sample { kill, .. } = &mut detail {
-                    // Suggest killing the leader only if a failover is possible, which takes three nodes plus
-                    // the DA server.
+                    // Suggest killing the leader only if a failover is possible. That takes three nodes, so
+                    // with the DA server there must be more than three processes.
                     *kill =
                         self.leader().filter(|_| self.running.len() > 3).map(|pid| format!("kill -9 {pid}"));
                 }
@@ -314,8 +315,8 @@ impl Fleet {
         let taken = view.as_ref().and_then(|view| self.succession.see(&name, view));
         running.view = view;
         if let Some(taken) = taken {
-            // Report the old leader's exit before the failover, even if the failover was faster than one
-            // poll.
+            // The old leader may have exited since it was last polled. Poll it again now, so that its exit is
+            // reported before the failover.
             if let Some(old) = self.running.iter().position(|running| running.member.name == taken.from) {
                 self.poll_process(old).await?;
             }
@@ -324,7 +325,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Reads the block times around a leader change from `source`, and reports the longest gap.
+    /// Requests the times of the blocks around a leader change from the node `source`, and reports the
+    /// longest gap between them.
     async fn report_failover(&mut self, taken: TakenOver, source: &Member) {
         let TakenOver { from, to, term, last, first } = taken;
         let mut times = vec![];
@@ -345,8 +347,8 @@ impl Fleet {
         self.printer.event("failover", &to, Detail::Failover { from, term, height, gap_ms });
     }
 
-    /// Stops all nodes concurrently, then the DA server. A second signal kills the processes that are
-    /// currently stopping.
+    /// Stops all nodes concurrently, then the DA server. If another stop signal arrives meanwhile, the
+    /// processes that are currently stopping are killed.
     pub(super) async fn stop(&mut self, reason: &'static str, signals: &mut StopSignals) {
         self.printer.release();
         self.printer.event("stopping", "devnet", Detail::Stop { reason });
@@ -383,8 +385,8 @@ async fn stop_one(executable: &Path, running: Running, mut killed: watch::Receiv
             None => adopted_gone(executable, &member, pid).await,
         }
     };
-    // A process that the user restarted by hand is not a child of the devnet, so its id may have been reused.
-    // Check its command line before sending a signal.
+    // A process that the user restarted by hand is not a child of the devnet. It may have exited unnoticed,
+    // and another process may now have its id. So check its command line before sending a signal.
     let ours = matches!(state, State::Starting(_) | State::Up(_));
     if !ours && !process::is_member(pid, executable, &member) {
         return;

@@ -34,9 +34,9 @@ pub enum Error {
 
 /// Creates a node's home with `baton init`, unless it already exists. Returns whether it was created.
 ///
-/// A marker file next to the home exists until initialisation completes. If the devnet is killed meanwhile,
-/// the next run deletes the partial home and starts again. Deleting it is safe, because no node has run in a
-/// home that still has a marker.
+/// A marker file is written next to the home, and removed when initialisation completes. If the devnet is
+/// killed in between, the next run finds the marker, deletes the partial home and starts again. Deleting the
+/// home is safe, because no node has run in it yet.
 pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
     let (home, marker) = (&member.home, marker(&member.home));
     if home.exists() && !marker.exists() {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failed_init_is_started_over_and_says_why() {
+    async fn a_failed_init_reports_its_error_and_is_redone() {
         let dir = tempfile::tempdir().unwrap();
         // `ls` simulates a `baton init` that rejects its arguments.
         let program = Path::new("ls");
@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(fs::read(member.passphrase()).unwrap(), passphrase);
         assert_eq!(passphrase.len(), 49);
 
-        // A copied key is still encrypted with the first node's passphrase.
+        // The second node gets a copy of the first node's encrypted key, so it needs the same passphrase.
         let other = Member { key_of: Some(member.home), ..self::member(dir.path().join("net/node2")) };
         assert!(make(program, &other).await.unwrap());
         assert_eq!(fs::read(other.passphrase()).unwrap(), passphrase);

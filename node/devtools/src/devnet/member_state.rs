@@ -48,7 +48,8 @@ pub enum Change {
     /// The process exited after it had started listening.
     Ended {
         pid: u32,
-        /// The exit status. It is empty for a process that was started by hand.
+        /// The exit status. It is empty for a process that was started by hand, because the devnet can read
+        /// only the status of its own children.
         ending: Ending,
     },
 }
@@ -85,7 +86,8 @@ impl State {
             (Self::Starting(pid), Seen { listening: true, .. }) => {
                 (Self::Up(pid), Change::Listens { pid, again: false })
             }
-            // Open ports are not enough, because an unrelated process could hold them.
+            // Adopt a process only if it also has this member's command line. Open ports are not enough,
+            // because an unrelated process could hold them.
             (Self::Down, Seen { listening: true, stranger: Some(pid), .. }) => {
                 (Self::Adopted(pid), Change::Listens { pid, again: true })
             }
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_child_that_ends_before_it_listens_never_started() {
+    fn a_child_that_exits_before_listening_is_a_failed_start() {
         let mut state = State::Starting(7);
         assert_eq!(state.see(ended()), Some(Change::NeverListened { pid: 7, ending: KILLED }));
         assert_eq!(state.pid(), None);
@@ -155,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_adopted_process_is_lost_and_found_like_a_child() {
+    fn a_restart_of_an_adopted_process_is_reported_as_exit_and_start() {
         let mut state = State::Adopted(9);
         let gone = Change::Ended { pid: 9, ending: Ending::default() };
         assert_eq!(state.see(stranger(11)), Some(gone));

@@ -11,8 +11,7 @@ use crate::engines::KV;
 /// Distance between the first ports of consecutive processes.
 const PORTS_PER_PROCESS: u16 = 10;
 
-/// The DA namespace of a devnet. It cannot collide with another chain, because each devnet has its own DA
-/// server.
+/// The DA namespace of every devnet. A fixed name is safe, because each devnet has its own DA server.
 pub const NAMESPACE: &str = "baton-devnet";
 
 /// The chain id of a devnet.
@@ -219,7 +218,8 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
         ("--evnode.da.address", da_url.clone()),
         ("--evnode.da.namespace", NAMESPACE.to_owned()),
         ("--evnode.da.block_time", duration(wish.da_block_time)),
-        // `baton da` has no mempool, so a submission never stays pending.
+        // `baton da` has no mempool, so a submission never stays pending there. The shortest wait before
+        // resubmitting is enough.
         ("--evnode.da.mempool_ttl", "1".to_owned()),
         ("--evnode.node.block_time", duration(wish.block_time)),
         ("--evnode.rpc.address", loopback(ports.rpc).to_string()),
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn the_da_server_has_the_base_port_and_each_node_ten_of_its_own() {
+    fn ports_start_at_the_base_port_and_are_ten_apart_per_process() {
         let (da, nodes) = ports(27000, 2, KV).unwrap();
         assert_eq!(da.all(), [("rpc", 27000)]);
         assert_eq!(nodes[0].all(), [("rpc", 27010), ("kv", 27011), ("p2p", 27012), ("raft", 27013)]);
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn several_nodes_name_each_other_and_one_can_grow() {
+    fn nodes_list_all_peers_and_a_single_node_has_a_raft_address() {
         let members = members(&Options { nodes: 3, ..wish() }).unwrap();
         let peers = "node1@127.0.0.1:27013,node2@127.0.0.1:27023,node3@127.0.0.1:27033";
         for (member, number) in members[1..].iter().zip(1..) {
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn with_certificates_nothing_is_said_in_plaintext() {
+    fn with_tls_each_node_has_a_certificate_and_no_insecure_flag() {
         let members = members(&Options { nodes: 2, tls: true, ..wish() }).unwrap();
         for member in &members[1..] {
             assert!(!member.args.contains(&"--raft.tls.insecure_loopback".to_owned()));
@@ -428,11 +428,11 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_written_as_node_and_da_server_read_them() {
+    fn durations_are_formatted_for_both_go_and_humantime() {
         for time in [Duration::from_millis(1500), Duration::from_secs(90_000), Duration::from_nanos(1)] {
             let word = duration(time);
             assert_eq!(humantime::parse_duration(&word).unwrap(), time);
-            // Go's duration syntax allows neither days nor spaces.
+            // The node expects Go's duration syntax, which allows neither days nor spaces.
             assert!(word.ends_with("ms") || word.ends_with("ns"), "{word}");
         }
     }

@@ -16,8 +16,8 @@ enum Style {
     Terminal,
 }
 
-/// Prints events. In JSON mode, events are buffered until all processes are listening, so that the output
-/// starts with the process descriptions.
+/// Prints events. In JSON mode, the output must start with one description per process. Events are therefore
+/// buffered until all processes are listening.
 #[derive(Debug)]
 pub struct Printer<W: Write = Stdout> {
     out: W,
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_went_away_is_noticed() {
+    fn a_failed_write_marks_the_output_as_closed() {
         let mut printer = Printer::to(&mut [][..], Style::Text);
         printer.listening(&listening());
         assert!(printer.is_closed());

@@ -60,8 +60,8 @@ impl Probe {
     }
 }
 
-/// Parses the reply of `/status`. The node reports `null` for a component that did not reply in time, which
-/// becomes `None` here.
+/// Parses the reply of `/status`. If one of the node's components did not reply in time, the node reports
+/// `null` for it. The corresponding fields are then `None`.
 pub fn view(status: &Value) -> NodeView {
     let number = |pointer: &str| status.pointer(pointer).and_then(Value::as_u64);
     let role = status.pointer("/raft/role").and_then(Value::as_str).unwrap_or("unknown");
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_is_read_and_what_is_missing_is_nothing() {
+    fn missing_status_fields_are_parsed_as_none() {
         let status = json!({
             "ready": false, "reasons": ["not producing: DA backlog"],
             "tip": { "height": 9, "term": 2 }, "da": { "included": 4 }, "supervisor": { "executed": 8 },
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_no_status_is_an_unknown_role() {
+    fn an_invalid_status_reply_gives_the_role_unknown() {
         assert_eq!(view(&json!([])).role, "unknown");
     }
 }

@@ -43,11 +43,12 @@ pub fn start(executable: &Path, member: &Member) -> io::Result<Child> {
         .spawn()
 }
 
-/// Arranges for this process to receive SIGTERM, and so to stop cleanly, when its parent devnet exits.
+/// Makes the kernel send SIGTERM to this process when its parent, the devnet, exits. The process then stops
+/// cleanly.
 ///
-/// Does nothing if the process was not started by a devnet, so a node restarted by hand is independent. Call
-/// this at the start of `main`, before any other thread exists. If the kernel rejects the request, the
-/// process continues; see `docs/devnet.md` for the remedy.
+/// Does nothing if the process was not started by a devnet. A node that was restarted by hand therefore keeps
+/// running. Call this at the start of `main`, before any other thread exists. If the kernel rejects the
+/// request, this process will outlive the devnet; see `docs/devnet.md` for the remedy.
 pub fn die_with_parent() {
     let Some(parent) = std::env::var(PARENT_PID_VAR).ok().and_then(|parent| parent.parse::<i32>().ok())
     else {
@@ -56,7 +57,7 @@ pub fn die_with_parent() {
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::TERM)) {
         eprintln!("this process will not end with its devnet: {error}");
     }
-    // If the parent exited before the request, no signal will arrive.
+    // If the parent had already exited before the call above, no signal will arrive. In that case, exit now.
     let current = rustix::process::getppid().map(|pid| pid.as_raw_nonzero().get());
     if current != Some(parent) {
         std::process::exit(0);
@@ -76,7 +77,7 @@ pub async fn listens(member: &Member) -> bool {
 
 /// Finds a process other than `child` that has the member's command line.
 ///
-/// A port would not identify the member, because any process could hold it.
+/// The search uses the command line and not the member's ports, because any process could hold a port.
 pub fn find(executable: &Path, member: &Member, child: Option<u32>) -> Option<u32> {
     let entries = fs::read_dir("/proc").ok()?;
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_same_arguments_are_the_member() {
+    fn a_process_matches_a_member_only_with_identical_arguments() {
         let args = ["start".to_owned(), "--home".to_owned(), "/a b".to_owned()];
         assert!(same_args(b"/bin/baton\0start\0--home\0/a b\0", &args));
         assert!(!same_args(b"/bin/baton\0start\0--home\0/a b\0--more\0", &args));

@@ -104,7 +104,7 @@ pub enum Detail {
         from: String,
         /// The new term.
         term: u64,
-        /// The height of the block after the gap.
+        /// The height of the block that ended the gap in `gap_ms`.
         height: u64,
         /// The longest gap between two blocks around the leader change, according to the block timestamps.
         gap_ms: u64,
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_listens_is_one_object_with_urls() {
+    fn a_listening_node_is_serialised_as_one_object_with_urls() {
         let line = serde_json::to_value(Listening::of(&node(), 5)).unwrap();
         let wanted = json!({
             "name": "node1", "role": "node", "pid": 5,
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_flat() {
+    fn an_event_is_serialised_as_a_flat_object() {
         let ending = Ending { code: None, signal: Some(9) };
         let event =
             Event::ended("T".to_owned(), &node(), Path::new("/bin/baton"), 5, ending, vec!["x".to_owned()]);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ending_shows_the_command_on_a_line_of_its_own() {
+    fn an_exit_event_shows_the_restart_command_on_its_own_line() {
         let ending = Ending { code: Some(70), signal: None };
         let event = Event::ended("T".to_owned(), &node(), Path::new("/bin/baton"), 5, ending, vec![]);
         let text = event_text(&event);

@@ -89,8 +89,8 @@ fn height(body: &str) -> Option<u64> {
     number(serde_json::from_str::<Value>(body).ok()?.get("height")?)
 }
 
-/// Returns the higher of the DA heights of a block's header and data, or `None` if either is missing. The
-/// sample's block is not empty, so it always has data to post.
+/// A block's header and its data each have a DA height. Returns the higher one, or `None` if either is
+/// missing. An empty block would post no data, but the sample's block is never empty.
 fn later_da_height(block: &Value) -> Option<u64> {
     let of = |field: &str| block.get(field).and_then(number).filter(|height| *height > 0);
     Some(of("headerDaHeight")?.max(of("dataDaHeight")?))

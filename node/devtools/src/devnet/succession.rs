@@ -11,10 +11,10 @@ pub struct TakenOver {
     pub to: String,
     /// The new leader's term.
     pub term: u64,
-    /// The last observed height from the previous leader.
+    /// The highest observed block that the previous leader produced.
     pub last: u64,
-    /// The first observed height from the new leader. The block at this height can be read, because a later
-    /// block has put its signature into the log.
+    /// The first observed block that the new leader produced. Nodes already serve this block, because a later
+    /// block has carried its signature into the log.
     pub first: u64,
 }
 
@@ -25,8 +25,8 @@ pub struct Succession {
     leader: Option<(String, u64)>,
     /// The leader before the change in progress, or `None` if there is no such change.
     before: Option<String>,
-    /// The highest height observed in a term of the previous leader. While no change is in progress, blocks
-    /// of the current leader count too.
+    /// The highest observed height. During a leader change, only blocks from before the new leader's term
+    /// count.
     last: u64,
     /// The first height observed in the new term.
     first: Option<u64>,
@@ -41,8 +41,9 @@ impl Succession {
         let known = self.leader.as_ref().map_or(0, |(_, term)| *term);
         if let Some(term) = view.term.filter(|term| view.role == "leader" && *term > known) {
             let before = self.leader.replace((name.to_owned(), term));
-            // Re-electing the same node also causes a gap, so it counts as a change. After several elections
-            // in a row, `before` keeps the leader that produced the last block.
+            // Re-electing the same node also causes a gap, so it counts as a change. If a change is already
+            // in progress, `before` is not overwritten. After several elections in a row, it therefore still
+            // names the leader that produced the last block.
             self.before = self.before.take().or(before.map(|(name, _)| name));
             self.first = None;
         }
@@ -69,8 +70,8 @@ impl Succession {
     }
 }
 
-/// Returns the longest gap between consecutive blocks in milliseconds, and the height of the block after it.
-/// `times` holds pairs of height and time in nanoseconds.
+/// Returns the longest gap between consecutive blocks in milliseconds, and the height of the block that ended
+/// that gap. Each element of `times` is a block's height and its time in nanoseconds.
 pub fn longest(times: &[(u64, u64)]) -> Option<(u64, u64)> {
     let gaps = times.windows(2).map(|pair| (pair[1].1.saturating_sub(pair[0].1) / 1_000_000, pair[1].0));
     gaps.max_by_key(|(gap, _)| *gap)
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_once_the_new_leader_has_made_a_block() {
+    fn a_leader_change_is_reported_once_after_two_new_blocks() {
         let mut succession = Succession::default();
         assert_eq!(succession.see("a", &view("leader", 1, 5, 1)), None);
         assert_eq!(succession.see("b", &view("follower", 1, 6, 1)), None);
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_made_nothing_is_passed_over() {
+    fn a_leader_that_produced_no_block_is_skipped() {
         let mut succession = Succession::default();
         succession.see("a", &view("leader", 1, 5, 1));
         assert_eq!(succession.see("b", &view("leader", 2, 5, 1)), None);
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_leader_that_does_not_know_yet_changes_nothing() {
+    fn the_status_of_a_stale_leader_is_ignored() {
         let mut succession = Succession::default();
         succession.see("a", &view("leader", 1, 5, 1));
         succession.see("b", &view("leader", 2, 6, 2));

@@ -76,7 +76,8 @@ pub fn lines(rows: &[Row]) -> Vec<String> {
     std::iter::once(heading).chain(cells.iter().map(|row| line(row, &widths))).collect()
 }
 
-/// Returns the terminal output that replaces the last `before` printed lines with `lines`.
+/// Returns the terminal output that erases the previous table and prints `lines` in its place. `before` is
+/// the number of lines in the previous table.
 ///
 /// `\x1b[nF` moves the cursor up n lines, and `\x1b[J` clears the screen from the cursor down.
 pub fn redraw(before: usize, lines: &[String]) -> String {
@@ -115,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_whatever_is_in_them() {
+    fn columns_are_aligned_regardless_of_content() {
         let view = NodeView {
             role: "leader".to_owned(),
             term: Some(1),
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_behind_is_seen_against_the_highest() {
+    fn lag_is_measured_against_the_highest_node() {
         let at = |height| NodeView { height, ..NodeView::default() };
         let row = |height| Row::of_node("n", None, Some(&at(height)));
         let mut rows = [row(Some(9)), row(Some(7)), row(None)];
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_drawing_moves_nothing_up() {
+    fn the_first_draw_does_not_move_the_cursor_up() {
         assert_eq!(redraw(0, &["a".to_owned()]), "\x1b[Ja\n");
         assert_eq!(redraw(2, &["a".to_owned()]), "\x1b[2F\x1b[Ja\n");
     }

@@ -14,8 +14,8 @@ impl Pace {
         Self { per_second }
     }
 
-    /// Returns the time from the start until transaction `number` is due. The schedule does not drift: second
-    /// `n` starts with transaction `n * rate`.
+    /// Returns when transaction `number` is due, measured from the start of the run. Rounding errors do not
+    /// accumulate: transaction `n * rate` is due after exactly `n` seconds.
     pub fn due(&self, number: u64) -> Duration {
         let Some(rate) = self.per_second else { return Duration::ZERO };
         let within = u128::from(number % rate) * 1_000_000_000 / u128::from(rate);
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_kept_to_the_second() {
+    fn the_schedule_follows_the_rate_without_drift() {
         let pace = Pace::new(Some(3));
         assert_eq!(pace.due(0), Duration::ZERO);
         assert_eq!(pace.due(1), Duration::from_nanos(333_333_333));
@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn flat_out_everything_is_due_at_once() {
+    fn without_a_rate_every_transaction_is_due_at_once() {
         assert_eq!(Pace::new(None).due(u64::MAX), Duration::ZERO);
     }
 }

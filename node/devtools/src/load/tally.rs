@@ -81,7 +81,8 @@ impl Tally {
         self.again += 1;
     }
 
-    /// Formats a progress line with the changes since `last`, the tally of one second earlier.
+    /// Formats a progress line with the changes during the past second. `last` is the tally as it was one
+    /// second ago.
     pub fn progress(&self, last: &Self, second: u64) -> String {
         let accepted = self.accepted - last.accepted;
         let refused = self.all_refused() - last.all_refused();
@@ -116,8 +117,8 @@ pub struct Summary {
     pub accepted_per_second: f64,
     /// Committed transactions per second. Requires `--wait committed` or `--wait executed`.
     pub committed_per_second: Option<f64>,
-    /// Executed transactions per second, from the replies with `--wait executed`, and otherwise from the
-    /// node's counter.
+    /// Executed transactions per second. With `--wait executed`, this is counted from the replies. Otherwise
+    /// it comes from the node's counter.
     pub executed_per_second: Option<f64>,
     /// Number of refusals, by HTTP status.
     pub refused: BTreeMap<u16, u64>,
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_tells_back_pressure_from_other_refusals() {
+    fn the_summary_separates_back_pressure_from_other_refusals() {
         let summary = Summary::new(&tally(), Duration::from_secs(2), 1, None);
         assert_eq!((summary.accepted, summary.back_pressure, summary.failed), (2, 1, 1));
         assert_eq!(summary.refused, BTreeMap::from([(400, 1), (429, 1)]));
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn latency_covers_replies_only_and_is_capped_for_endless_ones() {
+    fn latency_covers_only_successful_requests_and_is_capped() {
         let mut tally = tally();
         assert!(Summary::new(&tally, Duration::from_secs(1), 1, None).max_ms < 5.0);
         tally.record(Outcome::Accepted, Duration::MAX);
@@ -229,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_saw_is_taken_from_the_node() {
+    fn unobserved_rates_come_from_the_node_counters() {
         let mut tally = Tally::default();
         tally.record(Outcome::Accepted, Duration::from_millis(1));
         let node =
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_what_the_last_second_brought() {
+    fn the_progress_line_counts_only_the_last_second() {
         let mut later = tally();
         later.record(Outcome::Accepted, Duration::from_millis(1));
         let progress = later.progress(&tally(), 3);

@@ -207,7 +207,8 @@ fn transaction(seed: u64, number: u64, size: usize) -> Vec<u8> {
     tx.push(b'=');
     let head = tx.len();
     tx.resize(size.max(head), 0);
-    // Fill the value in one call, because a random draw per byte would dominate the CPU time.
+    // Fill the whole value with one call to the random generator. One call per byte would dominate the CPU
+    // time.
     StdRng::seed_from_u64(seed ^ number.rotate_left(32)).fill_bytes(&mut tx[head..]);
     tx[head..].iter_mut().for_each(|byte| *byte = b'a' + *byte % 16);
     tx
@@ -233,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_makes_the_same_transactions_again_and_no_two_alike() {
+    fn transactions_are_reproducible_from_the_seed_and_distinct() {
         assert_eq!(transaction(7, 1, 100), transaction(7, 1, 100));
         assert_ne!(transaction(7, 1, 100), transaction(7, 2, 100));
         assert_ne!(transaction(7, 1, 100), transaction(8, 1, 100));
@@ -249,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_none_is_refused_with_its_flag() {
+    fn an_invalid_url_is_refused_with_the_name_of_its_flag() {
         for bad in ["127.0.0.1:1", "ftp://127.0.0.1", "https://127.0.0.1", ""] {
             assert!(base("--url", bad).unwrap_err().to_string().starts_with("--url"), "{bad}");
         }

@@ -127,8 +127,8 @@ impl Chain {
         Ok(number(&answer).unwrap_or_default())
     }
 
-    /// Sends transfers to the node at index `first`, and retries failed ones on the following nodes until all
-    /// are accepted.
+    /// Sends transfers to the node at index `first`. Transfers that fail are sent to the next node, and so
+    /// on, until all are accepted.
     async fn send(&self, first: usize, mut raw: Vec<Bytes>) {
         let all = raw.len() as u64;
         for at in first.. {
@@ -137,7 +137,7 @@ impl Chain {
                 Ok(_) | Err(_) => Vec::new(),
             };
             let mut taken = answers.iter().map(|answer| match answer {
-                // An earlier attempt succeeded, but its reply was lost.
+                // "already known" counts as success: an earlier attempt succeeded, but its reply was lost.
                 Err(Error::Refused { reason, .. }) => reason.contains("already known"),
                 answer => answer.is_ok(),
             });
@@ -198,7 +198,8 @@ impl Chain {
                 nonces.map(|nonce| key.transfer(self.id, nonce, to, U256::ONE, MAX_FEE)).collect();
             let now = Instant::now();
             lock(&self.waiting).extend(raw.iter().map(|raw| (keccak256(raw), now)));
-            // Each account always uses the same node, which therefore knows the account's pending nonces.
+            // Each account always sends to the same node, so that this node knows all of the account's
+            // pending nonces.
             self.send(index % each, raw).await;
         }
     }

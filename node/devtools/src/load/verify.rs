@@ -84,8 +84,8 @@ pub async fn missing(target: &Target, numbers: &Numbers, connections: u32) -> Re
     Ok(missing)
 }
 
-/// Polls for a transaction until `deadline`. All lookups share the deadline, so after it each transaction
-/// gets only one attempt.
+/// Polls for a transaction until `deadline`. All lookups share the same deadline. Once it has passed, each
+/// remaining transaction is looked up only once.
 async fn find(target: &Target, number: u64, deadline: Instant) -> bool {
     loop {
         if target.has(number).await == Some(true) {

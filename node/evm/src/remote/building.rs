@@ -71,9 +71,9 @@ impl Remote {
                 Dialect::Evolve => self.build_leniently(wanted, txs, finalized).await?,
                 Dialect::Testing => self.build_strictly(&position.at, wanted, txs).await?,
             };
-            // A hint omits the transactions, so followers take them from the committed block and drop the
-            // malformed ones. Followers cannot identify any other skipped transaction. Share the hint only if
-            // all skipped transactions are malformed.
+            // A hint does not list its transactions. Followers take them from the committed block and drop
+            // the malformed ones. If the client skipped a transaction for any other reason, followers could
+            // not tell which one. So share the hint only if all skipped transactions are malformed.
             if sharing.is_wanted() && skipped == self.malformed(txs) {
                 match hint::write(&payload) {
                     Ok(hint) => sharing.share(hint),
@@ -116,7 +116,8 @@ impl Remote {
                     let Payload { hash, root, .. } = payload;
                     return Ok(Some(BlockOutcome { hash, root, skipped, is_known: false }));
                 }
-                // An unreachable client cannot build the block either, so do not fall back.
+                // An unreachable client cannot build the block either, so return the error instead of trying
+                // to build it here.
                 Err(fault @ Fault::Call(CallError::NoAnswer { .. })) => return Err(fault.into()),
                 Err(fault) => fault.to_string(),
             },
@@ -150,8 +151,8 @@ impl Remote {
             Err(BuildError::Fault(fault)) => return Err(fault.into()),
             Err(error @ BuildError::Refused(_)) => return Err(unavailable(error)),
         };
-        // The payload may belong to an earlier request. If ev-reth is still building a payload with the same
-        // timestamp, it returns that one instead.
+        // Check that the payload matches this request. If ev-reth is still building a payload for an earlier
+        // request with the same timestamp, it returns that earlier payload.
         let Some(taken) = taken(&all, &payload.txs) else {
             return Err(unavailable("the engine returned the payload of another list of transactions"));
         };
@@ -170,8 +171,8 @@ impl Remote {
             let list: Vec<Raw> = list.iter().map(|index| Raw(txs[*index].0.clone())).collect();
             match self.driver.build(wanted, &list, B256::ZERO).await {
                 Ok(payload) if payload.txs == list => Ok(Ok(payload)),
-                // reth may omit transactions instead of rejecting the list, and may omit valid ones too.
-                // Treat an incomplete payload as a rejection.
+                // reth may omit transactions instead of rejecting the list. The omitted ones may include
+                // valid transactions, so treat an incomplete payload as a rejection.
                 Ok(_) => Ok(Err(LEFT_OUT.to_owned())),
                 Err(BuildError::Refused(reason)) => Ok(Err(reason)),
                 Err(BuildError::Fault(fault)) => Err(SearchError(fault.into())),
@@ -179,7 +180,8 @@ impl Remote {
         };
         let mut skipped = self.malformed(txs);
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
-        // A list that the leader has filtered normally succeeds at the first attempt.
+        // Try the whole list first. That normally succeeds, because the leader has already filtered the
+        // transactions.
         match build(&list).await.map_err(|failure| failure.0)? {
             Ok(payload) => return Ok((payload, skipped)),
             Err(reason) => {

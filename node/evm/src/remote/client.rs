@@ -15,7 +15,8 @@ use super::token::Secret;
 /// A wall clock that returns Unix time in seconds.
 pub type Seconds = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// Default response size limit. It is several times the size of the largest block in hex.
+/// Default response size limit. It is several times the size of the largest block when that block is
+/// hex-encoded.
 const MAX_RESPONSE_BYTES: usize = 512 << 20;
 
 /// Maximum number of requests per batch. geth allows 1 000.
@@ -92,8 +93,8 @@ impl CallError {
 }
 
 impl From<CallError> for EngineError {
-    /// Treats every error as temporary. The error messages of execution clients change too often to be
-    /// classified.
+    /// Treats every error as temporary. Permanent errors cannot be recognised reliably, because the error
+    /// messages of execution clients change too often.
     fn from(error: CallError) -> Self {
         Self::Unavailable(error.to_string())
     }

@@ -70,7 +70,8 @@ impl From<Fault> for EngineError {
 /// Reason why the client did not build a payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
-    /// The client refused the list because of an invalid transaction or an internal error.
+    /// The client refused the list of transactions. Either one of them is invalid, or the client had an
+    /// internal error.
     #[error("{0}")]
     Refused(String),
     /// A failure that is unrelated to the transactions.
@@ -177,11 +178,13 @@ impl Driver {
     /// that raises it.
     pub async fn check_request_size(&self, block_bytes: usize) -> Result<(), CallError> {
         if self.dialect != Dialect::Testing {
-            // ev-reth receives the transactions through the Engine API, which accepts large requests.
+            // No check is needed for ev-reth. It receives the transactions through the Engine API, which
+            // accepts large requests.
             return Ok(());
         }
         let mut body = br#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}"#.to_vec();
-        // Allow two hex digits per byte, plus the JSON overhead of each transaction.
+        // Pad the request to the size of a full block: two hex digits per byte, plus a margin for the JSON
+        // around the transactions.
         body.resize(block_bytes.saturating_mul(2).saturating_add(64 << 10), b' ');
         self.eth.exchange("eth_chainId", body).await.map(drop)
     }
@@ -225,7 +228,8 @@ impl Driver {
             }
             at = latest.header.number;
             if attempt == 0 {
-                // A freshly started client ignores other heads until its current one is confirmed.
+                // A freshly started client ignores any other head until its current head is confirmed.
+                // Confirm the current head, then try again.
                 self.wake(latest.hash).await?;
             }
         }
@@ -345,8 +349,8 @@ impl Driver {
     ///
     /// # Errors
     ///
-    /// Returns an error if the request fails, or the client reports the payload as invalid or itself as
-    /// syncing.
+    /// Returns an error if the request fails, the client rejects the payload as invalid, or the client is
+    /// still syncing.
     pub async fn accept(&self, payload: &Payload) -> Result<(), Fault> {
         let (raw, none, root) = (&payload.raw, [(); 0], B256::ZERO);
         let method = if payload.is_amsterdam { "engine_newPayloadV5" } else { "engine_newPayloadV4" };

@@ -1,11 +1,12 @@
 //! The engine that executes committed blocks on an external client and returns their state roots.
 //!
 //! For each block, the client builds and validates a payload. The engine then writes a *record*, which maps
-//! the Baton block to the client's block. Only then does that block become the client's head.
+//! the Baton block to the client's block. Only after that does the engine make the new block the client's
+//! head.
 //!
-//! After a crash of the node or the client, the client can therefore be behind the records. It can be ahead
-//! only if the crash lost the latest records. In that case, the engine adopts the client's blocks if they
-//! were built from the same transactions.
+//! After a crash of the node or the client, the client can therefore be behind the records. The client can be
+//! ahead of the records only if the crash lost the latest ones. In that case, the engine adopts each of the
+//! client's extra blocks, provided that it was built from the same transactions as the Baton block.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -159,8 +160,8 @@ impl Remote {
         Ok(Executed { height, hash, root: root(outcome.root), results })
     }
 
-    /// Removes a block's transactions from the pool. Also removes their senders' transactions with lower
-    /// nonces.
+    /// Removes a block's transactions from the pool. For each one, also removes any transaction from the same
+    /// sender that has a lower nonce.
     fn forget(&self, txs: &[Tx]) {
         let pool = &self.shared.pool;
         for waiting in txs.iter().filter_map(|tx| pool.by_id(&tx.hash())) {

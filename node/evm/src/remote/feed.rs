@@ -73,7 +73,8 @@ impl Feed {
         let mut seen = *heads.borrow_and_update();
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
-            // After a rollback, report the re-executed blocks again.
+            // A rollback lowers the head. Lower `seen` too, so that the re-executed blocks are reported
+            // again.
             seen = seen.min(head);
             while seen < head {
                 let found = match &filter {

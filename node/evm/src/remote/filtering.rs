@@ -17,8 +17,8 @@ use crate::tx::{self, Refusal};
 /// The EIP-2718 type of blob transactions, which rollups do not accept.
 const BLOBS: u8 = 3;
 
-/// Maximum number of queued transactions to examine, measured in full blocks. The limit exists because each
-/// sender's account must be fetched from the client.
+/// The filter examines at most as many queued transactions as could fit into this many blocks. The limit
+/// exists because each sender's account must be fetched from the client.
 const LOOKAHEAD_BLOCKS: usize = 3;
 
 /// Gas of a plain transfer, the minimum for any transaction.
@@ -70,7 +70,8 @@ impl Remote {
         Ok(statuses)
     }
 
-    /// Fetches pending transactions from the client's pool, where users can submit them directly.
+    /// Fetches pending transactions from the client's pool. Users may have submitted transactions directly to
+    /// the client, bypassing this node.
     pub(super) async fn pooled(&self, max_bytes: usize) -> Result<Vec<Tx>, CallError> {
         let eth = self.driver.eth();
         let mut raw: Vec<Option<Raw>> = match self.config.dialect {

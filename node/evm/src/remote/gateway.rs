@@ -30,8 +30,8 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 /// Interval between comparisons of the pool with the queue.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Minimum age of a pooled transaction before it is looked up in the queue, in seconds. A younger one may not
-/// have reached the queue yet.
+/// Minimum age, in seconds, that a pooled transaction must have before the gateway checks whether it is still
+/// queued. A younger transaction may not have reached the queue yet.
 const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Maximum number of transaction ids per query to the queue.
@@ -169,8 +169,8 @@ impl SendParams {
 /// Error message for requests while the execution client is unreachable.
 const NO_ENGINE: &str = "no reply from this node's engine: try again, or use another member";
 
-/// Returns whether an error from the client's pool can be ignored, because it does not apply to the node's
-/// queue.
+/// Returns whether an error from the client's pool can be ignored. That pool may be full or may already have
+/// the transaction, but neither prevents the node from queueing it.
 fn is_ignorable(message: &str) -> bool {
     ["already known", "txpool is full", "AlreadyKnown", "already imported"]
         .iter()
@@ -291,10 +291,11 @@ impl Gateway {
         })
     }
 
-    /// Refills the client's pool after a restart, then keeps the node's own pool consistent with the queue.
+    /// Refills the client's pool after this node restarts, then keeps the node's own pool consistent with the
+    /// queue.
     ///
-    /// `queued` holds the transactions that were queued before the restart. If `queue` is `None`, the
-    /// function returns once it has sent them to the client. Otherwise it runs until the node stops, and
+    /// `queued` holds the transactions that were queued before the restart. They are first sent to the
+    /// client. If `queue` is `None`, the function then returns. Otherwise it runs until the node stops, and
     /// periodically drops pooled transactions that are no longer queued.
     pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
         for tx in queued {
@@ -328,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_reads_is_passed_on() {
+    fn only_read_only_methods_are_proxied_to_the_client() {
         for open in [
             "eth_call",
             "eth_getLogs",
@@ -360,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_comes_with_or_without_a_time() {
+    fn send_parameters_have_an_optional_timeout() {
         let read = |text: &str| {
             let params = RawValue::from_string(text.to_owned()).unwrap();
             SendParams::read(Some(&params)).map(|(raw, timeout)| (raw.len(), timeout))

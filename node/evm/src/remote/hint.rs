@@ -1,5 +1,5 @@
-//! Encodes and checks hints. A hint is the payload that the leader's execution client built, shared so that
-//! followers need not build it again.
+//! Encodes and checks hints. A hint is the payload that the leader's execution client has built. The leader
+//! shares it so that followers need not build it again.
 //!
 //! A hint omits the transactions, because followers have them in the committed block.
 
@@ -60,8 +60,8 @@ pub fn read(hint: &[u8], wanted: &BlockAttributes, txs: &[Raw], dialect: Dialect
     let raw = to_raw_value(&fields).map_err(malformed)?;
     let attributes: Attributes = serde_json::from_str(raw.get()).map_err(malformed)?;
     let payload = Payload::of(raw, requests).map_err(malformed)?;
-    // ev-reth may substitute another fee recipient for the zero address. It also sets the extra data from its
-    // own configuration.
+    // Two checks are relaxed for ev-reth. If the requested fee recipient is the zero address, ev-reth may use
+    // another address. It also sets the extra data from its own configuration.
     let is_evolve = dialect == Dialect::Evolve;
     let checks = [
         (payload.place == (wanted.parent, wanted.number, wanted.time), "another parent, number or time"),

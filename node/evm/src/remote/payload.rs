@@ -34,7 +34,7 @@ pub struct BlockAttributes {
     pub time: u64,
     /// The parent's hash.
     pub parent: B256,
-    /// The parent's gas limit, which never changes.
+    /// The gas limit. It is copied from the parent, because it never changes on this chain.
     pub gas_limit: u64,
     /// The account that receives the fees.
     pub fee_recipient: Address,
@@ -90,7 +90,8 @@ impl BlockAttributes {
     #[must_use]
     pub fn is(&self, seen: &ClientBlock) -> bool {
         let header = &seen.header;
-        // If the fee recipient is the zero address, ev-reth may substitute another one.
+        // If the requested fee recipient is the zero address, ev-reth may use another address. In that case,
+        // accept any recipient.
         let recipient = self.fee_recipient.is_zero() || header.beneficiary == self.fee_recipient;
         header.parent_hash == self.parent
             && header.timestamp == self.time
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_client_left_out_is_known_by_order() {
+    fn omitted_transactions_are_found_by_subsequence_matching() {
         assert_eq!(taken(&[1, 2, 3], &[1, 3]), Some(vec![true, false, true]));
         assert_eq!(taken(&[1, 1, 2], &[1, 2]), Some(vec![true, false, true]));
         assert_eq!(taken(&[1, 2], &[]), Some(vec![false, false]));
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_rise_where_the_client_needs_it() {
+    fn timestamps_strictly_increase_only_in_the_testing_dialect() {
         let after =
             |seconds, dialect| BlockAttributes::after(&seen(100), seconds, dialect, Address::ZERO).time;
         assert_eq!([99, 100, 105].map(|time| after(time, Dialect::Testing)), [101, 101, 105]);
@@ -216,7 +217,7 @@ mod tests {
 
     /// ev-reth needs `gasLimit` as a JSON number, and geth needs `timestamp` as a hex string.
     #[test]
-    fn numbers_are_written_as_the_clients_read_them() {
+    fn attributes_use_the_number_formats_that_clients_expect() {
         let wanted = BlockAttributes::after(&seen(100), 255, Dialect::Evolve, Address::repeat_byte(1));
         let attributes = wanted.attributes_with(&[Bytes::from_static(&[2, 1])]).to_string();
         assert!(attributes.contains(r#""timestamp":"0xff""#), "{attributes}");
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_known_again_by_what_it_was_made_of() {
+    fn a_block_matches_only_if_it_has_the_wanted_attributes() {
         let wanted = BlockAttributes::after(&seen(100), 101, Dialect::Testing, Address::repeat_byte(1));
         let header = Header {
             parent_hash: wanted.parent,

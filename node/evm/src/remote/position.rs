@@ -43,8 +43,9 @@ impl Remote {
         }
     }
 
-    /// Returns the finalized block hash to send in a fork choice update that makes block `number` the head. A
-    /// zero hash leaves the client's finalized block unchanged.
+    /// Returns the hash to send as the finalized block in a fork choice update. `number` is the head of that
+    /// update, and the finalized block is never above it. Returns zero if no block is final, which leaves the
+    /// client's finalized block unchanged.
     pub(super) fn finalized(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match head.finalized.min(number) {
             0 => Ok(B256::ZERO),
@@ -59,8 +60,8 @@ impl Remote {
         if let Some((at, record)) = self.common(head, top, &latest).await? {
             return Ok(ClientPosition { at, record, latest });
         }
-        // Binary search for the last block that both chains share. If they share a block, they also share all
-        // its ancestors.
+        // The client's chain has diverged from the recorded chain. Find their last common block. A binary
+        // search works, because chains that share a block also share all its ancestors.
         let (mut common, mut other) = (0, top);
         while other - common > 1 {
             let middle = u64::midpoint(common, other);
@@ -83,7 +84,8 @@ impl Remote {
         Ok(ClientPosition { at, record, latest })
     }
 
-    /// Returns the client's block at `number` and its record, if their hashes match.
+    /// Returns the client's block at `number` and the record for that number. Returns `None` unless the
+    /// client's block has the recorded hash.
     pub(super) async fn common(
         &self,
         head: &Head,
@@ -103,8 +105,8 @@ impl Remote {
         Ok(seen.filter(|seen| seen.hash == ours).map(|seen| (seen, record)))
     }
 
-    /// Returns the client's existing block after `position`, if it was built from the same attributes and
-    /// transactions.
+    /// Checks whether the client already has the wanted block as the child of `position.at`. Returns that
+    /// block's outcome if it was built from the same attributes and transactions.
     pub(super) async fn known(
         &self,
         position: &ClientPosition,
@@ -148,7 +150,8 @@ impl Remote {
         }
     }
 
-    /// Rolls the client back to an earlier block, by fork choice update or else by `debug_setHead`.
+    /// Rolls the client back to an earlier block. Tries a fork choice update first, and `debug_setHead` if
+    /// that fails.
     pub(super) async fn roll_back_client(
         &self,
         number: u64,
