@@ -1,8 +1,10 @@
 //! Timers that never fire after cancellation.
 //!
 //! actix removes a cancelled timer only after polling the actor's other futures. A timer that is due at the
-//! moment of its cancellation therefore still fires. An actor that starts its next round on either a timer or
-//! an event would then run two loops permanently.
+//! moment of its cancellation therefore still fires.
+//!
+//! This matters for an actor that starts its next round when either a timer fires or an event arrives. The
+//! event and the cancelled timer would each start a round, and the actor would run two loops from then on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

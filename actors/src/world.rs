@@ -60,7 +60,8 @@ impl World {
         Self { clock, seed, started: Instant::now(), pace: Arc::new(Mutex::new(pace)) }
     }
 
-    /// Returns the timestamp for a new block: the wall clock time, held back after a forward jump.
+    /// Returns the timestamp for a new block. This is normally the wall clock time. After the wall clock has
+    /// jumped forward, the timestamp stays behind it and catches up gradually.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.with_pace(Pace::bounded)
@@ -90,8 +91,8 @@ impl World {
         self.with_pace(Pace::held_back)
     }
 
-    /// Adjusts the limit on forward clock jumps, using the chain's current time as estimated from newly
-    /// produced blocks.
+    /// Adjusts how far a forward jump of the wall clock is trusted. `chain` is the chain's current time, as
+    /// estimated from newly produced blocks.
     pub fn follow(&self, chain: Timestamp) {
         self.with_pace(|pace, wall, elapsed| pace.follow(chain, wall, elapsed));
     }
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_and_a_seed_fix_the_numbers() {
+    fn name_and_seed_determine_the_random_sequence() {
         let world = World::new(Arc::new(Stopped), 1);
         let other = World::new(Arc::new(Stopped), 2);
         let draw = |world: &World, name| world.generator(name).next_u64();

@@ -1,8 +1,9 @@
-//! Measures how close block production comes to its ceiling of 1/(commit + execute), and breaks down the
-//! remaining time per block.
+//! Measures how close block production comes to its ceiling. The ceiling is the block rate if each block took
+//! only its commit time and its execution time: 1/(commit + execute). Also shows where the rest of a block's
+//! time goes.
 //!
-//! The block rate and the commit and execution times come from the same run, so their ratio is largely
-//! independent of the machine's speed.
+//! The block rate and the ceiling are measured in the same run, so their ratio is largely independent of the
+//! machine's speed.
 
 use baton_benches::feed::Feed;
 use baton_benches::node::{Node, Pace, StoreKind};
@@ -38,8 +39,8 @@ fn report(place: StoreKind, txs: usize, blocks: usize) {
     let before = node.timings();
     let elapsed = node.execute(feed.txs(blocks * txs));
     let spent = node.timings() - before;
-    // A difference of times can be negative, because the first block may have started just before the timer.
-    // Clamp it at zero.
+    // The first block may have started just before the measurement did, so a difference of two times can be
+    // negative. Clamp it at zero.
     let share = |seconds: f64| format!("{:.0}%", 100.0 * seconds.max(0.0) / elapsed.as_secs_f64());
     println!(
         "{:<28} {:>8} {:>8} {:>8} {:>8} {:>8} {:>8} {:>10.1}",

@@ -16,7 +16,8 @@ fn produce_block(criterion: &mut Criterion) {
         }
         for place in [StoreKind::Memory, StoreKind::Disk] {
             let id = BenchmarkId::from_parameter(format_args!("store={place} txs={txs}"));
-            // Start the node lazily, so that filtered-out cases start none.
+            // Start the node on first use, so that no node is started for a case that the command line
+            // filters out.
             let mut node = None;
             let mut feed = Feed::default();
             group.bench_function(id, |bencher| {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 /// Size of each transaction, in bytes.
 pub const TX_BYTES: usize = 32;
 
-/// Size of a transaction including its tag and length, as it counts against the block size limit.
+/// Size of a transaction including its protobuf tag and length prefix. The block size limit counts this size.
 pub const ENCODED_TX_BYTES: usize = TX_BYTES + 2;
 
 /// Number of distinct keys. Later transactions overwrite them, so the state stops growing.
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_two_transactions_are_alike_and_all_have_one_size() {
+    fn transactions_are_distinct_and_of_equal_size() {
         let mut feed = Feed::default();
         let txs: Vec<Tx> = feed.txs(5_000).into_iter().chain(feed.txs(5_000)).collect();
         assert!(txs.iter().all(|tx| tx.0.len() == TX_BYTES));

@@ -148,10 +148,12 @@ impl Node {
         }
     }
 
-    /// Waits until the executor has finished the current tip, then returns its timings.
+    /// Waits until the executor has finished its work on the current tip, then returns the executor's
+    /// timings.
     #[must_use]
     pub fn timings(&self) -> Timings {
-        // This node produced every block, so the tip's height equals the executor's block count.
+        // This node produced every block. The executor has therefore finished the tip once its block count
+        // reaches the tip's height.
         let tip = self.wired.reader.tip().height.0;
         self.block_on(async {
             loop {
@@ -353,7 +355,7 @@ mod tests {
     use crate::feed::Feed;
 
     #[test]
-    fn a_node_executes_what_it_is_given_in_full_blocks() {
+    fn a_node_executes_queued_transactions_in_full_blocks() {
         for place in [StoreKind::Memory, StoreKind::Disk] {
             let node = Node::start(place, Pace { lazy: true, max_txs: 10 });
             let before = node.wired.reader.tip().height.0;

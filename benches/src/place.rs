@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
-/// Creates a temporary directory on the disk under test: in `BATON_BENCH_DIR` if set, otherwise next to the
-/// benchmark's executable.
+/// Creates a temporary directory on the disk under test. The parent directory is `BATON_BENCH_DIR` if that is
+/// set, and otherwise the directory of the benchmark's executable.
 ///
 /// The system's temporary directory is unsuitable, because it is often in memory, where an fsync costs
 /// nothing.

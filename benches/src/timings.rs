@@ -32,7 +32,8 @@ impl Timings {
     /// Panics if one of the expected metrics is missing.
     #[must_use]
     pub fn of(metrics: &executor::Metrics) -> Self {
-        // A metric family exports a series only after its first access.
+        // A metric family exports a series only after its first access, so access the series once before
+        // encoding.
         drop(metrics.operations.get_or_create(&PRODUCTION));
         let mut registry = Registry::default();
         metrics.register(&mut registry);

@@ -91,8 +91,8 @@ pub struct Data {
     pub metadata: Option<Metadata>,
     /// The transactions in order.
     ///
-    /// Decoded transactions share one buffer. Copy a transaction that outlives its block, or it keeps the
-    /// whole buffer alive.
+    /// Decoded transactions share one buffer, so a single transaction keeps the whole buffer alive. Copy a
+    /// transaction if it must outlive its block.
     #[serde(deserialize_with = "in_one_buffer")]
     pub txs: Vec<Tx>,
 }

@@ -25,8 +25,8 @@ pub struct Condition {
     pub boot: u64,
     /// The member's current term.
     pub term: Term,
-    /// The reasons why the member cannot produce blocks, or empty if it can. At most eight, of up to 200
-    /// bytes each.
+    /// The reasons why the member cannot produce blocks, or empty if it can. There are at most eight reasons,
+    /// each up to 200 bytes long.
     pub reasons: Vec<String>,
     /// Whether the member is a witness, which never produces blocks.
     pub witness: bool,
@@ -44,7 +44,7 @@ pub struct Condition {
     pub last_log: LogIndex,
     /// The term of the entry at `last_log`. Elections compare the term before the index.
     pub last_log_term: Term,
-    /// The lowest height from which the member has all block bodies up to its tip.
+    /// The member has the bodies of all blocks from this height up to its tip.
     pub first_body: Height,
     /// The newest command version (format of log entries) that the member can apply.
     pub command_version: u8,
@@ -77,10 +77,11 @@ pub use self::BroadcastCondition as TellCondition;
 #[rtype(result = "()")]
 pub struct ConditionReceived {
     pub condition: Condition,
-    /// Whether this node accepted a leader's message from that member within the maximum election timeout.
+    /// Whether the reporting member is currently acting as leader. True if this node has recently accepted a
+    /// message that the member sent as leader. "Recently" means within the maximum election timeout.
     ///
-    /// The stored vote is not enough to identify the leader, because the member it names may have restarted
-    /// as a follower.
+    /// This node's stored vote is not enough to identify the leader, because the member that it voted for may
+    /// have restarted as a follower.
     pub leads: bool,
 }
 
@@ -89,9 +90,9 @@ pub use self::ConditionReceived as MemberTold;
 
 /// Collect the DA head height that each voter sees, including this node.
 ///
-/// Sent to Raft by the supervisor of a leader whose blocks do not reach DA. Raft queries the other members. A
-/// voter is missing from the reply if it is unreachable, its DA node does not reply in time, or its version
-/// does not support the request.
+/// A leader's supervisor sends this to Raft when its blocks do not reach DA. Raft queries the other members.
+/// A voter is missing from the reply in three cases: the voter is unreachable, its DA node does not reply in
+/// time, or its version does not support the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaHeight>")]
 pub struct CollectDaHeads;
@@ -104,7 +105,8 @@ pub use self::CollectDaHeads as AskDa;
 #[rtype(result = "()")]
 pub struct MembersChanged {
     pub own: MemberId,
-    /// The config version: the log index of the membership entry. Changes use it for compare-and-set.
+    /// The config version: the log index of the membership entry. A change request can name the version that
+    /// it expects, and is refused if the version differs.
     pub version: LogIndex,
     /// Whether this is a joint configuration, which means that a change is in progress.
     pub joint: bool,
@@ -112,10 +114,10 @@ pub struct MembersChanged {
     pub learners: Vec<(MemberId, Member)>,
 }
 
-/// Another member started or stopped denying that this node belongs to the cluster.
+/// Another member has reported that this node does not belong to the cluster, or such a denial has ended.
 ///
-/// Sent by Raft to the supervisor and the sequencer. The sequencer must know, because leaders refuse
-/// transactions that a non-member forwards.
+/// Sent by Raft to the supervisor and the sequencer. The sequencer needs this information, because a leader
+/// refuses transactions that a non-member forwards.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct MembershipDenialChanged {
@@ -128,8 +130,8 @@ pub use self::MembershipDenialChanged as StandingChanged;
 
 /// Allow or forbid this node to start an election when it has no leader. Sent by the supervisor to Raft.
 ///
-/// The setting applies only to election timeouts. A leadership transfer to this node or [`StartElection`] overrides
-/// it.
+/// The setting applies only to elections that a timeout triggers. A leadership transfer to this node and
+/// [`StartElection`] both start an election regardless of the setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Campaign {
@@ -202,11 +204,11 @@ pub enum TransferError {
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Receipt>, ForwardError>")]
 pub struct ForwardTxs {
-    /// The member that the sequencer considers the leader. It has received all transactions that this node
-    /// accepted earlier.
+    /// The member that the sequencer considers the leader. That member has already received all transactions
+    /// that this node accepted earlier.
     ///
-    /// Leadership may have changed before the sequencer is notified. A new leader must not receive these
-    /// transactions before the earlier ones (hazard B7).
+    /// The field exists because leadership may change before the sequencer is notified. The new leader does
+    /// not have the earlier transactions yet, and must not receive these ones first (hazard B7).
     pub leader: MemberId,
     pub txs: Vec<Tx>,
     /// The height up to which the sender has checked that no block contains these transactions.
@@ -224,8 +226,8 @@ pub enum ForwardError {
     /// The leader's queue is full. The sender keeps the transactions and retries later.
     #[error("the leader's queue is full")]
     Full,
-    /// The sender checked for duplicates only up to a height below the leader's replay window, so neither
-    /// node has checked the blocks in between. The sender must catch up, then retry.
+    /// The sender's duplicate check ended below the start of the leader's replay window. Neither node has
+    /// checked the blocks in between. The sender must catch up, then retry.
     #[error(
         "searched for duplicates up to block {checked}, but the leader's replay window begins at {window}"
     )]
@@ -309,8 +311,8 @@ pub enum MemberChange {
     Remove(String),
     /// Replace a voter with a learner in one joint change.
     ///
-    /// The change counts as done if `old` is not a member and `new` is a voter, so it is safe to retry after
-    /// a lost reply.
+    /// A retry after a lost reply is safe. If `old` is already gone and `new` is already a voter, the change
+    /// counts as done.
     Replace {
         /// The voter to remove.
         old: String,
@@ -460,9 +462,9 @@ pub enum HandOffError {
 
 /// Pause block production in the cluster until [`Resume`]. Leadership does not change.
 ///
-/// Sent by the admin socket to Raft on any member. The leader records the pause in the log, so it survives
-/// restarts and leader changes. The reply is the entry's log index, sent once the leader has applied the
-/// entry. Only a block that is already in flight can follow the entry.
+/// Sent by the admin socket to Raft on any member. The leader records the pause in the log, so the pause
+/// survives restarts and leader changes. The reply is the entry's log index, sent once the leader has applied
+/// the entry. A block that is already in flight may still be committed after the pause, but no other block.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<LogIndex, ChangeError>")]
 pub struct Pause {
@@ -474,10 +476,10 @@ pub struct Pause {
 #[rtype(result = "Result<LogIndex, ChangeError>")]
 pub struct Resume;
 
-/// Post blocks again that the DA layer no longer holds. Only the leader accepts this request.
+/// Repost a range of blocks that the DA layer no longer holds. Only the leader accepts this request.
 ///
-/// The reply is the range that will be posted, sent once the range is recorded in the log. A later leader
-/// continues the repost.
+/// The reply is the range that will be posted, sent once the range is recorded in the log. If leadership
+/// changes, the new leader continues the repost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(Height, Height), ChangeError>")]
 pub struct Repost {
@@ -549,7 +551,7 @@ pub struct ClusterView {
     pub command_version: u8,
     /// All members, including this node.
     pub members: Vec<MemberView>,
-    /// The reason why this node has not formed or joined a cluster yet, if it has no membership.
+    /// The reason why this node has not formed or joined a cluster yet. `None` once it has a membership.
     pub waits_for: Option<String>,
 }
 

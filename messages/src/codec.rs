@@ -19,8 +19,8 @@ pub const MAX_ENCODED: usize = 64 * 1024 * 1024;
 
 /// Hard limit on the transaction bytes in a block, including forced transactions. No setting overrides it.
 ///
-/// The limit leaves room for the encoding overhead of the maximum number of transactions, so every member can
-/// decode every block.
+/// The limit is far enough below `MAX_ENCODED` to leave room for encoding overhead, even in a block with the
+/// maximum number of transactions. Every member can therefore decode every block.
 pub const MAX_BLOCK_BYTES: usize = 48 * 1024 * 1024;
 
 /// An error from decoding a value.
@@ -45,7 +45,8 @@ const fn configuration<const LIMIT: usize>() -> Configuration<LittleEndian, Vari
 /// Panics if serialisation fails, which cannot happen for the types of this crate.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // Computing the size first is cheaper than growing the vector, which copies it.
+    // Compute the size first, so that the vector is allocated once. That is cheaper than copying the vector
+    // each time it grows.
     let mut size = SizeWriter::default();
     bincode::serde::encode_into_writer(value, &mut size, configuration::<MAX_ENCODED>())
         .expect("the types of this crate serialise");

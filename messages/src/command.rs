@@ -45,8 +45,8 @@ pub struct HeaderSignature {
 /// The position of the next forced transaction to include (hazards E7, I8). Positions are ordered.
 ///
 /// Forced transactions are read from DA in *epochs*, which are fixed-size ranges of DA heights. All forced
-/// transactions below `da_height` have been consumed. A `da_height` of zero means the start of the chain,
-/// regardless of the DA start height in the genesis.
+/// transactions below `da_height` have been consumed. A `da_height` of zero always means the start of the
+/// chain, even if the genesis sets a higher DA start height.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ForcedPosition {
     /// The first DA height of the epoch being consumed.
@@ -70,8 +70,8 @@ pub struct BlockEntry {
 
 /// A contiguous range of blocks whose blobs the DA layer has accepted.
 ///
-/// If the log has already recorded these heights, the entry does not report a new range. It then carries a
-/// `DaNote`, encoded in `da_height`.
+/// This entry has a second use. If an earlier entry has already recorded the same heights, this entry carries
+/// a `DaNote` instead of a new range. The note is encoded in `da_height`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submitted {
     pub lane: Lane,
@@ -83,18 +83,19 @@ pub struct Submitted {
     pub da_height: DaHeight,
 }
 
-/// Extra information about DA posting, carried by a `Submitted` range whose heights are already recorded.
+/// Extra information about DA posting. A note is logged as a `Submitted` entry that repeats heights which the
+/// log has already recorded.
 ///
-/// Notes affect neither verdicts nor the applied state. Every version of Baton accepts an already recorded
-/// range, so notes need no new command version. Versions that predate notes ignore them.
+/// Notes affect neither verdicts nor the applied state. Every version of Baton accepts a repeated range, so
+/// notes need no new command version. Versions that predate notes ignore them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DaNote {
-    /// The leader starts to submit the blocks after the range. The value is the current DA height.
+    /// The leader is starting to submit the blocks above this range. The value is the current DA height.
     ///
     /// The submission is pending until the log records the next range in this lane. A new leader waits for
     /// the outcome of a pending submission (hazard D1).
     Submitting(DaHeight),
-    /// Like `Submitting`, but the leader resubmits the range itself, because the DA layer lost it.
+    /// Like `Submitting`, but the leader submits the blocks in this range, because the DA layer lost them.
     SubmittingAgain(DaHeight),
     /// The DA layer accepted the range but does not hold it. The range must be posted again.
     Lost,
@@ -146,8 +147,8 @@ pub const FIRST_COMMAND_VERSION: u8 = 1;
 /// The first command version that allows [`Command::Pause`].
 pub const PAUSE_VERSION: u8 = 2;
 
-/// The first command version in which blocks advance the forced-inclusion position, and cannot move it
-/// backwards.
+/// The first command version that tracks the forced-inclusion position. From this version on, each block
+/// advances the position or leaves it unchanged, but never moves it backwards.
 pub const FORCED_VERSION: u8 = 3;
 
 /// Maximum length of the reason in [`Command::Pause`], in bytes.
@@ -163,11 +164,13 @@ pub enum Command {
     Submitted(Submitted),
     /// Headers and data up to this height are on DA, so these blocks may be finalised.
     Included(Height),
-    /// Enables entries up to this command version, once every voter supports it.
+    /// Enables entries up to this command version. The leader proposes it once every voter supports the
+    /// version.
     ///
     /// A node that does not support the version stops at this entry and reports the version it needs.
     Activate(u8),
-    /// Pauses block production on any leader, with the operator's reason. `None` resumes production.
+    /// Pauses block production, regardless of which member leads. Contains the operator's reason. `None`
+    /// resumes production.
     ///
     /// Requires command version 2.
     Pause(Option<String>),
@@ -255,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_comes_back_as_it_was() {
+    fn da_notes_survive_a_round_trip() {
         for note in [
             DaNote::Submitting(DaHeight(0)),
             DaNote::Submitting(DaHeight(7)),

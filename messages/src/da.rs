@@ -88,7 +88,7 @@ pub struct GetBlobs {
 #[rtype(result = "Result<DaHead, DaError>")]
 pub struct GetDaHead;
 
-/// Wait until the DA layer announces a block on the subscription for a namespace.
+/// Subscribe to a namespace, and wait until the DA layer announces a block on that subscription.
 ///
 /// The reply is the block's height and time. The block may have no blobs in the namespace. It may also be
 /// older than the caller expects, so check the height. The error `Other` means that this DA layer has no
@@ -170,7 +170,8 @@ impl DaError {
     /// limit.
     #[must_use]
     pub fn limit(&self) -> Option<usize> {
-        // The text that precedes the limit in errors from celestia-app, its mempool and gRPC, respectively.
+        // The text that precedes the limit in an error message. The three prefixes come from celestia-app,
+        // from its mempool and from gRPC.
         const LIMIT_PREFIXES: [&str; 3] = ["MaxTxSize of ", "Max size is ", " vs. "];
         let Self::TooBig(text) = self else { return None };
         let rest = LIMIT_PREFIXES.iter().find_map(|prefix| Some(text.split_once(prefix)?.1))?;
@@ -190,7 +191,8 @@ fn refusal_label(message: &str) -> &'static str {
     if message.starts_with("401") || message.starts_with("403") {
         return "unauthorized";
     }
-    // On Celestia, an account does not exist until it has received funds.
+    // On Celestia, an account does not exist until it has received funds, so a missing account means missing
+    // funds.
     if message.contains("account") && message.contains("not found") {
         return "insufficient_funds";
     }
@@ -206,8 +208,8 @@ pub struct DaStateChanged {
     pub trouble: Option<String>,
     /// The last height whose header and data are on DA.
     pub included: Height,
-    /// Maximum transaction bytes for a block to fit into a blob. Known only after DA has refused a larger
-    /// blob.
+    /// The most transaction bytes that a block can have and still fit into a blob. `None` until DA has
+    /// refused a blob as too large.
     pub max_block_bytes: Option<usize>,
 }
 
@@ -216,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_funds_and_a_refused_token_are_reasons_of_their_own() {
+    fn fund_and_token_errors_get_their_own_metric_labels() {
         for (words, reason) in [
             ("insufficient fees; got: 1utia required: 200utia: insufficient fee", "insufficient_fee"),
             ("spendable balance 0utia is smaller than 2000utia: insufficient funds", "insufficient_funds"),
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_may_say_how_much_is_taken() {
+    fn the_size_limit_is_parsed_from_too_big_errors() {
         for (text, limit) in [
             (
                 "tx size 9000000 bytes is larger than the application's configured MaxTxSize of 8388608 bytes",

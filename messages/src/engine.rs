@@ -49,8 +49,8 @@ pub enum FilterStatus {
     /// Leave the transaction for the next block, because it does not fit. Following transactions may be
     /// included.
     Later,
-    /// Include the transaction, sorted by this key in ascending order. The key of an `Ok` transaction is its
-    /// index in the request.
+    /// Include the transaction, and use this value as its sort key. The block's transactions are sorted by
+    /// key in ascending order. A transaction with status `Ok` has its index in the request as its key.
     At(u32),
 }
 
@@ -91,9 +91,11 @@ pub struct Executed {
 
 /// Execute a *committed* block (P5).
 ///
-/// The block must be either the successor of the last executed block or that same block. In the second case
-/// the engine returns the recorded result. The execution becomes durable with the store's write-ahead log. A
-/// crash may undo the latest executions, but only those that can be replayed from the Raft log.
+/// The block must normally follow the last executed block. It may also be the last executed block itself, in
+/// which case the engine returns the recorded result.
+///
+/// The execution is durable once the store's write-ahead log is synced. A crash may undo the latest
+/// executions, but those blocks can always be replayed from the Raft log.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Executed, EngineError>")]
 pub struct ExecuteBlock {

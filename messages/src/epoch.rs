@@ -18,9 +18,10 @@ pub struct Epoch {
 impl Epoch {
     /// Returns the epoch that contains `height`, given epochs of `size` heights that begin at `start`.
     ///
-    /// A height before `start` yields number zero and the bounds of the first epoch. A `size` of zero is
-    /// invalid in a genesis. As in ev-node, it yields a single epoch of one height. The bounds saturate on
-    /// overflow.
+    /// For a height below `start`, the result has number zero and the bounds of the first epoch.
+    ///
+    /// A genesis must not have a `size` of zero. If `size` is zero anyway, there is a single epoch of one
+    /// height, as in ev-node. The bounds saturate on overflow.
     #[must_use]
     pub const fn of(height: DaHeight, start: DaHeight, size: u64) -> Self {
         if size == 0 {

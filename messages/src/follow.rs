@@ -70,7 +70,8 @@ pub struct DaRead {
     pub next: DaHeight,
     /// The newest known DA height.
     pub head: DaHeight,
-    /// The DA height above which each header must come in an envelope, a blob format with a second signature.
+    /// Above this DA height, a header is accepted only inside an envelope. An envelope is a blob that wraps
+    /// the signed header in a second signature.
     ///
     /// `None` until an envelope signed by the proposer has been found.
     pub strict_from: Option<DaHeight>,
@@ -103,9 +104,9 @@ pub struct Offer {
 pub struct Taken {
     /// One result per piece, in order.
     pub judged: Vec<PieceStatus>,
-    /// The DA height at which to continue instead of `DaRead::next`.
+    /// If set, the DA retriever must go back to this DA height instead of continuing at `DaRead::next`.
     ///
-    /// Set if the syncer now needs a piece that it dropped earlier for lack of room.
+    /// The syncer sets it when it needs a piece that it dropped earlier for lack of room.
     pub reread: Option<DaHeight>,
     /// The height of the proposer's highest known header, from any source.
     pub highest: Height,
@@ -131,7 +132,7 @@ pub enum PieceStatus {
 #[doc(hidden)]
 pub use self::PieceStatus as Judged;
 
-/// Read this DA height ahead of order, because it may hold blocks.
+/// Read this DA height now, ahead of the sequential scan, because it may hold blocks.
 ///
 /// The hint comes from a header or data that a peer sent. A wrong hint costs one DA request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
@@ -186,7 +187,7 @@ pub struct GetSyncView;
 pub struct SyncView {
     /// The height of the proposer's highest known header.
     pub highest: Height,
-    /// The number of buffered pieces, which wait for earlier blocks or for their block's other half.
+    /// The number of buffered pieces. A piece waits for earlier blocks, or for the matching header or data.
     pub pending: usize,
     /// The total size of the buffered pieces in bytes.
     pub pending_bytes: usize,
@@ -242,8 +243,9 @@ pub struct FollowView {
     pub observer: Option<ObserverView>,
     /// The sync progress. `None` if the syncer does not reply.
     pub sync: Option<SyncView>,
-    /// Maximum number of blocks by which a ready node may lag. Zero allows no lag.
+    /// The node counts as ready only if it is at most this many blocks behind. Zero allows no lag.
     pub max_behind: u64,
-    /// Maximum age of a ready node's last block, in seconds. Zero disables the check.
+    /// The node counts as ready only if its last block is at most this many seconds old. Zero disables the
+    /// check.
     pub readiness_window: u64,
 }

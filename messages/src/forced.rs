@@ -1,9 +1,9 @@
 //! Messages for forced inclusion. Users post forced transactions directly to DA, so that no sequencer can
 //! censor them.
 //!
-//! The executor requests the next forced transactions from the inbox actor. Reading does not consume them.
-//! The new position is committed with the block that contains the transactions, and only the log advances the
-//! position (hazard E7).
+//! The executor requests the next forced transactions from the inbox actor. Reading does not consume them. A
+//! position marks the next forced transaction to include. Each block's log entry carries the new position, so
+//! the position advances only when the block is committed (hazard E7).
 
 use actix::Message;
 
@@ -18,8 +18,8 @@ pub struct NextForced {
     pub max_bytes: usize,
 }
 
-/// Wait until the inbox has read every completed epoch (fixed-size range of DA heights), so that
-/// [`Forced::behind`] is `None`.
+/// Wait until the inbox has read every completed epoch. An epoch is a fixed-size range of DA heights. Once
+/// all are read, [`Forced::behind`] is `None`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AwaitForced;
@@ -39,7 +39,8 @@ pub struct Forced {
     pub from: ForcedPosition,
     /// The transactions, in order.
     pub txs: Vec<ForcedTx>,
-    /// The position after all of `txs`. It also skips DA heights that have no forced transactions.
+    /// The position after all of `txs`. If the following DA heights have no forced transactions, the position
+    /// is past those heights too.
     pub end: ForcedPosition,
     /// The reason why the inbox may not have read all completed epochs yet. `None` if it has read them all.
     ///
@@ -72,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn the_position_moves_with_what_is_taken_and_no_further() {
+    fn the_position_advances_only_past_consumed_transactions() {
         let tx = |index| ForcedTx { tx: Tx(Bytes::from_static(b"a=1")), after: at(10, index) };
         let shown = Forced { from: at(10, 0), txs: vec![tx(1), tx(3)], end: at(30, 0), behind: None };
         assert_eq!([0, 1, 2].map(|taken| shown.after(taken)), [at(10, 0), at(10, 1), at(30, 0)]);

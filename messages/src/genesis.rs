@@ -26,8 +26,8 @@ pub struct Genesis {
 }
 
 impl Genesis {
-    /// Returns a hash of all fields. Nodes with a different hash are refused, even if their chain id is the
-    /// same.
+    /// Returns a hash of all fields. A node refuses other nodes whose genesis hash differs from its own, even
+    /// if the chain id is the same.
     #[must_use]
     pub fn hash(&self) -> Hash {
         let mut bytes = Vec::new();

@@ -23,8 +23,8 @@ pub struct BuildHint {
     pub height: Height,
     /// The header hash of the committed block.
     pub block: Hash,
-    /// The hint in the engine's own format. `None` if the leader has no hint, so that members do not wait for
-    /// one.
+    /// The hint in the engine's own format. If the leader has no hint for the block, it sends `None`, so that
+    /// the other members stop waiting.
     pub built: Option<Bytes>,
 }
 
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hint_that_is_too_long_is_no_hint() {
+    fn an_oversized_hint_is_discarded() {
         let of = |bytes: usize| BuildHint { built: Some(vec![7; bytes].into()), ..BuildHint::default() };
         let shortened = |mut hint: BuildHint| {
             hint.shorten();

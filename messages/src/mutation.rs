@@ -1,4 +1,5 @@
-//! Deliberate bugs (mutations) that prove that the simulation detects the failures it checks for.
+//! Deliberate bugs (mutations) for testing the simulation itself. With a mutation active, the simulation's
+//! checks must fail.
 //!
 //! Each mutation changes one line of production code. Mutations exist only with the `mutations` feature,
 //! which compiles only with debug assertions. Without the feature, [`planted`] is a constant `false` and the
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn no_check_and_no_fake_knows_what_is_planted() {
+    fn test_code_never_queries_the_active_mutation() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
         let mut directories = vec![root.join("tests/src"), root.join("tests/tests")];
         let mut read = 0;
@@ -234,13 +235,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_planted_unless_somebody_plants_it() {
+    fn no_mutation_is_active_by_default() {
         assert!(Mutation::ALL.iter().all(|mutation| !planted(*mutation)));
     }
 
     #[cfg(feature = "mutations")]
     #[test]
-    fn what_is_planted_on_a_thread_stays_there() {
+    fn a_mutation_is_thread_local_unless_inherited() {
         plant(Some(Mutation::EqualTime));
         assert!(planted(Mutation::EqualTime) && !planted(Mutation::FreeParent));
         std::thread::scope(|scope| {

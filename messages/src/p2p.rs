@@ -89,10 +89,12 @@ impl Item {
 
 /// Gossip a block: first its header, then its data.
 ///
-/// Sent by the executor in height order, for blocks that are committed, signed and executed on this node
-/// (P10). The first block of a grant also republishes the blocks before it, because the previous leader may
-/// not have published them. The reply is sent once the messages are passed to the network. Gossip is not
-/// stored, so peers that connect later must request the block.
+/// The executor sends this in height order, for blocks that are committed, signed and executed on this node
+/// (P10). With the first block of a grant, the actor also republishes the preceding blocks, because the
+/// previous leader may not have published them.
+///
+/// The reply is sent once the messages are passed to the network. Gossip is not stored, so peers that connect
+/// later must request the block.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), NotPublished>")]
 pub struct PublishBlock {
@@ -159,11 +161,12 @@ pub enum Verdict {
 /// Validate an item that a peer gossiped. Sent by the peer-to-peer actor to the syncer.
 ///
 /// The actor has already checked that the item decodes, belongs to this chain, is new, and is not too far in
-/// the future. It has also verified a header's signature against the key in the header, which can be any key.
-/// The syncer must check the proposer, the order, and everything else that depends on the chain.
+/// the future. For a header, it has also verified the signature, but only against the key that the header
+/// itself contains. Anyone could have made that key. The syncer must therefore check the proposer. It must
+/// also check the order, and everything else that depends on the chain.
 ///
-/// The syncer must reply quickly. At most [`MAX_PENDING_GOSSIP`] requests are pending, and further items are ignored.
-/// An item is also ignored if its reply takes more than a few seconds.
+/// The syncer must reply quickly. While [`MAX_PENDING_GOSSIP`] requests are pending, further items are
+/// ignored. An item is also ignored if its reply takes more than a few seconds.
 ///
 /// An honest publisher sends a header before its data, but the messages may arrive in either order.
 #[derive(Clone, Debug, Message)]
@@ -171,8 +174,8 @@ pub enum Verdict {
 pub struct Gossiped {
     /// The peer that forwarded the item to this node. It may differ from the publisher.
     pub peer: PeerId,
-    /// The peer that published the item. ev-node forwards items with certain defects unchecked, so the
-    /// penalty for those defects goes to the publisher instead of the forwarding peer.
+    /// The peer that published the item. ev-node does not check for certain defects before it forwards an
+    /// item. An honest peer may thus forward such an item, so the publisher is penalised instead.
     pub publisher: PeerId,
     /// The item. Its encoding has at most [`crate::wire::p2p::MAX_PUBSUB_RPC`] bytes.
     pub item: Item,

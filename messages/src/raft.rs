@@ -14,7 +14,8 @@ use crate::types::{Grant, LogIndex, Member, MemberId, Role, Term, Tip};
 /// Replicate a block, and reply once it is committed and applied on this node.
 ///
 /// Sent by the executor to Raft, one proposal at a time. After `Unknown` or a timeout the block may still be
-/// committed. The caller must then read the tip, and may propose only the same block again at that height.
+/// committed. The caller must then read the tip. If the height is still free, the caller may propose the same
+/// block again, but never a different one.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Committed, ProposeError>")]
 pub struct ProposeBlock {
@@ -83,8 +84,9 @@ pub struct Record {
 
 /// Wait until no proposal is in flight.
 ///
-/// A new executor sends this before it reads the tip. The previous executor's last proposal is then decided,
-/// so the new executor cannot build a competing block at the same height (hazard A6).
+/// A new executor sends this before it reads the tip. When the reply arrives, the outcome of the previous
+/// executor's last proposal is known. The new executor therefore cannot build a competing block at the same
+/// height (hazard A6).
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Settle;

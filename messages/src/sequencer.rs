@@ -24,9 +24,9 @@ pub struct SubmitTxs {
 
 /// Queue transactions that the client may already have posted to this or another node.
 ///
-/// Sent by the transaction intake. Works like [`SubmitTxs`], but refuses transactions that were first posted
-/// before the start of the replay window. The node cannot detect whether those are already in the chain (P3,
-/// hazard B5).
+/// Sent by the transaction intake. Works like [`SubmitTxs`], with one difference: a transaction is refused if
+/// its first post is older than the replay window. The node could not detect whether such a transaction is
+/// already in the chain (P3, hazard B5).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Posted, SubmitError>")]
 pub struct PostTxs {
@@ -45,15 +45,16 @@ pub struct PostEach(pub Vec<PostTxs>);
 
 /// Look up transactions in the replay window.
 ///
-/// Sent by an intake that does not use this queue, such as one that submits to the engine's mempool.
+/// Sent by an intake that bypasses the sequencer's queue, for example by submitting to the engine's mempool.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Found")]
 pub struct FindTxs(pub Vec<Hash>);
 
 /// Check which of these transactions are in the queue.
 ///
-/// Sent by an app that displays pending transactions. The app should wait a few seconds after posting,
-/// because transactions that are still being written are not in the queue yet.
+/// Sent by an app that displays pending transactions. A transaction is not in the queue until it has been
+/// written to disk. After posting a transaction, the app should therefore wait a few seconds before it
+/// checks.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<bool>")]
 pub struct CheckQueued(pub Vec<Hash>);
@@ -77,7 +78,8 @@ pub struct Found {
 pub struct Posted {
     /// One receipt per transaction, in order.
     pub receipts: Vec<Receipt>,
-    /// A height up to which no block contains any of the transactions. A retry passes it as `PostTxs::since`.
+    /// None of the transactions is in a block at or below this height. A retry passes the value as
+    /// `PostTxs::since`.
     pub since: Height,
 }
 
@@ -149,11 +151,14 @@ pub enum SubmitError {
     },
 }
 
-/// Mark queued transactions as held: the engine cannot include them yet, for example because of a nonce gap.
+/// Mark queued transactions as held. A held transaction is one that the engine cannot include yet, for
+/// example because of a nonce gap.
 ///
-/// Held transactions are offered round-robin in a part of each batch, so they do not block the rest of the
-/// queue. They are never evicted, because they were accepted. If an engine can hold transactions, its intake
-/// must therefore limit how many such transactions it accepts.
+/// Only a part of each batch is given to held transactions, and they take turns in it. They therefore do not
+/// block the rest of the queue.
+///
+/// A held transaction is never evicted, because the node has already accepted it. If an engine can hold
+/// transactions, its intake must therefore limit how many such transactions it accepts.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HoldTxs(pub Vec<Hash>);

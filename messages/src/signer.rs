@@ -53,26 +53,31 @@ pub struct SignAgain {
 
 /// Advance the guard to a header that another member signed with the same key.
 ///
-/// A follower reports the signatures in the log to its guard, so that it can sign the remaining unsigned
-/// blocks once it becomes leader. The signer verifies the signature as proof that the header was signed. Only
-/// the newest signature matters, so heights may be skipped. The reply is sent once the guard is on disk.
+/// A follower sends this for the signatures that it finds in the log. Its guard thus stays current, and the
+/// follower can sign the remaining unsigned blocks once it becomes leader. The signer verifies the signature
+/// as proof that the header was signed. Only the newest signature matters, so heights may be skipped. The
+/// reply is sent once the guard is on disk.
 ///
 /// The signer refuses to sign while its guard lags behind the log. With several voters such a lag is normal,
-/// and this message clears the refusal. Do not send it on a sole voter. That node made every signature
-/// itself, so a lagging guard there is a stale copy (`docs/adr/0007-double-sign-guard.md`).
+/// and this message clears the refusal.
+///
+/// Do not send this message on a sole voter. A sole voter made every signature itself, so its guard can lag
+/// only if the file was replaced by an old copy. In that case the refusal must remain
+/// (`docs/adr/0007-double-sign-guard.md`).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), SignError>")]
 pub struct NoteSigned {
     /// The committed header with the signature from the log.
     pub signed: Arc<SignedHeader>,
-    /// This node's last committed height. The guard may be at a block whose signature is not in the log yet.
+    /// This node's last committed height. The signer needs it because the guard may already be at a later
+    /// block than `signed`, whose signature is not in the log yet.
     pub last_block: Height,
 }
 
 /// Check the guard against this node's committed chain (P2).
 ///
-/// Sent once all committed entries are applied, and again after a refusal. Until the first request, the
-/// signer uses the result of the check made at startup.
+/// Sent once all committed entries are applied, and again after the signer has refused to sign. Until the
+/// first `CheckGuard` arrives, the signer uses the result of its check at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<(), SignError>")]
 pub struct CheckGuard {

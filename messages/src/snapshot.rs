@@ -57,7 +57,7 @@ pub struct Offer {
 
 /// Find snapshots that other nodes hold.
 ///
-/// Sent by the syncer: to Raft on a member, and to the peer-to-peer actor on a full node.
+/// A cluster member's syncer sends this to Raft. A full node's syncer sends it to the peer-to-peer actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<Offer>")]
 pub struct FindSnapshots {
@@ -201,7 +201,7 @@ mod tests {
 
     /// These bytes are part of the snapshot file format and of the network protocol.
     #[test]
-    fn a_manifest_keeps_its_bytes() {
+    fn the_manifest_encoding_is_stable() {
         let repeated = |byte: &str| byte.repeat(32);
         let golden = format!("01{}07{}010301{}fb2c0105", repeated("01"), repeated("02"), repeated("04"));
         assert_eq!(hex::encode(codec::encode(&manifest())), golden);
@@ -209,7 +209,7 @@ mod tests {
 
     /// These bytes are part of the peer-to-peer protocol.
     #[test]
-    fn requests_and_answers_of_peers_keep_their_bytes() {
+    fn the_encoding_of_snapshot_requests_and_replies_is_stable() {
         let chunk = SnapshotRequest::Chunk { height: Height(300), index: 2, hash: Hash([4; 32]) };
         let requests = [
             (SnapshotRequest::Offers { from: Height(7) }, "010007".to_owned()),

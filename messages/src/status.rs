@@ -13,8 +13,8 @@ use crate::types::Tip;
 
 /// Get the node's status.
 ///
-/// The status board replies after it has queried the actors. A part is `None` if its actor does not reply in
-/// time.
+/// The status board, the actor that handles this message, first queries the other actors. If an actor does
+/// not reply in time, its part of the status is `None`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "NodeStatus")]
 pub struct GetNodeStatus;

@@ -28,9 +28,9 @@ pub struct StopProducing {
 
 /// Make a paused producer recheck immediately whether it can continue.
 ///
-/// Sent by the supervisor to the running producers when the block size limit changes, and on other changes
-/// while a producer is paused. If the message is lost, the producer notices the change at its next periodic
-/// check.
+/// The supervisor sends this to the running producers in two cases: the block size limit has changed, or
+/// something else has changed while a producer is paused. If the message is lost, the producer notices the
+/// change at its next periodic check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CheckAgain {
@@ -38,8 +38,8 @@ pub struct CheckAgain {
     pub max_block_bytes: Option<usize>,
 }
 
-/// Part of the message that reports low disk space. Members search for it in each other's
-/// `Condition::reasons`.
+/// A substring of the reason that a member reports when its disk space is low. To detect low disk space on
+/// another member, a node searches for this substring in that member's `Condition::reasons`.
 pub const LOW_DISK_MARKER: &str = "bytes are free";
 
 #[doc(hidden)]
@@ -112,9 +112,10 @@ pub struct Failover {
     pub took_ms: u64,
 }
 
-/// This node learned the leader of a new term.
+/// This node has learned which member leads a new term.
 ///
-/// Sent by the supervisor to the journal, once per term and leader in each run of the process.
+/// Sent by the supervisor to the journal. Within one run of the process, it is sent once for each pair of
+/// term and leader.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct LeadershipAudited {

@@ -6,7 +6,8 @@ use crate::types::{Height, StateRoot};
 
 /// The engine has executed the stored blocks up to a height.
 ///
-/// Sent by the syncer to the supervisor, and to the sequencer for clients that wait for execution.
+/// Sent by the syncer to the supervisor and to the sequencer. The sequencer uses it to answer clients that
+/// wait for execution.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ExecutionFollowed {

@@ -32,7 +32,8 @@ impl fmt::Display for Height {
     }
 }
 
-/// A Raft term. It serves as the fencing token for all actions of a leader.
+/// A Raft term. It is also the fencing token for all actions of a leader: an action from an older term is
+/// refused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
@@ -96,7 +97,7 @@ impl fmt::Display for Timestamp {
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hash(pub [u8; 32]);
 
-/// Hashes only the first 16 bytes of the digest, which is enough for a hash table key.
+/// Feeds only the first 16 bytes of the digest to the hasher. That is enough for a hash table key.
 impl std::hash::Hash for Hash {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         state.write_u128(u128::from_le_bytes(*self.0.first_chunk().expect("a digest has 32 bytes")));
@@ -215,7 +216,8 @@ pub struct Member {
 
 /// Permission to produce blocks for one term.
 ///
-/// The supervisor issues grants. Raft, the guard, and the DA and P2P adapters check the grant's term.
+/// The supervisor issues grants. A grant's term is checked by Raft, by the guard, by the DA adapter and by
+/// the P2P adapter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Grant {
     /// The term in which this node leads.

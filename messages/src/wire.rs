@@ -38,9 +38,10 @@ pub enum WireError {
         /// A description of the defect.
         reason: String,
     },
-    /// The message exceeds a limit that honest senders respect.
+    /// The message exceeds a limit. No honest node creates such a message.
     ///
-    /// ev-node decodes and forwards such messages, so the forwarding peer may be honest.
+    /// ev-node does not enforce the limit when it forwards a message, so the forwarding peer may still be
+    /// honest.
     #[error("implausible {what}: {reason}")]
     Excessive {
         /// The name of the message type.

@@ -72,7 +72,7 @@ fn a_missing_or_unknown_key_is_refused_by_name() {
 }
 
 #[test]
-fn a_genesis_without_a_proposer_says_so() {
+fn a_genesis_without_a_proposer_is_refused() {
     for none in [json!(null), json!("")] {
         assert_eq!(with("proposer_address", none), Err(GenesisError::NoProposer));
     }
@@ -113,7 +113,7 @@ fn a_field_that_cannot_be_read_is_named_with_its_rule() {
 }
 
 #[test]
-fn a_genesis_is_the_same_however_it_was_saved() {
+fn parsing_ignores_bom_line_endings_white_space_and_key_case() {
     let clean = serde_json::to_string_pretty(&file()).unwrap();
     for saved in [
         format!("\u{feff}{clean}"),
@@ -128,18 +128,18 @@ fn a_genesis_is_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn what_could_not_be_read_again_is_not_written() {
+fn an_invalid_genesis_is_not_serialised() {
     let broken = Genesis { initial_height: Height(0), ..genesis() };
     assert_eq!(broken.to_json(), Err(GenesisError::InitialHeight));
 }
 
 #[test]
-fn the_stored_form_keeps_every_value() {
+fn a_genesis_survives_a_codec_round_trip() {
     assert_eq!(codec::decode(&codec::encode(&genesis())), Ok(genesis()));
 }
 
 #[test]
-fn another_value_is_another_chain() {
+fn every_field_affects_the_genesis_hash() {
     let others = [
         Genesis { chain_id: "other".to_owned(), ..genesis() },
         Genesis { start_time: Timestamp(1), ..genesis() },

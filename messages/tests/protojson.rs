@@ -66,7 +66,7 @@ fn what_is_written_is_read_again() {
 }
 
 #[test]
-fn both_spellings_numbers_nulls_and_unknown_fields_are_read() {
+fn alternative_protojson_forms_and_unknown_fields_are_accepted() {
     let loose = json!({
         "block": {
             "header": {
@@ -109,7 +109,7 @@ fn numbers_out_of_range_and_broken_base64_are_refused() {
 }
 
 #[test]
-fn a_block_is_asked_for_by_height_or_by_hash_but_not_by_both() {
+fn a_block_request_has_a_height_or_a_hash_but_not_both() {
     let read = |text| from_value::<GetBlockRequest>(text).map(|request| request.identifier);
     assert_eq!(read(json!({ "height": "0" })).unwrap(), Some(Identifier::Height(0)));
     assert_eq!(read(json!({ "height": 5 })).unwrap(), Some(Identifier::Height(5)));
@@ -184,7 +184,7 @@ fn other_replies_have_protojson_names_and_their_field_numbers() {
 }
 
 #[test]
-fn an_answer_is_the_same_in_protobuf() {
+fn a_block_response_survives_a_protobuf_round_trip() {
     let answer = example();
     assert_eq!(GetBlockResponse::decode(answer.encode_to_vec().as_slice()).unwrap(), answer);
     let signed: SignedHeader = SignedHeader { signer: Signer::default(), ..SignedHeader::default() };

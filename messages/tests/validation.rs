@@ -93,7 +93,7 @@ fn a_header_needs_a_proposer() {
 }
 
 #[test]
-fn a_time_is_neither_zero_nor_negative_to_ev_node_nor_far_ahead() {
+fn zero_out_of_range_and_far_future_times_are_refused() {
     let at = |time| Header { time, ..first() }.validate(NOW);
     assert_eq!(at(Timestamp(0)), Err(Invalid::Time(Timestamp(0))));
     for time in [1 << 63, u64::MAX] {
@@ -113,14 +113,14 @@ fn an_unsigned_header_and_one_without_a_key_are_refused() {
 }
 
 #[test]
-fn an_address_that_is_not_the_keys_is_refused() {
+fn an_address_that_does_not_match_the_key_is_refused() {
     let mut odd = signed(first());
     odd.signer.address = signer(2).address;
     assert!(matches!(odd.validate(NOW), Err(Invalid::Address { .. })));
 }
 
 #[test]
-fn a_header_signed_by_another_than_its_proposer_is_refused() {
+fn a_header_not_signed_by_its_proposer_is_refused() {
     let header = first();
     let other = SignedHeader { signature: sign(2, &header.encode()), signer: signer(2), header };
     assert!(matches!(other.validate(NOW), Err(Invalid::Proposer { .. })));
@@ -194,7 +194,8 @@ fn other_key_types_are_parsed_but_reported_as_unsupported() {
     }
 }
 
-/// No signature covers the key in a header, so padding would let any peer inflate a valid header.
+/// A header's signature does not cover the public key that is sent with it. If padded keys were accepted, any
+/// peer could make a valid header much larger.
 #[test]
 fn a_key_has_one_encoding_and_a_padded_key_is_refused() {
     let whole = signer(1).pub_key;
@@ -222,7 +223,7 @@ fn a_key_has_one_encoding_and_a_padded_key_is_refused() {
 }
 
 #[test]
-fn a_signer_with_a_broken_key_spoils_the_message_it_is_in() {
+fn a_header_with_a_malformed_signer_key_fails_to_decode() {
     let mut odd = signed(first());
     odd.signer.pub_key = Bytes::from_static(&[8, 1]);
     assert!(SignedHeader::decode(&odd.encode()).is_err());
@@ -238,7 +239,7 @@ fn the_next_block_continues_the_state() {
 }
 
 #[test]
-fn a_first_block_stands_at_the_initial_height() {
+fn the_first_block_must_have_the_initial_height() {
     let before = State::before_first(&genesis(), &root("genesis"));
     let odd = Header { height: Height(2), ..first() };
     assert_eq!(before.validate_next(&odd), Err(NotNext::Height { found: Height(2), expected: Height(1) }));
@@ -256,7 +257,7 @@ fn only_a_wrong_parent_or_state_root_is_an_integrity_error() {
         (Header { app_hash: root("other").0, ..second() }, "state root", true),
     ];
     for (header, name, expect_integrity) in cases {
-        // Validate twice, because ev-node tolerates one wrong parent hash and Baton must not.
+        // Validate twice. ev-node tolerates the first wrong parent hash, but Baton must refuse it both times.
         for _ in 0..2 {
             let error = after_first().validate_next(&header).unwrap_err();
             assert!(error.to_string().contains(name), "{name}: {error}");
@@ -281,7 +282,7 @@ fn the_engine_may_name_the_next_proposer() {
 }
 
 #[test]
-fn data_belongs_to_its_header() {
+fn data_must_match_the_metadata_and_commitment_of_its_header() {
     first().validate_data(&first_data()).unwrap();
     first().validate_data(&Data { metadata: None, ..first_data() }).unwrap();
     let with = |change: fn(&mut Metadata)| {
@@ -300,7 +301,7 @@ fn data_belongs_to_its_header() {
 }
 
 #[test]
-fn gossiped_data_says_what_it_belongs_to() {
+fn gossiped_data_needs_valid_metadata() {
     first_data().validate(NOW).unwrap();
     let with = |change: fn(&mut Metadata)| {
         let mut data = first_data();

@@ -1,11 +1,12 @@
 //! Verifies that the proposer includes the transactions forced through DA, using ev-node's rule.
 //!
-//! DA heights are grouped into epochs, and each epoch is followed by a grace period. If a block is posted to
-//! DA after that grace period, the chain up to that block must contain every transaction forced in the epoch.
+//! DA heights are grouped into epochs, and each epoch is followed by a grace period. The first block that
+//! reaches DA after the grace period is the deadline. Every transaction forced in the epoch must be in that
+//! block or in an earlier one.
 //!
 //! Blocks are checked in chain order once they are found on DA, even if they first came from a peer. A block
-//! becomes final only after this check. The check reads each block's DA height from the store and the forced
-//! transactions from DA, so a restart loses nothing.
+//! becomes final only after this check. The check reads each block's DA height from the store, and it reads
+//! the forced transactions from DA. It keeps no other durable state, so a restart loses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,8 +48,8 @@ pub struct Links {
     pub left_out: Recipient<ForcedLeftOut>,
 }
 
-/// ev-node's maximum blob size. As in ev-node, an epoch's transactions beyond this total size are not
-/// checked.
+/// ev-node's maximum blob size. As in ev-node, the check covers an epoch's forced transactions only until
+/// their total size reaches this limit.
 const MAX_BLOB_BYTES: usize = 5 << 20;
 /// Transaction bytes above which a DA block counts as full: 80% of the maximum blob size.
 const FULL: u64 = 4_194_304;
@@ -56,13 +57,15 @@ const FULL: u64 = 4_194_304;
 const MAX_GRACE_EPOCHS: u64 = 4;
 /// Number of DA heights read concurrently.
 const IN_FLIGHT: usize = 16;
-/// Number of consecutive blocks posted to DA before an epoch after which `scan_chain` ends its backward
-/// search. Blocks are only roughly in order on DA, so the search cannot stop at the first such block.
+/// Stop condition for the backward search in `scan_chain`. The search ends after this many consecutive blocks
+/// that reached DA before the epoch began. One such block is not enough, because blocks are only roughly in
+/// order on DA.
 const OUT_OF_ORDER: u32 = 256;
 /// Number of blocks scanned before yielding to other tasks on the thread.
 const YIELD_INTERVAL: u32 = 64;
 
-/// Returns the grace period in epochs, given the transaction bytes posted over the epoch's DA heights.
+/// Returns the length of an epoch's grace period, in epochs. `bytes` is the size of the transactions posted
+/// to DA during the epoch, and `heights` is the number of DA heights in the epoch.
 fn grace(bytes: u64, heights: u64) -> u64 {
     let average = bytes / heights.max(1);
     let extra = average.saturating_sub(FULL) / FULL;
@@ -83,18 +86,21 @@ struct Progress {
     epochs: Epochs,
     /// Last DA height of the newest checked epoch. `None` if no epoch has been checked.
     judged: Option<DaHeight>,
-    /// An extended grace period: the last DA height of the epoch, and the last DA height of its grace period.
+    /// The epoch whose grace period has been extended, if any. The pair is the epoch's last DA height and the
+    /// grace period's last DA height.
     extended: Option<(DaHeight, DaHeight)>,
     /// The highest block that may become final.
     admitted: Height,
-    /// DA heights of the blocks up to `admitted` that are not yet recorded as included.
+    /// The DA height of each block that may become final but is not yet recorded as included.
     recent: BTreeMap<Height, DaHeight>,
     wanted: Option<PendingCheck>,
 }
 
 impl Progress {
-    /// Resumes after the last included block, which is at DA height `at`. Earlier epochs count as checked,
-    /// except those that could still be within the maximum grace period.
+    /// Resumes the check after the last included block, which is at DA height `at`.
+    ///
+    /// An epoch counts as checked if even the maximum grace period would have ended before `at`. Later epochs
+    /// are checked again.
     fn new(epochs: Epochs, included: Height, at: Option<DaHeight>) -> Self {
         let longest = epochs.size().saturating_mul(MAX_GRACE_EPOCHS);
         let judged = at.and_then(|at| at.0.checked_sub(longest)).and_then(|over| {
@@ -268,9 +274,10 @@ impl EpochCheck {
         Ok(valid.map(|(tx, _)| tx.hash()).collect())
     }
 
-    /// Removes from `missing` the transactions found in the chain. Scans backwards, from the block that waits
-    /// for this check to the start of the epoch. Returns the transaction bytes of the blocks posted to DA
-    /// during the epoch.
+    /// Removes from `missing` the transactions found in the chain.
+    ///
+    /// The scan starts at the block that waits for this check, and goes backwards to the start of the epoch.
+    /// Returns the total transaction size of the scanned blocks that reached DA during the epoch.
     async fn scan_chain(&self, missing: &mut BTreeSet<Hash>) -> Result<u64, Error> {
         let PendingCheck { epoch, height: from, da } = self.wanted;
         let (mut height, mut below, mut bytes, mut turn) = (from, 0, 0_u64, 0);
@@ -433,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_waits_for_the_verdict_of_every_epoch_past_its_grace() {
+    fn finality_waits_for_the_check_of_each_epoch_past_its_grace_period() {
         let mut progress = Progress::new(EPOCHS, Height(0), None);
         let inclusion = seen(&[(1, 12), (2, 19), (3, 20), (4, 25)]);
         assert_eq!(progress.up_to(&inclusion, Height(0), Height(9)), Height(2), "19 is within the grace");
@@ -448,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_judged_below_a_block_that_was_seen_by_half() {
+    fn checking_stops_at_a_block_whose_header_is_not_on_da() {
         let mut progress = Progress::new(EPOCHS, Height(0), None);
         let mut inclusion = seen(&[(2, 12)]);
         inclusion.saw(Lane::Data, Height(1), DaHeight(11), false);
@@ -457,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_rejudges_epochs_that_may_have_had_extended_grace() {
+    fn a_restart_rechecks_epochs_that_may_be_in_an_extended_grace_period() {
         let judged = |at| Progress::new(EPOCHS, Height(7), Some(DaHeight(at))).judged;
         assert_eq!([12, 34, 35].map(judged), [None, None, Some(DaHeight(14))]);
         assert_eq!(judged(44), Some(DaHeight(19)));
@@ -466,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn full_da_blocks_give_more_grace_as_in_ev_node() {
+    fn full_da_blocks_extend_the_grace_period_as_in_ev_node() {
         assert_eq!(grace(0, 50), 1);
         assert_eq!(grace(FULL * 50, 50), 1);
         assert_eq!(grace((2 * FULL - 1) * 50, 50), 1);

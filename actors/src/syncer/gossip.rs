@@ -26,8 +26,8 @@ impl Handler<Gossiped> for Syncer {
         };
         let judged = self.judge(vec![Candidate { piece, origin: Origin::Peer(publisher.0) }], ctx).pop();
         let verdict = match judged {
-            // Forward a conflicting header too, so that other nodes detect the fork. The first header has
-            // already been forwarded.
+            // Forward a conflicting header too. Other nodes have already received the first header, so they
+            // can then detect the fork.
             Some(PieceStatus::New | PieceStatus::Fork) => Verdict::Accept,
             Some(PieceStatus::Invalid(_)) => Verdict::Reject,
             // Do not forward data without a matching header, because any peer could have forged it.

@@ -1,8 +1,9 @@
-//! Tracks the DA inclusion of stored blocks. A block is included once its header has been seen on DA, along
-//! with its data if it has transactions.
+//! Tracks the DA inclusion of stored blocks. An empty block is included once its header has been seen on DA.
+//! A block with transactions also needs its data on DA.
 //!
-//! Blocks received from peers appear on DA later and in any order, but inclusion is recorded in height order.
-//! Recording stops below a fork, because a block that may be reverted must never become final.
+//! A block received from a peer appears on DA only later. Such blocks can appear in any order, but their
+//! inclusion is recorded in height order. If the chain has a fork, only the blocks below the fork are
+//! recorded. The others may be reverted, so they must never become final.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ struct SeenAt {
 pub struct Inclusion {
     most: usize,
     seen: BTreeMap<Height, SeenAt>,
-    /// The lowest DA height of any header or data that was not tracked because the limit was reached.
+    /// The lowest DA height at which a header or data was skipped because the tracker was full.
     refused: Option<DaHeight>,
 }
 
@@ -54,7 +55,8 @@ impl Inclusion {
         true
     }
 
-    /// Removes consecutive included blocks, at most up to `up_to`, and returns the commands that record them.
+    /// Removes the next blocks that are complete on DA, and returns the commands that record their inclusion.
+    /// Stops at the first incomplete block, or after height `up_to`.
     pub fn take(&mut self, progress: &DaProgress, up_to: Height) -> Vec<Command> {
         let mut commands = vec![];
         let (mut headers, mut data, mut included) = (progress.headers, progress.data, progress.included);
@@ -106,8 +108,8 @@ impl Inclusion {
     }
 }
 
-/// Number of blocks that `lowest_da` examines. A later block would change the result only if it was posted to
-/// DA before all of these.
+/// Number of tracked blocks that `lowest_da` examines, starting at the lowest block. The remaining blocks
+/// would change the result only if one of them had reached DA before all examined blocks.
 const SCAN_LIMIT: usize = 1024;
 
 #[cfg(test)]
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_included_when_both_halves_were_seen_in_any_order() {
+    fn a_block_is_included_once_header_and_data_are_seen_in_any_order() {
         let mut inclusion = Inclusion::new(10);
         assert!(inclusion.saw(Lane::Data, Height(1), DaHeight(7), false));
         assert_eq!(inclusion.take(&at(0), Height(9)), []);
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_included_already_is_forgotten_and_memory_is_bounded() {
+    fn the_tracker_is_bounded_and_drops_included_blocks() {
         let mut inclusion = Inclusion::new(2);
         assert!(inclusion.saw(Lane::Header, Height(5), DaHeight(1), true));
         assert!(inclusion.saw(Lane::Header, Height(6), DaHeight(1), true));
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_place_of_a_copy_counts() {
+    fn a_duplicate_blob_keeps_the_lowest_da_height() {
         let mut inclusion = Inclusion::new(2);
         inclusion.saw(Lane::Header, Height(1), DaHeight(5), true);
         inclusion.saw(Lane::Header, Height(1), DaHeight(8), true);

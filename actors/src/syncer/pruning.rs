@@ -16,12 +16,13 @@ pub struct Links {
     pub keep: u64,
     /// Removes block bodies from the store.
     pub filler: Filler,
-    /// The transaction queue. Blocks are kept until they have been scanned for queued transactions.
+    /// The transaction queue. The sequencer scans blocks to find out which queued transactions are committed,
+    /// so a block is kept until it has been scanned.
     pub queue: QueueStore,
     /// Prunes the engine's undo data and its records of old blocks.
     pub engine: Option<Recipient<Prune>>,
-    /// The local snapshots. Blocks above the newest snapshot are kept, because new members execute them.
-    /// `None` if no members can join.
+    /// The local snapshots. A new member imports the newest snapshot and executes the blocks above it, so
+    /// those blocks are kept. `None` if no members can join.
     pub snapshots: Option<Snapshots>,
     /// Whether pruning waits for the first complete snapshot.
     pub needs_snapshot: bool,
@@ -43,7 +44,7 @@ struct Watermarks {
 /// Returns the height up to which blocks can be pruned, or `None` if there are too few to justify a write.
 fn prune_to(keep: u64, now: &Watermarks) -> Option<Height> {
     let old = Height(now.tip.0.checked_sub(keep)?);
-    // Keep the block at each of these heights, because its header is compared with the next block.
+    // Also keep the block at the lowest of these heights. Its header is needed to check the next block.
     let needed = now.executed.min(now.included).min(now.snapshot).previous();
     let to = old.min(needed);
     let worth = (keep / 16).max(1);
@@ -70,8 +71,8 @@ impl Syncer {
         let lost = self.reader.da_notes(Lane::Data).lost.into_iter().find(|(_, to)| *to > pruned);
         let included = lost.map_or(progress.included, |(from, _)| progress.included.min(from));
         let now = Watermarks { tip, executed, included, snapshot, pruned };
-        // Call the engine even if the store has nothing new to prune, because the engine prunes
-        // incrementally.
+        // Call the engine even if the store has nothing new to prune. The engine prunes in small steps, so it
+        // may have work left from an earlier call.
         let to = prune_to(links.keep, &now).unwrap_or(pruned);
         if to == Height(0) {
             return;
@@ -111,7 +112,7 @@ mod tests {
     };
 
     #[test]
-    fn the_last_blocks_stay_and_so_does_whatever_is_still_needed() {
+    fn pruning_keeps_recent_blocks_and_blocks_that_are_still_needed() {
         let to = |keep, now: Watermarks| prune_to(keep, &now).map(|height| height.0);
         assert_eq!(to(200, NOW), Some(800));
         assert_eq!(to(2_000, NOW), None, "the chain is shorter than that");

@@ -1,9 +1,10 @@
 //! Repair of header signatures that a member missed because it resumed from a snapshot.
 //!
 //! A signature is replicated through the Raft log, either in the entry of a later block or as a separate
-//! record. A member that resumes from a snapshot skips the earlier log entries. It receives their signatures
-//! with the blocks that it fetches from another member. If that other member had not applied a signature yet,
-//! the signature arrives neither through the log nor with the block.
+//! record. A member that resumes from a snapshot skips the earlier log entries. Instead, it fetches the
+//! blocks and their signatures from another member. That other member may not have applied a signature yet,
+//! and then sends the block without it. The fetching member thus gets the signature neither from the log nor
+//! with the block.
 //!
 //! Without the signature, this member could never post the block to DA (P7), and its peers could not sync
 //! past the block (L1). The syncer therefore requests the signature from other members. If no member has it,
@@ -29,9 +30,10 @@ use super::backfill::Source;
 /// Number of blocks above an unsigned block that are searched for a later signature.
 const DEPTH: u64 = 64;
 
-/// Returns a block whose skipped signature holds up DA submission.
+/// Returns the next block to post to DA, if this member has missed that block's signature.
 ///
-/// Signatures are recorded in order, so a signature on a later block proves that this one was skipped.
+/// Signatures are recorded in height order. If a later block has a signature, the missing one will therefore
+/// not arrive through the log.
 pub(super) fn passed_over(reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
     let (done, initial, tip) = (reader.da_progress(), reader.initial_height(), reader.tip().height);
     for done in [done.headers, done.data] {
@@ -204,8 +206,9 @@ impl RepairTask {
 
     /// Requests a new signature from the signer.
     ///
-    /// The signer requires a signed child header as proof. If several consecutive signatures are missing,
-    /// they are therefore restored from the top down.
+    /// The signer signs a header again only if it is shown the signed header of the next block. If several
+    /// consecutive signatures are missing, this function therefore restores the highest one first and works
+    /// downwards.
     async fn sign_again(&self) -> Result<Bytes, Error> {
         let Self { source, reader, height, .. } = self;
         let nothing_above = || Error::NothingAbove(*height);

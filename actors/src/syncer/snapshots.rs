@@ -2,13 +2,13 @@
 //! every block.
 //!
 //! The snapshot is fetched from other nodes in chunks. Chunks are saved to disk, so the download resumes
-//! after a restart, even from another source. The engine verifies the state root against the manifest, and
-//! the syncer verifies the manifest against the header of the next block. On a mismatch, the snapshot is
-//! discarded and the engine keeps its old state.
+//! after a restart, even from another source. The engine verifies the state root against the snapshot's
+//! manifest. The syncer verifies the manifest against the header of the block that follows the snapshot. On a
+//! mismatch, the snapshot is discarded and the engine keeps its old state.
 //!
-//! A member reads that header from its own chain. A full node receives it, signed by the proposer, from the
-//! peer that offers the snapshot. The full node then continues the chain from the snapshot's block and skips
-//! all earlier blocks.
+//! A cluster member reads that header from its own chain. A full node does not have the header, so the peer
+//! that offers the snapshot sends it along, with the proposer's signature. The full node then continues the
+//! chain from the snapshot's block and skips all earlier blocks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -185,11 +185,11 @@ impl State {
         self.download.is_some()
     }
 
-    /// Returns the height up to which the stored blocks count as history worth keeping. A node with enough
-    /// history imports no snapshot.
+    /// Returns the height up to which the stored blocks count as history. An import would discard this
+    /// history, so a full node with enough history imports no snapshot.
     ///
-    /// Blocks stored during `NEW_NODE_PERIOD` do not count. A new node may read some blocks from DA before it
-    /// finds a peer that offers a snapshot.
+    /// During `NEW_NODE_PERIOD`, only the blocks from before startup count. A new node may read some blocks
+    /// from DA before it finds a peer that offers a snapshot, and those blocks must not prevent the import.
     fn history(&mut self, tip: Height) -> Height {
         let now = Instant::now();
         let (since, began) = *self.began.get_or_insert((now, tip));
@@ -208,8 +208,8 @@ impl State {
 /// Delay before the second search.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Period after startup in which a node without earlier blocks may still replace newly synced blocks with a
-/// snapshot.
+/// Period after startup during which newly synced blocks do not prevent a snapshot import. See
+/// `State::history`.
 const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
 
 /// Maximum number of remembered rejected snapshots.
@@ -275,8 +275,8 @@ impl Step {
         })
     }
 
-    /// Selects a usable offer. Prefers a partly downloaded snapshot, then the newest, then the one that most
-    /// nodes offer.
+    /// Selects a usable offer. A partly downloaded snapshot ranks first. Otherwise the newest snapshot wins,
+    /// and a tie goes to the snapshot that the most nodes offer.
     fn best(&self, offers: Vec<Offer>, begun: &[Height]) -> Option<Offer> {
         let (genesis, tip) = (self.reader.genesis().hash(), self.reader.tip().height);
         let fits = |offer: &Offer| {
@@ -303,8 +303,8 @@ impl Step {
 
     /// Returns the header that commits to the snapshot's state.
     ///
-    /// If that header is not stored, a node outside a cluster uses the header from the offer. Its signature
-    /// was verified when the offer was selected.
+    /// If that header is not stored, a node outside a cluster uses the header from the offer. The signature
+    /// of the offered header was already verified in `best`.
     fn next_header(&self, offer: &Offer) -> Result<Option<Header>, baton_storage::StoreError> {
         let own = self.reader.header(offer.manifest.height.next())?;
         Ok(own.or_else(|| self.writer.is_some().then(|| offer.next.header.clone())))
@@ -397,15 +397,15 @@ impl Syncer {
     /// Returns the next import step, or `None` if the engine should execute blocks instead.
     pub(super) fn snapshot_step(&mut self, at: Height, tip: Height) -> Option<Step> {
         let mut source = self.links.snapshots.clone()?;
-        // A full node stores a block only after executing its parent, so its tip is not the chain's height.
-        // Use the highest header received instead.
+        // A full node stores a block only after executing its parent, so its own tip does not show how far
+        // behind it is. Use the highest header that it has received instead.
         let (writer, tip) = match &self.follow {
             Some(follow) => (Some(follow.writer()), follow.highest().max(tip)),
             None => (None, tip),
         };
         let (own_tip, pruned) = (self.reader.tip().height, self.reader.pruned());
-        // After an import, all blocks below the snapshot count as pruned. A full node that keeps every block
-        // would lose its history, so it skips the import.
+        // After an import, all blocks below the snapshot count as pruned. A full node that is meant to keep
+        // every block would lose its history, so it skips the import.
         let history = self.snapshot.history(own_tip);
         let has_history =
             history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();
@@ -414,7 +414,8 @@ impl Syncer {
         }
         let lacks_blocks = writer.is_some() && pruned > at;
         if self.fill.lacks_source() || lacks_blocks {
-            // The engine's next blocks have been pruned and cannot be fetched, so any newer snapshot helps.
+            // The blocks that the engine needs next have been pruned and cannot be fetched. Only a snapshot
+            // can help, so accept one even if it is just one block ahead.
             source.config.min_gain = 1;
         }
         let state = &mut self.snapshot;
@@ -527,7 +528,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn blocks_read_in_the_first_minute_are_no_history() {
+    async fn blocks_synced_in_the_first_minute_do_not_count_as_history() {
         let mut state = State::default();
         assert_eq!(state.history(Height(0)), Height(0));
         tokio::time::advance(NEW_NODE_PERIOD / 2).await;
@@ -537,7 +538,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn blocks_of_an_earlier_run_are_history_at_once() {
+    async fn blocks_stored_before_startup_count_as_history_immediately() {
         assert_eq!(State::default().history(Height(5_000)), Height(5_000));
     }
 }

@@ -10,7 +10,7 @@ const CHECKS_TO_REPEAT: u32 = 60;
 /// The kind and size of a clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skew {
-    /// This node's clock jumped ahead, so its block times are held back.
+    /// This node's clock jumped ahead, so the node keeps its block timestamps behind its clock.
     HeldBack(Duration),
     /// Block timestamps are ahead of this node's clock.
     ChainAhead(Duration),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_is_not_said() {
+    fn brief_skew_raises_no_alarm() {
         let mut alarm = Alarm::new(LIMIT);
         for _ in 0..100 {
             assert_eq!(alarm.look(ahead(6)), AlarmEvent::Nothing);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_is_said_once_and_again_after_a_minute_of_looks() {
+    fn lasting_skew_raises_one_alarm_and_a_reminder_every_60_checks() {
         let mut alarm = Alarm::new(LIMIT);
         let messages: Vec<_> = (0..2 + 60 * 2 + 1).map(|_| alarm.look(ahead(6))).collect();
         let off = Skew::ChainAhead(Duration::from_secs(6));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_below_half_the_limit_only() {
+    fn the_alarm_ends_only_when_skew_falls_to_half_the_limit() {
         let mut alarm = Alarm::new(LIMIT);
         for _ in 0..3 {
             alarm.look(ahead(6));

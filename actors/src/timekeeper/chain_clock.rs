@@ -11,10 +11,11 @@ const MAX_SAMPLES: usize = 16;
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum time that the samples must span for an estimate.
 const MIN_SAMPLE_SPAN: Duration = Duration::from_secs(3);
-/// Maximum speed of block timestamps, relative to real time, at which blocks count as live (newly produced).
-/// A higher ratio means that old blocks are being replayed.
+/// Threshold that separates live (newly produced) blocks from replayed ones. If block timestamps advance more
+/// than this many times faster than real time, old blocks are being replayed.
 ///
-/// After a leader's clock has jumped ahead, its block timestamps advance at a ratio of up to 2.
+/// The threshold must be above 2. After a leader's clock has jumped ahead, the leader's block timestamps
+/// catch up with that clock at up to twice the real rate (see `world/pace.rs`).
 const MAX_LIVE_RATIO: u32 = 3;
 
 /// Recent samples, each a block's timestamp and its arrival time.
@@ -70,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_that_come_as_they_are_made_tell_the_time() {
+    fn live_blocks_yield_an_estimate_of_the_chain_time() {
         let mut following = ChainClock::default();
         live(&mut following, 0, 2_500);
         assert_eq!(following.time(ms(2_500)), None, "too short to tell");
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn when_blocks_stop_time_does_not() {
+    fn the_estimate_keeps_advancing_when_blocks_stop() {
         let mut following = ChainClock::default();
         live(&mut following, 0, 10_000);
         let later = following.time(ms(70_000)).expect("live");
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replay_tells_nothing_until_it_is_over() {
+    fn replayed_blocks_yield_no_estimate() {
         let mut following = ChainClock::default();
         for now in (0..20_000).step_by(100) {
             // Replay one second of the chain every 100 ms.
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_in_the_chain_is_forgotten_after_some_blocks() {
+    fn the_estimate_recovers_after_a_gap_in_block_times() {
         let mut following = ChainClock::default();
         following.saw(START, ms(10));
         for now in (0..10_000).step_by(500) {

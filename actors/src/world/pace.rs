@@ -6,16 +6,16 @@ use baton_messages::types::Timestamp;
 
 /// Bounds the wall clock using a monotonic clock.
 ///
-/// Without a bound, a forward jump of the wall clock would move the chain's time into the future. Later
-/// leaders would then have to space their blocks one nanosecond apart, and engines reject blocks from the
-/// future.
+/// Without a bound, a forward jump of the wall clock would move the chain's time into the future. That would
+/// cause two problems. Timestamps must rise, so later leaders with a correct clock could advance them by only
+/// one nanosecond per block. Also, engines reject blocks from the future.
 ///
-/// The first `limit` of a jump takes effect immediately. For the rest, block times advance at up to
-/// twice the real rate. This gives an operator time to fix a wrong clock, while a correct clock is eventually
-/// reached without intervention.
+/// A jump of up to `limit` takes effect immediately. After a larger jump, block times catch up with the
+/// remainder at up to twice the real rate. If the clock is wrong, this gives an operator time to fix it. If
+/// the clock is right, block times eventually reach it without intervention.
 ///
-/// A backward jump takes effect immediately, because applying a block already enforces rising timestamps
-/// (I6).
+/// A backward jump takes effect immediately. It needs no bound here, because the rules for applying a block
+/// already enforce rising timestamps (I6).
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     limit: Duration,
@@ -58,7 +58,8 @@ impl Pace {
         self.advance(wall, elapsed);
         if chain.plus(self.limit) < wall {
             // Never raise the trusted time here. The estimate may come from this node's own blocks, whose
-            // timestamps run up to `limit` ahead of the trusted time.
+            // timestamps are up to `limit` ahead of the trusted time. Adopting the estimate would add that
+            // lead again on every call.
             self.trusted = self.trusted.min(chain);
         } else if chain.plus(self.limit / 2) >= wall {
             self.trusted = wall;
@@ -68,8 +69,8 @@ impl Pace {
     fn advance(&mut self, wall: Timestamp, elapsed: Duration) {
         let passed = elapsed.saturating_sub(self.at);
         self.at = self.at.max(elapsed);
-        // Advance at twice the real rate, but gain at most `limit` per call. Otherwise a jump would be
-        // trusted at once after a long gap between calls.
+        // Advance the trusted time at twice the real rate, but limit the extra time to `limit` per call.
+        // Without that limit, one call after a long pause would add enough extra time to trust a whole jump.
         let faster = passed.saturating_add(passed.min(self.limit));
         self.trusted = wall.min(self.trusted.plus(faster));
     }
@@ -97,20 +98,20 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_runs_is_believed() {
+    fn a_steady_clock_is_not_held_back() {
         let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
         assert_eq!(run(&mut pace, 1, 1_000, Duration::ZERO), START.plus(seconds(1_000)));
         assert_eq!(pace.held_back(START.plus(seconds(1_000)), seconds(1_000)), Duration::ZERO);
     }
 
     #[test]
-    fn a_correction_within_the_limit_passes_at_once() {
+    fn a_jump_within_the_limit_takes_effect_immediately() {
         let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
         assert_eq!(run(&mut pace, 1, 1, LIMIT), START.plus(seconds(1)).plus(LIMIT));
     }
 
     #[test]
-    fn a_jump_of_an_hour_passes_at_most_twice_as_fast_as_time() {
+    fn block_times_catch_up_with_a_jump_at_twice_the_real_rate() {
         let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
         run(&mut pace, 1, 10, Duration::ZERO);
         assert_eq!(run(&mut pace, 11, 11, HOUR), START.plus(seconds(12)).plus(LIMIT));
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_while_nobody_asked_is_held_back_too() {
+    fn a_jump_during_a_long_gap_between_calls_is_held_back() {
         let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
         let time = pace.bounded(START.plus(seconds(36_000)).plus(HOUR), seconds(36_000));
         assert_eq!(time, START.plus(seconds(36_000)).plus(LIMIT * 2));
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_ahead_of_the_chain_from_the_start_is_held_back_to_it() {
+    fn a_clock_that_is_fast_at_startup_is_held_back_to_the_chain_time() {
         let wall = START.plus(HOUR);
         let mut pace = Pace::new(LIMIT, wall, Duration::ZERO);
         pace.follow(START.plus(seconds(4)), wall.plus(seconds(4)), seconds(4));
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_that_the_blocks_of_others_confirm_is_believed() {
+    fn a_jump_that_the_chain_time_confirms_is_trusted() {
         let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
         let wall = START.plus(HOUR);
         assert!(pace.bounded(wall, seconds(1)) < wall);
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_of_its_own_that_are_held_back_do_not_add_up() {
+    fn own_held_back_blocks_do_not_raise_the_trusted_time() {
         let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
         let mut last = START;
         for now in 1..=600 {
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_limit_everything_is_believed() {
+    fn without_a_limit_no_jump_is_held_back() {
         let mut pace = Pace::new(Duration::MAX, START, Duration::ZERO);
         assert_eq!(run(&mut pace, 1, 1, HOUR), START.plus(seconds(1)).plus(HOUR));
         pace.follow(START, START.plus(HOUR), seconds(2));

@@ -132,8 +132,9 @@ impl Fleet {
         self.nodes.iter().map(|node| process::cpu(node.pid)).sum()
     }
 
-    /// Kills a node and returns the time until another node has executed a block built after the kill. Blocks
-    /// built by the killed leader do not count, even if they are executed later.
+    /// Kills a node and measures the failover. The measurement ends when another node has executed a block
+    /// that was built after the kill. Blocks built by the killed leader do not count, even if they are
+    /// executed later.
     pub fn kill(&self, victim: usize) -> Duration {
         let others = self.nodes.iter().filter(|node| node.pid != self.nodes[victim].pid);
         let mut others: Vec<Connection> =

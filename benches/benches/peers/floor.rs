@@ -37,8 +37,8 @@ fn append(log: &mut File, entry: &[u8]) {
     log.write_all(entry).and_then(|()| log.sync_data()).expect("the disk has room");
 }
 
-/// Starts a thread that appends and acknowledges entries of `bytes` bytes until the returned connection is
-/// closed.
+/// Starts a thread that acts as a follower, and returns a connection to it. The thread reads entries of
+/// `bytes` bytes, appends each to a file and acknowledges it. It ends when the connection is closed.
 fn follower(path: &Path, bytes: usize) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let leader = listener.local_addr().and_then(TcpStream::connect).expect("it listens");
@@ -67,8 +67,8 @@ pub fn commit(nodes: u16, bytes: usize, pause: Duration) -> Duration {
     })
 }
 
-/// Measures an empty block: a commit, then a synced overwrite of one page of the guard. Returns the elapsed
-/// time and the CPU time.
+/// Measures the I/O of an empty block: a commit, followed by overwriting and syncing one page of the guard
+/// file. Returns the elapsed time and the CPU time.
 pub fn block(nodes: u16) -> (Duration, Duration) {
     let directory = place::directory();
     let before = own_cpu();

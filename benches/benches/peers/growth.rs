@@ -70,8 +70,11 @@ fn await_da() {
 }
 
 impl Case {
-    /// Returns the CPU microseconds per transaction including DA submission, the peak memory in MiB, and the
-    /// seconds from a restart to the first block.
+    /// Runs the case and returns three figures:
+    ///
+    /// 1. CPU microseconds per transaction, including DA submission
+    /// 2. peak memory in MiB
+    /// 3. seconds from a restart to the first block
     fn measure(self) -> [f64; 3] {
         let directory = place::directory();
         let (log, passphrase) = (directory.path().join("log"), process::passphrase(directory.path()));

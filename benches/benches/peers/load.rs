@@ -15,7 +15,8 @@ use crate::process::until;
 
 /// The number of the next transaction. It makes every transaction of a run unique.
 static NEXT: AtomicU64 = AtomicU64::new(0);
-/// A prime stride, which visits every key and scatters consecutive transactions across the key space.
+/// The distance between the keys of consecutive transactions. It is a large prime, so the transactions are
+/// scattered across the key space and still reach every key.
 const STRIDE: u64 = 1_234_577;
 /// Backoff of a connection after a refused request.
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
@@ -71,7 +72,7 @@ impl Load {
         }
     }
 
-    /// Posts one request per interval `every`, for the duration `time`.
+    /// Posts requests at a fixed interval, `every`, until `time` has passed.
     pub fn pace(self, address: &str, every: Duration, time: Duration) {
         let (mut post, began) = (self.poster(address), Instant::now());
         for due in (1..).map(|turn| every * turn).take_while(|due| *due <= time) {

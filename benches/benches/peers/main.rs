@@ -1,5 +1,7 @@
-//! Benchmarks Baton as local processes: `make bench-peers`. Compares it with testapp, ev-node's example
-//! application, and with the *floor*: the cost of the bare system calls on this machine.
+//! Benchmarks Baton as local processes: `make bench-peers`.
+//!
+//! Baton is compared with two references. The first is testapp, ev-node's example application. The second is
+//! the *floor*: the cost of the bare system calls on this machine.
 //!
 //! `docs/benchmarks.md` describes the method and the environment variables. A failed measurement panics.
 
@@ -72,8 +74,8 @@ fn run() -> Result<(), String> {
 }
 
 fn main() -> ExitCode {
-    // `cargo test --benches` and `make bench` run every benchmark. Skip this one there, because it starts
-    // other processes and takes minutes.
+    // `cargo test --benches` and `make bench` run every benchmark, but do not set `BATON_BIN`. This benchmark
+    // is skipped in those runs, because it starts other processes and takes minutes.
     if env::var_os("BATON_BIN").is_none() {
         println!("peers: skipped, `make bench-peers` runs it");
     } else if let Err(reason) = run() {

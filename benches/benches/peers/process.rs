@@ -81,7 +81,8 @@ pub fn signal(pid: u32, signal: Signal) {
 /// Returns the CPU time used so far. `of` is a process id or `thread-self`.
 pub fn cpu(of: impl std::fmt::Display) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{of}/stat")).expect("the process runs");
-    // After the parenthesised name come the state, ten numbers, the user time and the system time.
+    // The process name is in parentheses. It is followed by the state and ten numbers, which are skipped. The
+    // next two fields are the user time and the system time.
     let times = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').skip(11).take(2);
     let ticks: u64 = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
     Duration::from_millis(ticks * 1_000 / rustix::param::clock_ticks_per_second())

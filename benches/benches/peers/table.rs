@@ -21,7 +21,7 @@ struct Row {
 
 #[derive(Clone, Copy)]
 enum Work {
-    /// Empty blocks. The value is the maximum rate per second that the block time allows.
+    /// Empty blocks. The value is the highest rate, in blocks per second, that the block time allows.
     Blocks(f64),
     /// Transactions posted to the leader only, because ev-node's followers do not forward them.
     Posts(Load),
@@ -53,8 +53,8 @@ impl Row {
         }
     }
 
-    /// Measures the row. Repeats the run if an ev-node process exits, because that process's counters are
-    /// then lost.
+    /// Measures the row. If an ev-node process exits during the run, its counters are lost, so the run is
+    /// repeated.
     fn measure(&self, kind: &Kind, time: Duration) -> Vec<f64> {
         for _ in 0..ATTEMPTS {
             if let Some(figures) = self.attempt(kind, time) {

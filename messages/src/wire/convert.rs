@@ -234,8 +234,8 @@ impl proto::Timestamp {
     ///
     /// # Errors
     ///
-    /// Returns an error if the time is any other instant before the epoch, or does not fit into 64 bits of
-    /// nanoseconds.
+    /// Returns an error if the time is before the epoch and is not Go's zero time. Also returns an error if
+    /// the time does not fit into 64 bits of nanoseconds.
     pub fn to_time(self) -> Result<Option<Timestamp>, WireError> {
         if self == Self::GO_ZERO {
             return Ok(None);
@@ -276,7 +276,7 @@ impl TryFrom<proto::State> for State {
             chain_id: state.chain_id,
             initial_height: Height(state.initial_height),
             last_block_height: Height(state.last_block_height),
-            // Go's `AsTime` reads an absent timestamp as the Unix epoch.
+            // An absent timestamp becomes the Unix epoch, as it does in Go's `AsTime`.
             last_block_time: state.last_block_time.unwrap_or_default().to_time()?,
             da_height: state.da_height,
             app_hash: state.app_hash,

@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_gives_its_transactions_back() {
+    fn transactions_survive_packing_and_unpacking() {
         let txs: Vec<Tx> = [&b"one"[..], b"", b"three"].map(|tx| Tx(Bytes::from_static(tx))).to_vec();
         assert_eq!(TxBatch::of(&txs), batch(b"onethree", &[3, 0, 5]));
         assert_eq!(TxBatch::of(&txs).txs(), Ok(txs));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_no_endless_list_of_nothing() {
+    fn a_batch_with_too_many_empty_transactions_is_refused() {
         let refused = batch(b"", &vec![0; MAX_TXS + 1]).txs();
         assert!(matches!(refused, Err(WireError::Excessive { .. })), "{refused:?}");
     }

@@ -60,9 +60,9 @@ impl Header {
 
     /// Returns the other header that has the same legacy payload, if there is one (hazard H21).
     ///
-    /// The legacy payload encodes an absent consensus hash as 32 zero bytes. A current header therefore
-    /// shares its payload with a legacy header whose only legacy field is an all-zero consensus hash. One
-    /// signature over that payload is valid for both headers, although their hashes differ.
+    /// The legacy payload encodes an absent consensus hash as 32 zero bytes. Two headers therefore have the
+    /// same legacy payload: one with no legacy fields, and a copy of it that has an all-zero consensus hash.
+    /// A signature over that payload is valid for both headers, although their hashes differ.
     #[must_use]
     pub fn twin(&self) -> Option<Self> {
         let zeros = Bytes::from_static(&ZERO_CONSENSUS_HASH);

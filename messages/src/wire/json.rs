@@ -13,7 +13,8 @@ pub(super) const fn is_zero(value: &u64) -> bool {
     *value == 0
 }
 
-/// 64-bit numbers: written as decimal strings, read as strings or numbers; null is zero.
+/// 64-bit numbers. They are written as decimal strings, and read from strings or numbers. Null is read as
+/// zero.
 pub(super) mod u64 {
     use super::{Deserializer, Serializer, Visitor, de, fmt};
 
@@ -35,8 +36,8 @@ pub(super) mod u64 {
             }
 
             fn visit_f64<E: de::Error>(self, value: f64) -> Result<u64, E> {
-                // protojson accepts 1.0 and 1e3 as integers. Floats above 2^53 are rejected because they are
-                // inexact.
+                // protojson accepts 1.0 and 1e3 as integers. Floats above 2^53 are rejected, because they may
+                // have been rounded.
                 if value.fract() == 0.0 && (0.0..=9_007_199_254_740_992.0).contains(&value) {
                     return Ok(value as u64);
                 }
@@ -68,8 +69,8 @@ pub(super) mod string {
     }
 }
 
-/// Bytes: written as standard base64 with padding, read in either alphabet with or without
-/// padding; null is empty.
+/// Bytes. They are written as standard base64 with padding. Reading accepts the standard and the URL-safe
+/// alphabet, with or without padding. Null is read as empty.
 pub(super) mod bytes {
     use ::bytes::Bytes;
     use base64::Engine;

@@ -1,9 +1,9 @@
-//! A lenient decoder that shows how ev-node reads a gossiped message before forwarding it.
+//! A lenient decoder that predicts whether ev-node would decode, and thus forward, a gossiped message.
 //!
 //! ev-node's Go decoder accepts more than Baton's. It skips a known field that has the wrong wire type,
-//! allows deeper nesting of groups, and accepts any 32 bytes as an Ed25519 key. Baton rejects such messages,
-//! but must not penalise an honest ev-node peer for forwarding them. This decoder therefore accepts a message
-//! unless ev-node certainly rejects it.
+//! allows deeper nesting of protobuf groups, and accepts any 32 bytes as an Ed25519 key. Baton rejects such
+//! messages, but must not penalise an honest ev-node peer for forwarding them. This decoder therefore accepts
+//! a message unless ev-node certainly rejects it.
 
 use std::collections::BTreeMap;
 
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_decoded_here_is_seen_the_same() {
+    fn valid_messages_yield_the_same_fields_in_both_decoders() {
         assert_eq!(decode_both(&header().encode()), (true, expected_glance()));
         let metadata = Metadata {
             chain_id: "chain".to_owned(),
@@ -202,10 +202,10 @@ mod tests {
     }
 
     #[test]
-    fn a_field_of_another_wire_type_is_unknown_to_go() {
+    fn only_the_lenient_decoder_accepts_wrong_wire_types_and_deep_groups() {
         let bytes = header().encode();
-        // Two integer fields get the wire type for bytes. The first is the DA height hint, whose tag holds
-        // bytes in a DA envelope. The second is the header's height.
+        // Send two integer fields with the wire type for bytes. The first is the DA height hint, whose tag a
+        // DA envelope uses for a bytes field. The second is the header's height.
         assert_eq!(decode_both(&[&bytes[..], &[0x22, 2, 0xff, 0xff]].concat()), (false, expected_glance()));
         assert_eq!(decode_both(&[&bytes[..], &[0x0a, 3, 0x12, 1, 0]].concat()), (false, expected_glance()));
         let groups = [vec![0x7b; 200], vec![0x7c; 200]].concat();
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn go_takes_keys_that_are_no_points() {
+    fn only_the_lenient_decoder_accepts_keys_off_the_curve() {
         let mut tampered = header();
         let key = |first: u8| [&[8, 1, 0x12, 0x20, first][..], &[0; 31]].concat();
         let none = (0..=255).map(key).find(|key| PublicKey::parse(key).is_err());
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_go_cannot_decode_either_is_not_seen() {
+    fn both_decoders_reject_malformed_messages() {
         let bytes = header().encode();
         for end in [&[0x22][..], &[0x22, 9, 1], &[0x7b], &[0x7c], &[0x06], &[0x00, 1], &[0xff; 11]] {
             assert_eq!(decode_both(&[&bytes[..], end].concat()), (false, None), "{end:?}");

@@ -26,7 +26,8 @@ const TX_OVERHEAD: usize = 32;
 const OVERHEAD: usize = 512;
 
 impl P2pData {
-    /// Decodes data from an untrusted peer. The transactions are counted before they are decoded.
+    /// Decodes data from an untrusted peer. The transactions are counted first, so that a message with too
+    /// many is rejected before memory is allocated for them.
     ///
     /// # Errors
     ///
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_data_take_in_memory_is_more_than_their_bytes() {
+    fn the_weight_of_data_includes_per_transaction_overhead() {
         let data = Data { metadata: None, txs: vec![Tx(bytes::Bytes::new()); 1000] };
         assert!(data.weight() > 32_000, "{}", data.weight());
         let data = Data { metadata: None, txs: vec![Tx(vec![0; 1000].into())] };

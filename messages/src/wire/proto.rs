@@ -1,8 +1,8 @@
 //! The protobuf messages of ev-node's package `evnode.v1`.
 //!
-//! They mirror the chain types and are used only to encode and decode them. Hashes and signatures cover the
-//! output of these encoders, never the received bytes. Sub-messages that ev-node always writes are always
-//! `Some` after a conversion from a chain type.
+//! They mirror the chain types, and are used only to encode and decode those types. Hashes and signatures
+//! cover the output of these encoders, never the received bytes. ev-node writes some sub-messages even if
+//! they are empty. To match that, a conversion from a chain type always sets those fields to `Some`.
 //!
 //! A known field with the wrong wire type is an error here, whereas Go skips it as unknown. Honest nodes
 //! never create such messages, but ev-node forwards them. See [`super::lenient`].

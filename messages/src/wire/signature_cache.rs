@@ -14,9 +14,11 @@ const CACHE_SLOTS: usize = 512;
 
 #[derive(Default)]
 struct SignatureCache {
-    /// The most recently used key. It is cached because decompressing a key requires a square root.
+    /// The most recently used key, in decompressed form. It is cached because decompression computes a square
+    /// root, which is expensive.
     key: Option<VerifyingKey>,
-    /// One digest of key, signature and payload per slot. Allocated on the first insert.
+    /// The slots. Each holds the digest of a key, signature and payload that verified. Allocated on the first
+    /// insert.
     signatures: Vec<[u8; 32]>,
 }
 
@@ -82,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_right_stays_right_and_nothing_else_becomes_it() {
+    fn a_cached_signature_does_not_validate_altered_input() {
         let (key, other) = (SigningKey::from_bytes(&[7; 32]), SigningKey::from_bytes(&[8; 32]));
         let raw = key.verifying_key().to_bytes();
         let signature = key.sign(b"payload").to_bytes();
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn more_signatures_than_are_remembered_are_right_all_the_same() {
+    fn signatures_still_verify_when_the_cache_overflows() {
         let key = SigningKey::from_bytes(&[7; 32]);
         let raw = key.verifying_key().to_bytes();
         let signed = |number: u32| (number.to_le_bytes(), key.sign(&number.to_le_bytes()).to_bytes());

@@ -1,7 +1,7 @@
 //! Validation rules for headers, block data and DA blobs.
 //!
 //! Baton is stricter than ev-node in two ways. The first block must have the initial height. A wrong parent
-//! hash is always an error, whereas ev-node tolerates one per run.
+//! hash is always an error, whereas ev-node tolerates one wrong parent hash each time it runs.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ const TIME_LIMIT: u64 = 1 << 63;
 /// Whether a header blob has an envelope signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EnvelopeKind {
-    /// The blob has a valid envelope signature. The first such blob enables strict mode, which rejects
-    /// `Plain` blobs.
+    /// The blob has a valid envelope signature. Once a node has seen such a blob from the proposer, it
+    /// rejects `Plain` blobs. This is called strict mode.
     Signed,
     /// The blob has no envelope signature, as posted by older versions of ev-node.
     Plain,
@@ -275,8 +275,8 @@ impl Data {
 impl SignedData {
     /// Runs the stateless checks on a data blob.
     ///
-    /// The signature is verified against the key in the blob, which can be *any* key. Use
-    /// `Header::validate_data` to check that the data belongs to the chain.
+    /// The signature is verified against the key in the blob. Anyone could have made that key, so a valid
+    /// signature does not show that the data belongs to the chain. Use `Header::validate_data` to check that.
     ///
     /// # Errors
     ///

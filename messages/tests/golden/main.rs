@@ -24,7 +24,7 @@ fn golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, expect
 }
 
 #[test]
-fn chain_types_keep_their_bytes() {
+fn the_encoding_of_chain_types_is_stable() {
     golden(
         &values::header(),
         "\
@@ -84,7 +84,7 @@ fn chain_types_keep_their_bytes() {
 }
 
 #[test]
-fn commands_keep_their_bytes() {
+fn the_encoding_of_commands_is_stable() {
     golden(
         &values::entry(),
         "\
@@ -117,7 +117,7 @@ fn commands_keep_their_bytes() {
 }
 
 #[test]
-fn verdicts_keep_their_bytes() {
+fn the_encoding_of_verdicts_is_stable() {
     golden(
         &Verdict::Committed(values::tip()),
         "\
@@ -144,7 +144,7 @@ fn verdicts_keep_their_bytes() {
 }
 
 #[test]
-fn the_small_types_keep_their_bytes() {
+fn the_encoding_of_small_types_is_stable() {
     golden(
         &values::tip(),
         "\
@@ -167,14 +167,14 @@ fn the_small_types_keep_their_bytes() {
 }
 
 #[test]
-fn another_version_is_named() {
+fn an_unknown_format_version_is_reported_in_the_error() {
     assert_eq!(codec::decode::<Height>(&[0, 1]), Err(CodecError::Version(0)));
     assert_eq!(codec::decode::<Height>(&[2, 1]), Err(CodecError::Version(2)));
     assert_eq!(codec::decode::<Height>(&[1, 1]), Ok(Height(1)));
 }
 
 #[test]
-fn no_bytes_missing_bytes_and_bytes_too_many_are_malformed() {
+fn empty_truncated_and_overlong_input_is_malformed() {
     for bytes in [&[][..], &[1], &[1, 1, 0], &[1, 0xfb]] {
         assert!(matches!(codec::decode::<Height>(bytes), Err(CodecError::Malformed(_))), "{bytes:?}");
     }

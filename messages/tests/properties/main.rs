@@ -88,7 +88,7 @@ proptest! {
     }
 
     #[test]
-    fn the_hashes_of_data_are_of_its_encoding(value in data()) {
+    fn data_hash_and_commitment_match_the_protobuf_encoding(value in data()) {
         let hash = |data: &baton_messages::chain::Data| {
             baton_messages::types::Hash::of(&[&[0], data.encode().as_slice()].concat())
         };
@@ -98,7 +98,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_panic_nowhere(bytes in vec(any::<u8>(), 0..600)) {
+    fn arbitrary_bytes_cause_no_panic(bytes in vec(any::<u8>(), 0..600)) {
         exercise::wire(&bytes);
         exercise::codec(&bytes);
         exercise::text(&bytes);
@@ -109,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_messages_panic_nowhere(value in envelope(), data in signed_data(), damage in mutation()) {
+    fn damaged_messages_cause_no_panic(value in envelope(), data in signed_data(), damage in mutation()) {
         exercise::wire(&damage.applied_to(value.encode()));
         exercise::wire(&damage.applied_to(data.encode()));
         let header = P2pSignedHeader { signed: value.signed, da_height_hint: 7 }.encode();
@@ -121,13 +121,13 @@ proptest! {
     }
 
     #[test]
-    fn damaged_values_panic_nowhere(command in command(), block in block(), damage in mutation()) {
+    fn damaged_values_cause_no_panic(command in command(), block in block(), damage in mutation()) {
         exercise::codec(&damage.applied_to(codec::encode(&command)));
         exercise::codec(&damage.applied_to(codec::encode(&block)));
     }
 
     #[test]
-    fn damaged_files_panic_nowhere(genesis in genesis(), damage in mutation()) {
+    fn damaged_files_cause_no_panic(genesis in genesis(), damage in mutation()) {
         exercise::text(&damage.applied_to(genesis.to_json().unwrap().into_bytes()));
     }
 }
@@ -144,7 +144,7 @@ const TARGETS: [(&str, Exercise); 5] = [
 ];
 
 #[test]
-fn the_corpus_panics_nowhere() {
+fn the_fuzz_corpus_causes_no_panic() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus");
     for (target, exercise) in TARGETS {
         let inputs = std::fs::read_dir(corpus.join(target)).unwrap();

@@ -1,7 +1,8 @@
 //! Proptest strategies for all encoded types.
 //!
-//! The wire format normalises empty legacy fields and a signer without a key. The strategies generate only
-//! the normalised forms, so that round trips are exact.
+//! The wire format normalises two cases: legacy fields that are all empty become `None`, and a signer without
+//! a key becomes the default signer. The strategies generate only the normalised forms, so that round trips
+//! are exact.
 
 use std::sync::Arc;
 

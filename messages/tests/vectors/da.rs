@@ -80,11 +80,11 @@ pub fn commitment(vector: Vector) {
     assert_eq!(blob_commitment(&namespace, &data), vector.out_hash("commitment"));
 }
 
-/// Checks the commitment of a two-share blob against go-square's test constant.
+/// Checks the commitment of a two-share blob against a test constant from go-square, Celestia's Go library.
 ///
-/// That constant combines the two subtree roots without the RFC 6962 prefixes, so it differs from the real
-/// commitment. The test rebuilds the roots, checks them against the constant, and derives the expected
-/// commitment from them.
+/// The constant is not the real commitment, because it combines the two subtree roots without the RFC 6962
+/// prefixes. The test therefore works in two steps. It first rebuilds the two roots and checks them against
+/// the constant. It then combines them with the prefixes, and compares the result with `blob_commitment`.
 pub fn two_shares(expected: &[u8]) {
     use sha2::{Digest, Sha256};
     let mut namespace = [0; 29];

@@ -122,7 +122,7 @@ fn recorded_ev_node_exchange_frames_reencode_identically() {
 }
 
 #[test]
-fn the_rpc_of_a_running_ev_node_is_spoken_here_to_the_byte() {
+fn recorded_ev_node_rpc_replies_reencode_identically() {
     let blocks = FILE["blocks"].as_array().unwrap();
     assert!(blocks.len() >= 4);
     let mut with_txs = 0;

@@ -57,7 +57,7 @@ fn recorded_ev_node_replies_are_decoded_verified_and_reencoded() {
 }
 
 #[test]
-fn what_ev_node_gossips_is_read_checked_and_written_again() {
+fn recorded_ev_node_gossip_is_decoded_verified_and_reencoded() {
     let blocks = recorded("gossip");
     assert_eq!(blocks.len(), 4);
     assert!(blocks.iter().any(|(_, data)| !data.data.txs.is_empty()));

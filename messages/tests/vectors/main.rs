@@ -4,10 +4,11 @@
 //! Most checks build a value from the vector's inputs and compare this crate's output with the expected
 //! output.
 //!
-//! Formats that this crate does not implement are checked with small encoders in the test modules: peer ids,
-//! node keys, the DHT CID, pubsub messages and EVM payload attributes. For the secp256k1 key, only the
-//! encoding and the address are checked. For the dev EVM genesis, which another program generates, only the
-//! shape is checked.
+//! This crate does not implement peer ids, node keys, the DHT CID, pubsub messages or EVM payload attributes.
+//! The test modules have their own small encoders for those formats.
+//!
+//! Two vectors are checked only in part. For the secp256k1 key, only the encoding and the address are
+//! checked. The dev EVM genesis comes from another program, so only its shape is checked.
 
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
@@ -162,8 +163,9 @@ fn every_constant_of_the_upstream_tests_holds() {
             what if what.starts_with("two-share commitment") => da::two_shares(&bytes(value)),
             what if what.starts_with("blob commitment (base64)") => da::celestia_sample(text(value)),
             what if what.starts_with("dev EVM genesis") => {
-                // Another program computed the hashes of this genesis, so the test cannot recompute them. The
-                // state root must equal the `app_hash` of block 1.
+                // Another program computed the hashes of this genesis, so the test cannot recompute them. It
+                // checks only that the state root equals the `app_hash` of block 1, and that the hash has the
+                // right length.
                 let root = text(&value["state_root"]).trim_start_matches("0x");
                 assert_eq!(root, text(Vector::named("header-block-1").input("app_hash")));
                 assert_eq!(text(&value["hash"]).len(), 66);

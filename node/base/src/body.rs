@@ -1,8 +1,9 @@
 //! Size, time and memory limits for HTTP request and response bodies.
 //!
-//! Connections are cheap, but their buffered bodies are not, so all bodies draw on a shared byte budget.
-//! Clients that never finish a request or never read a response can exhaust the budget, but cannot use more
-//! memory than that. A request is charged only for the bytes received so far.
+//! A connection needs little memory, but its buffered bodies can need a lot. All bodies therefore draw on a
+//! shared byte budget. A client may never finish its request, or never read its response. Such clients can
+//! exhaust the budget, but cannot make the node use more memory than the budget allows. A request is charged
+//! only for the bytes received so far.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -89,8 +90,8 @@ impl Budget {
 
 /// Unsent response bytes that each connection may hold without drawing on the budget.
 ///
-/// This allowance keeps small responses flowing when other clients have exhausted the budget. All health
-/// responses are far smaller.
+/// Thanks to this allowance, small responses are still sent when other clients have exhausted the budget.
+/// Every health check response is far smaller than the allowance.
 const FREE_ALLOWANCE: usize = 128 << 10;
 
 /// Tracks the unsent responses of one connection.
@@ -121,8 +122,9 @@ impl Unsent {
 
     /// Counts a response as unsent until the client has read it.
     ///
-    /// Returns `None` if the budget is exhausted. Also returns `None` if the connection already has unsent
-    /// responses, and the total with this response would exceed a quarter of the budget.
+    /// Returns `None` if the budget is exhausted. Also returns `None` if this connection's unsent responses
+    /// would exceed a quarter of the budget. That second limit does not apply if the connection has no other
+    /// unsent response.
     #[must_use]
     pub fn hold(self: &Arc<Self>, answer: Response) -> Option<Response> {
         let Some(bytes) = answer.body().size_hint().exact() else { return Some(answer) };
@@ -173,8 +175,9 @@ struct Answer {
     held: Arc<UnsentEntry>,
 }
 
-/// A chunk of a response body. Each chunk holds the accounting entry too, because the server takes chunks
-/// from the body immediately and buffers them until the client reads.
+/// A chunk of a response body. The server takes the chunks out of the body immediately, and buffers them
+/// until the client reads them. Each chunk therefore holds the accounting entry too, so that the response
+/// counts as unsent until its last chunk is dropped.
 struct Part {
     bytes: Bytes,
     _held: Arc<UnsentEntry>,
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_is_held_until_it_is_sent() {
+    async fn a_response_counts_against_the_budget_until_it_is_sent() {
         let unsent = Unsent::new(Budget::new(10 * FREE_ALLOWANCE));
         assert_eq!(unsent.oldest(), None);
         let unread = unsent.hold(answer(FREE_ALLOWANCE + 1)).unwrap();

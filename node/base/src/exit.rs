@@ -31,14 +31,15 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Flushes stdout and exits the process immediately.
 ///
-/// The store is already closed at this point, so the function does not wait for other threads. A thread stuck
-/// in disk I/O, a DNS lookup or a compaction would otherwise keep the process from exiting.
+/// The function does not wait for other threads, because a thread stuck in disk I/O, a DNS lookup or a
+/// compaction would keep the process from exiting. Not waiting is safe, because the store is already closed.
 pub fn leave(code: ExitCode) -> ! {
     let _ = io::stdout().flush();
     end(code)
 }
 
-/// Exits without flushing, because a thread blocked on a stalled reader may hold the stdout lock.
+/// Exits without flushing stdout. Flushing could hang, because another thread may hold the stdout lock while
+/// it is blocked in a write.
 fn end(code: ExitCode) -> ! {
     #[allow(unsafe_code)]
     // SAFETY: `_exit` takes only an integer and does not return.

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_and_not_overwritten_unasked() {
+    fn a_written_genesis_loads_and_is_not_overwritten_by_default() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("config/genesis.json");
         write(&path, &genesis(), Overwrite::Refuse).unwrap();

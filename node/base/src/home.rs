@@ -106,14 +106,15 @@ impl Home {
         self.signer.join("guard")
     }
 
-    /// `config/lives.json`: the last observed boot of each other member, used to detect a rolled-back disk.
+    /// `config/lives.json`: the latest boot counter seen from each other member. A member that reports an
+    /// older boot has had its disk rolled back.
     #[must_use]
     pub fn lives(&self) -> PathBuf {
         self.root.join("config/lives.json")
     }
 
-    /// `config/import.json`: the origin of an imported chain, and the block after which this node continues
-    /// the chain.
+    /// `config/import.json`: records where an imported chain came from, and the last block before this node
+    /// took over.
     #[must_use]
     pub fn import_record(&self) -> PathBuf {
         self.root.join("config/import.json")
@@ -126,7 +127,7 @@ impl Home {
         self.root.join("config/import-node_key.json")
     }
 
-    /// The data directory, which ev-node's own database may share.
+    /// The data directory. ev-node's own database may be in the same directory.
     #[must_use]
     pub fn data(&self) -> &Path {
         &self.data
@@ -162,21 +163,22 @@ impl Home {
         self.root.join("admin.sock")
     }
 
-    /// Marker file for a home that belongs to a multi-member cluster. The node must not form a cluster alone.
+    /// Marker file for a home that belongs to a multi-member cluster. If the file exists, the node must not
+    /// form a cluster alone.
     #[must_use]
     pub fn member_mark(&self) -> PathBuf {
         self.data.join("member")
     }
 
-    /// Marker file that names the key created by `baton init`. It shows that the key has signed nothing, and
-    /// is needed only until the guard exists.
+    /// Marker file that names the key created by `baton init`. The file shows that the key is new and has
+    /// signed nothing. It is needed only until the guard exists.
     #[must_use]
     pub fn beginning_mark(&self) -> PathBuf {
         self.data.join("beginning")
     }
 
-    /// Marker file for a home that was created to restore a sequencer. The node must not start the chain from
-    /// scratch.
+    /// Marker file for a home that was created to restore a sequencer. If the file exists, the node must not
+    /// start the chain from scratch.
     #[must_use]
     pub fn restored_mark(&self) -> PathBuf {
         self.data.join("restored")
@@ -188,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_layout_is_ev_nodes() {
+    fn the_default_layout_matches_ev_node() {
         let home = Home::new("/h");
         let paths = [
             home.config(),
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn the_guard_follows_the_key() {
+    fn the_guard_is_in_the_directory_of_the_key() {
         let home = Home::new("/h").with_signer_path("keys").with_db_path("/var/chain");
         assert_eq!(home.signer(), Path::new("/h/keys/signer.json"));
         assert_eq!(home.guard(), Path::new("/h/keys/guard"));

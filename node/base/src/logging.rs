@@ -1,8 +1,8 @@
 //! Logging to stderr and command output to stdout. Neither panics if the reader has closed the stream.
 //!
-//! A dedicated thread writes log lines, and lines are dropped when its buffer is full. Otherwise a stalled
-//! reader, such as a log driver with a full pipe, could block the leader's actors. The leader might still
-//! send heartbeats, so no follower would take over (hazard E3).
+//! A dedicated thread writes the log lines, and lines are dropped when its buffer is full. Logging therefore
+//! never blocks, even if the process that reads stderr stalls. If logging could block, it could stop a
+//! leader's block production while its heartbeats continue. No follower would then take over (hazard E3).
 
 use std::io::{self, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -80,8 +80,8 @@ pub fn evnode_level(level: &str) -> Option<&'static str> {
 /// Noisy libraries get a lower verbosity than the configured level, unless `log.filter` overrides it:
 ///
 /// - openraft reports an unreachable member forty times per second.
-/// - `openraft::raft` logs an error when it is called after a clean stop. Baton itself logs any other reason
-///   why Raft stops.
+/// - `openraft::raft` logs an error when it is called after a clean stop. Silencing it loses nothing, because
+///   Baton itself logs every other reason why Raft stops.
 /// - libp2p's Kademlia warns until the node knows a peer.
 /// - The HTTP libraries log every message.
 #[must_use]
@@ -97,7 +97,8 @@ pub fn directives(log: &Log) -> String {
     by_crate(&format!("{level}{quiet}{filter}"))
 }
 
-/// Modules that directives address as `baton::<module>`, grouped by the crate that contains them.
+/// The crate that contains each module. An operator can write `baton::<module>` in a directive, and this
+/// table gives the module's real crate.
 const MODULES_BY_CRATE: [(&str, &[&str]); 5] = [
     ("baton_base", &["body", "exit", "logging"]),
     (
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_of_ev_node_become_levels_of_ours() {
+    fn ev_node_log_levels_map_to_tracing_levels() {
         for (theirs, ours) in [("fatal", "error"), ("panic", "error"), ("disabled", "off"), ("WARN", "warn")]
         {
             assert_eq!(evnode_level(theirs), Some(ours));
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn openraft_says_less_than_the_rest_at_every_usual_level() {
+    fn openraft_is_less_verbose_than_the_configured_level() {
         let at = |level: &str| directives(&Log { level: level.to_owned(), ..Log::default() });
         assert!(at("info").starts_with("info,openraft=error"));
         assert!(at("warn").starts_with("warn,openraft=error"));
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_operator_says_comes_last_and_wins() {
+    fn the_configured_filter_overrides_the_default_directives() {
         let log = Log { filter: "openraft=trace".to_owned(), ..Log::default() };
         let directives = directives(&log);
         assert!(directives.starts_with("info,") && directives.ends_with(",openraft=trace"));

@@ -1,6 +1,7 @@
 //! Tunes glibc's allocator so that it returns freed memory to the system.
 
-/// Minimum size of an allocation that gets its own memory mapping, which `free` returns to the system.
+/// Allocations of at least this size get their own memory mapping. `free` returns such a mapping to the
+/// system.
 #[cfg(target_env = "gnu")]
 const MMAP_THRESHOLD: libc::c_int = 128 << 10;
 /// Free memory at the top of a heap beyond this size is returned to the system.
@@ -9,13 +10,15 @@ const TRIM_THRESHOLD: libc::c_int = 256 << 10;
 
 /// Limits the memory that the allocator retains. Call this before the first thread starts.
 ///
-/// Transactions are allocated by request threads and freed by block-writing threads. By default, glibc
-/// creates up to eight arenas per core, and memory freed in one arena is not reused by another. Two arenas
-/// are enough for the node's ten or so threads.
+/// The function limits the number of arenas. By default, glibc creates up to eight arenas per core, and
+/// memory freed in one arena is not reused by another. That wastes memory here, because request threads
+/// allocate transactions and block-writing threads free them. Two arenas are enough for the node's ten or so
+/// threads.
 ///
-/// glibc also raises its mmap threshold, up to 32 MiB, whenever a large allocation is freed. Blocks, batches
-/// and write buffers then fragment the heap between small, long-lived objects. Under overload, resident
-/// memory kept growing in every measurement (`docs/testing.md`). A fixed threshold prevents this.
+/// The function also sets a constant mmap threshold. By default, glibc raises the threshold, up to 32 MiB,
+/// whenever a large allocation is freed. Blocks, batches and write buffers are then placed on the heap among
+/// small, long-lived objects, which fragments the heap. With that default, resident memory kept growing in
+/// every overload measurement (`docs/testing.md`).
 pub fn tune_allocator() {
     #[cfg(target_env = "gnu")]
     #[allow(unsafe_code)]

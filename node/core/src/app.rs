@@ -46,12 +46,12 @@ pub trait App: Send + Sync + 'static {
     /// Returns the app's name in `engine.kind`.
     fn name(&self) -> &'static str;
 
-    /// Opens the engine on the node's store. This is called before anything else is opened.
+    /// Opens the engine on the node's store. The node calls this before it opens its other components.
     ///
     /// # Errors
     ///
-    /// Returns an error if the app cannot start. The error should describe what the operator must fix, and
-    /// carries the exit code.
+    /// Returns an error if the app cannot start. The error carries the exit code, and its message should
+    /// describe what the operator must fix.
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError>;
 
     /// Validates `engine.options`. This is not called on nodes without an engine.
@@ -70,8 +70,8 @@ pub trait App: Send + Sync + 'static {
         true
     }
 
-    /// Returns a generator of valid transactions for `baton store generate`. With `None`, the generated
-    /// blocks are empty.
+    /// Returns a generator of valid transactions for `baton store generate`. If the method returns `None`,
+    /// the generated blocks are empty.
     ///
     /// # Errors
     ///
@@ -105,8 +105,8 @@ pub struct Site<'a> {
     pub genesis: &'a Genesis,
     /// The node's store. The column families `KvState`, `KvTree`, `KvUndo` and `KvMeta` belong to the app.
     ///
-    /// The app's writes share a write-ahead log with the blocks. After a crash, the app may therefore be
-    /// behind the chain, but never ahead of it.
+    /// The app's writes go to the same write-ahead log as the blocks, and a block is written before it is
+    /// executed. After a crash, the app may therefore be behind the chain, but never ahead of it.
     pub store: Arc<dyn Backend>,
     /// Transactions left in the durable queue by the previous run, for apps that show pending transactions.
     pub queued: Vec<Tx>,
@@ -137,8 +137,9 @@ pub struct Opened {
     pub explorer: Option<MakeExplorer>,
     /// Whether the engine requires each block's timestamp, in whole seconds, to exceed the previous block's.
     pub rising_seconds: bool,
-    /// Whether the leader shares the blocks that its engine builds with the other members
-    /// (`Execution::execute_shared`). This helps engines that verify a block faster than they build it.
+    /// Whether the leader sends each block that its engine builds to the other members
+    /// (`Execution::execute_shared`). Their engines then only verify the block. This helps if an engine
+    /// verifies a block faster than it builds one.
     pub shares_builds: bool,
     /// Whether users can submit transactions to the engine's own pool. The leader's reaper moves them to the
     /// queue.
@@ -207,7 +208,7 @@ pub fn register(more: Vec<Box<dyn App>>) {
     apps.extend([Box::new(evm::EvmApp) as Box<dyn App>, Box::new(engine_api::EngineApi)]);
     apps.push(Box::new(grpc::GrpcEngine));
     apps.extend(more);
-    // Only tests call this twice, and they pass the same apps.
+    // Ignoring a second call is harmless. Only tests call this twice, and they pass the same apps.
     if APPS.set(apps).is_ok() {
         let known = |app: &'static dyn App| engines::Known {
             name: app.name(),

@@ -1,11 +1,14 @@
 //! Lets a restored sequencer continue its chain instead of starting a second one. A restored sequencer has
 //! the chain's key, but has lost its store.
 //!
-//! If `node.catchup_timeout` is set and the store belongs to no cluster yet, a sequencer first follows its
-//! chain from peers and DA. It starts producing once it has every block that these sources have, the chain
-//! has been idle for a while, and no source contradicts its chain.
+//! A sequencer catches up if `node.catchup_timeout` is set and its store belongs to no cluster yet. It first
+//! follows its chain from two sources: peers and DA. It starts producing once all of these conditions hold:
 //!
-//! The conditions are in [`plan`], and the rationale in `docs/adr/0017-catching-up-before-producing.md`.
+//! - It has every block that the sources have.
+//! - No new block has appeared for a while.
+//! - No source contradicts its chain.
+//!
+//! The conditions are in [`plan`], and the rationale is in `docs/adr/0017-catching-up-before-producing.md`.
 
 pub mod plan;
 
@@ -101,7 +104,8 @@ impl<G: GuardStore> CatchUp<G> {
             self.links.sync.send(GetSyncView).timeout(REPLY_WITHIN),
             self.peers(),
         );
-        // Read the tip after the replies. A block that is stored later is seen in the next check.
+        // Read the tip only once the replies have arrived, so that it is at least as recent as they are. If a
+        // block is stored later still, the next check sees it.
         let tip = self.reader.tip();
         let mut troubles = vec![];
         let observer = observer.unwrap_or_else(|error| {
@@ -160,7 +164,8 @@ impl<G: GuardStore> CatchUp<G> {
         let guard = Guard::open(&slots, &chain).map_err(|refusal| refusal.to_string())?;
         let Some(guard) = guard else { return Ok(None) };
         let (height, hash) = (guard.record().height, guard.record().hash);
-        // A guard below the first block is the initial guard of a new home, and records no signature.
+        // A new home starts with a guard whose height is below the first block. Such a guard records no
+        // signature, so there is nothing to compare.
         if height < genesis.initial_height {
             return Ok(None);
         }

@@ -90,16 +90,16 @@ pub struct Node {
     pub aggregator: bool,
     /// Whether the node follows headers only.
     pub light: bool,
-    /// The catch-up timeout. If set, a node whose store belongs to no cluster follows the chain before it
-    /// produces blocks, and logs an error once this time has passed. If `None`, the node starts producing at
-    /// once.
+    /// The catch-up timeout, for a sequencer whose store belongs to no cluster yet. If it is set, the node
+    /// first follows the existing chain and only then produces blocks. When the timeout passes, the node logs
+    /// an error and keeps waiting. If `None`, the node starts producing at once.
     pub catch_up: Option<Duration>,
     /// Number of recent blocks to keep; `None` keeps all (`node.keep_blocks`).
     pub keep_blocks: Option<u64>,
-    /// Maximum lag, in blocks, at which a full or light node is still ready.
+    /// A full or light node counts as ready only if it is at most this many blocks behind.
     pub readiness_max_behind: u64,
-    /// Maximum age of the last block, in seconds, at which a full or light node is still ready. Zero disables
-    /// the check.
+    /// A full or light node counts as ready only if its last block is at most this many seconds old. Zero
+    /// disables the check.
     pub readiness_window: u64,
     /// Whether a full or light node has a DA node to read from.
     pub reads_da: bool,
@@ -115,14 +115,14 @@ pub struct Node {
     pub lazy_block_interval: Duration,
     /// Time between two rounds of the reaper.
     pub scrape_interval: Duration,
-    /// Maximum forward jump of the clock that block timestamps follow at once. `Duration::MAX` disables the
-    /// limit.
+    /// The largest forward jump of the clock that takes effect in block timestamps immediately. After a
+    /// larger jump, the timestamps catch up gradually. `Duration::MAX` disables the limit.
     pub max_clock_drift: Duration,
 }
 
 impl Node {
-    /// Returns the node's mode: `sequencer`, `light`, or a full node's block source (`da`, `p2p`, or `full`
-    /// for both).
+    /// Returns the node's mode. This is `sequencer` or `light` for those nodes. For a full node, the mode
+    /// names the source of its blocks: `da`, `p2p`, or `full` for both.
     #[must_use]
     pub const fn mode(&self) -> &'static str {
         match (self.aggregator, self.reads_da, self.asks_peers) {
@@ -138,7 +138,8 @@ impl Node {
 /// Settings of the DA layer.
 #[derive(Clone, Debug)]
 pub struct Da {
-    /// First DA height that a full or light node reads, if it is above the chain's first DA height.
+    /// The DA height at which a full or light node starts reading. It is ignored unless it is above the
+    /// chain's first DA height.
     pub start_height: u64,
     /// The JSON-RPC endpoint. A node that needs DA refuses to start if this is empty.
     pub address: String,
@@ -146,7 +147,7 @@ pub struct Da {
     pub auth_token: Option<Secret>,
     /// JSON object merged into the options of each submission; may be empty.
     pub submit_options: String,
-    /// DA accounts that pay for submissions in turn.
+    /// The DA accounts that pay for submissions. They are used in rotation.
     pub signing_addresses: Vec<String>,
     /// Maximum number of submissions in flight per account.
     pub submits_per_account: usize,
@@ -196,8 +197,8 @@ pub struct SnapshotSettings {
     pub interval: u64,
     /// Maximum number of complete snapshots to keep.
     pub keep: usize,
-    /// Minimum lag behind another node's snapshot, in blocks, at which this node downloads the snapshot. Zero
-    /// means never.
+    /// This node downloads another node's snapshot if the snapshot is at least this many blocks ahead of it.
+    /// Zero disables downloads.
     pub join_blocks: u64,
 }
 
@@ -441,8 +442,8 @@ impl Config {
     pub fn check_start(&self) -> Result<(), ConfigError> {
         let needs = self.check_needs();
         let Some(path) = self.settings.empty_file() else { return needs };
-        // The file is empty. If the home has a key, the node was a sequencer, so the file has lost
-        // `node.aggregator: true`.
+        // The configuration file is empty. If the home has a key, the node used to be a sequencer, and its
+        // `node.aggregator: true` was lost with the file's contents. Report that setting as missing.
         let lost_role =
             !self.settings.setting(table::NODE_AGGREGATOR).is_set() && self.files.signer().exists();
         let missing = match needs {

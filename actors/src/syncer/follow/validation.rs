@@ -48,11 +48,12 @@ impl Following {
         let tip = reader.tip().height;
         let stored_hash = if height <= tip { reader.hash(height)? } else { None };
         if stored_hash.is_none() && height >= reader.initial_height() && height <= self.floor() {
-            // The header is below the snapshot from which this node's chain continues.
+            // This node's chain starts at a snapshot, and the header is older than that snapshot.
             return Ok((PieceStatus::Ignored, None));
         }
         let known = stored_hash == Some(hash) || self.candidates.knows(height, hash);
-        // Anyone can post a known header with an invalid signature. Such a blob must not count as included.
+        // Anyone can post a copy of a known header to DA with an invalid signature. Verify the signature, so
+        // that such a copy does not make the block count as included.
         if known
             && origin.da().is_some()
             && let Err(wrong) = signed.verify_signer()
@@ -73,8 +74,9 @@ impl Following {
         };
         let payload = match payload {
             Ok(payload) => payload,
-            // The header's timestamp is in the future, but another header is already stored at its height.
-            // Waiting cannot make it valid, so treat it as a fork now.
+            // The header's timestamp is in the future, which normally means "try again later". But a
+            // different header is already stored at this height, so waiting cannot help. Treat the new header
+            // as a fork now.
             Err(wrong) if wrong.may_pass() && stored_hash.is_some() => Payload::Wire,
             Err(wrong) if wrong.may_pass() => {
                 self.metrics.refuse("future");
@@ -127,9 +129,9 @@ impl Following {
 
     /// Ignores a twin: a second encoding of a known header, with the same signature but a different hash.
     ///
-    /// Anyone can build the twin of a header that has, or could have, legacy fields. The proposer signed only
-    /// once, so a twin is not a fork. The parent hash in the next header determines which encoding belongs to
-    /// the chain.
+    /// Legacy fields exist only on chains older than ev-node 1.0. If a header has such fields, or could have
+    /// them, anyone can build its twin. The proposer signed only once, so a twin is not a fork. The parent
+    /// hash in the next header determines which encoding belongs to the chain.
     fn twin(&self) -> PieceStatus {
         self.metrics.refuse("twin");
         PieceStatus::Ignored
@@ -148,8 +150,9 @@ impl Following {
                 let metadata = data.metadata.as_ref();
                 let ours = metadata.filter(|metadata| metadata.chain_id == reader.genesis().chain_id);
                 match ours.map(|metadata| (metadata.height, metadata.time)) {
-                    // The block is already stored, so its timestamp passed an earlier clock check. The code
-                    // below compares the data with the stored header.
+                    // A block is already stored at this height, and its timestamp has passed the clock check
+                    // before. Skip that check here. The code below still compares the data with the stored
+                    // header.
                     Some((height, _)) if height <= reader.tip().height => height,
                     early => {
                         self.metrics.refuse("future");
@@ -167,7 +170,8 @@ impl Following {
         };
         let commitment = data.commitment();
         if height <= self.floor() {
-            // No headers are stored below the snapshot from which this node's chain continues.
+            // If this node's chain starts at a snapshot, older headers are not stored. Data for those heights
+            // cannot be checked, so ignore it.
             let Some(header) = reader.header(height)? else { return Ok(PieceStatus::Ignored) };
             let ours = header.data_hash == commitment.0[..];
             return Ok(match (ours, origin) {
@@ -200,8 +204,8 @@ impl Following {
         {
             self.metrics.refuse("foreign");
             return Ok(match data.txs.is_empty() {
-                // Do not penalize the peer for empty data. Honest ev-node peers derive it from the header,
-                // without the correct hash of the previous data.
+                // Do not penalize the peer for empty data. Honest ev-node peers rebuild empty data from the
+                // header, and the result lacks the correct hash of the previous block's data.
                 true => PieceStatus::Ignored,
                 false => PieceStatus::Invalid(UNLINKED.to_owned()),
             });

@@ -18,8 +18,8 @@ pub const MAX_LEGACY_FIELD: usize = 1024;
 /// Maximum total size of the unknown fields in a decoded header, in bytes.
 pub const MAX_UNKNOWN_HEADER_BYTES: usize = 1024 * 1024;
 
-/// The number of bytes in unknown fields. All values compare equal, so the count does not affect header
-/// equality.
+/// The number of bytes in unknown fields. `PartialEq` always returns true, so that the count does not affect
+/// the comparison of headers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::wire) struct UnknownBytes(usize);
 

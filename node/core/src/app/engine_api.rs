@@ -74,9 +74,9 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
         _ => needed(settings, table::EVM_FEE_RECIPIENT, "an address: 20 bytes in hex with 0x")?,
     };
     let dialect: Dialect = settings.value(table::EVM_DIALECT).parse().map_err(ExitError::config)?;
-    // The engine actor already reports calls that exceed `engine.call_timeout`. Cancel a call only after a
-    // longer time, so that a slow client can still finish a large block. Otherwise every retry would start
-    // from scratch and be cancelled again.
+    // The engine actor already reports a call that exceeds `engine.call_timeout`. Wait three times as long
+    // before cancelling the call, so that a slow client can still finish a large block. With a shorter limit,
+    // every retry of that block would start from scratch and be cancelled again.
     let within = settings.value(table::ENGINE_CALL_TIMEOUT).saturating_mul(3);
     let bytes = settings.value(table::BLOCK_MAX_BYTES).max(settings.value(table::DA_MAX_BLOB_BYTES));
     let clock = SystemClock(0);

@@ -116,7 +116,8 @@ impl App for EvmApp {
         };
         let serve = |store: Arc<dyn Backend>, queued: Vec<Tx>| -> Serve {
             Box::new(move |intake| {
-                // Only a full node has no queue. It forwards transactions to the members.
+                // A node with a queue submits transactions to that queue. A full node has no queue, so it
+                // forwards them to the members.
                 let submission = match intake.which_wait {
                     Some(_) => Submission::Queue(intake.post.clone()),
                     None => Submission::Forward(Forward::new(members)),
@@ -181,8 +182,8 @@ impl App for EvmApp {
                  --fund-dev-accounts for the known accounts of development tools",
             ));
         }
-        // Signatures are bound to the Ethereum chain id, so derive a different default id for each chain
-        // name.
+        // Transaction signatures are bound to the Ethereum chain id. Derive the default id from the chain's
+        // name, so that a transaction for one chain is not valid on another.
         let name = args.chain_id.as_deref().unwrap_or("baton");
         let of_name = Hash::of(name.as_bytes()).0;
         let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;

@@ -43,8 +43,8 @@ pub fn address(settings: &Settings) -> Result<Address, String> {
 }
 
 fn config(settings: &Settings, genesis: &Genesis) -> Result<Config, ExitError> {
-    // The engine actor already reports calls that exceed `engine.call_timeout`. Cancel a call only after a
-    // longer time, so that a slow engine can still finish a large block.
+    // The engine actor already reports a call that exceeds `engine.call_timeout`. Wait three times as long
+    // before cancelling the call, so that a slow engine can still finish a large block.
     let within = settings.value(table::ENGINE_CALL_TIMEOUT).saturating_mul(3);
     let bytes = settings.value(table::BLOCK_MAX_BYTES).max(settings.value(table::DA_MAX_BLOB_BYTES));
     Ok(Config {

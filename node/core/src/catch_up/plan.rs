@@ -152,8 +152,8 @@ pub enum Wait {
         /// Required idle time, in seconds.
         quiet: u64,
     },
-    /// The DA head has not advanced enough. A DA node that is cut off from its network would not show another
-    /// sequencer's blocks.
+    /// The DA head has not advanced enough to show that the DA node is connected to its network. A
+    /// disconnected DA node would hide the blocks of another sequencer that is still producing.
     #[error(
         "the DA node is at block {head} and must reach {missing} more: without a connection to its network, it would not \
          show another sequencer's blocks"
@@ -182,12 +182,13 @@ pub struct Plan {
 struct IdlePeriod {
     height: Height,
     since: Duration,
-    /// The DA head in the DA node's first reply during this period.
+    /// The first DA head that the DA node reported during this period.
     da: Option<DaHeight>,
 }
 
-/// Number of DA blocks that must appear while the chain is idle. A DA node that is cut off from its network
-/// still replies, but does not show another sequencer's blocks.
+/// Number of new DA blocks that must appear while the chain is idle. They prove that the DA node is connected
+/// to its network. A disconnected DA node still replies but shows no new blocks, so the chain would look idle
+/// even if another sequencer were producing.
 const DA_BLOCKS: u64 = 2;
 
 impl Plan {
@@ -197,8 +198,8 @@ impl Plan {
         Self { quiet, timeout, still: None }
     }
 
-    /// Returns whether `node.catchup_timeout` has passed. The node then logs an error but keeps waiting,
-    /// because elapsed time proves nothing about which blocks were signed (P2).
+    /// Returns whether `node.catchup_timeout` has passed. The node then logs an error but keeps waiting. The
+    /// key may have signed blocks that this node has not seen, however much time has passed (P2).
     #[must_use]
     pub fn is_late(&self, now: Duration) -> bool {
         now >= self.timeout
@@ -357,8 +358,8 @@ mod tests {
         }
     }
 
-    /// If the DA node is cut off from its network, no source shows new blocks, although the chain may be
-    /// growing.
+    /// A DA node that is cut off from its network shows no new blocks, although the chain may be growing. The
+    /// node must therefore keep waiting until the DA head advances.
     #[test]
     fn a_stalled_da_layer_does_not_prove_the_chain_is_idle() {
         let mut plan = Plan::new(QUIET, second(60));
@@ -378,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn what_any_source_shows_and_this_node_lacks_is_waited_for() {
+    fn production_waits_until_every_known_block_is_stored_and_executed() {
         let behind = Observation { highest: Height(9), ..caught_up(7) };
         assert_eq!(waits(&behind), [Wait::Behind { highest: Height(9), tip: Height(7) }]);
         let peers = Ok(Heads { answered: 2, highest: Height(8), differs: None });
@@ -394,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_of_a_source_is_no_word_that_there_is_nothing() {
+    fn an_unreachable_or_empty_source_prevents_production() {
         let silent = Observation {
             da: Err("away".to_owned()),
             peers: Err("no peer to ask".to_owned()),
@@ -408,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn patience_that_is_over_makes_no_block() {
+    fn the_catch_up_timeout_does_not_start_production() {
         let mut plan = Plan::new(QUIET, second(60));
         let silent = Observation { peers: Err("no peer to ask".to_owned()), ..caught_up(7) };
         assert!(!plan.is_late(second(59)) && plan.is_late(second(60)));
@@ -418,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_key_has_signed_must_stand_in_the_chain() {
+    fn the_header_in_the_guard_must_be_in_the_chain() {
         let guarded = |height, here: Option<u8>| {
             let here = here.map(|byte| Hash([byte; 32]));
             Observation {

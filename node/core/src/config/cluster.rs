@@ -115,8 +115,8 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
             return Err(contradiction(s, member, table::NODE_AGGREGATOR, rule));
         }
     }
-    // A generated file contains `raft.enable: false` by default. That value therefore counts as the
-    // operator's choice only if it comes from a flag or the environment.
+    // `raft.enable: false` conflicts with being a member only if the operator chose that value. A generated
+    // file contains it by default, so it counts as a choice only if it comes from a flag or the environment.
     let is_explicit = matches!(s.setting(table::RAFT_ENABLE).source, Source::Flag(_) | Source::Env(_));
     if is_explicit && !s.value(table::RAFT_ENABLE) {
         let rule = "the first makes this node a cluster member: unset one of them";
@@ -191,7 +191,8 @@ fn check_advertised(s: &Settings) -> Result<(), ConfigError> {
     Err(s.setting(table::RAFT_ADVERTISE).bad_value(rule))
 }
 
-/// Checks that this node's entry in `peers`, if there is one, has both its name and its advertised address.
+/// Checks that this node's entry in `peers` is consistent. An entry with this node's name must have its
+/// advertised address, and vice versa. The list may also omit this node.
 fn check_own_entry(s: &Settings, peers: &[Peer]) -> Result<(), ConfigError> {
     let (name, address) = (s.node_id(), advertise(s));
     for peer in peers {
@@ -295,9 +296,10 @@ pub(crate) fn is_loopback(address: &str) -> bool {
 
 /// Returns the address to advertise to clients for a server that listens on `bound`.
 ///
-/// The setting `key` takes precedence. The default is `bound`, with a wildcard host replaced by this node's
-/// advertised Raft host. The result is empty if the server listens on loopback but the cluster spans several
-/// machines.
+/// If the setting `key` is set, its value is returned. Otherwise the result is `bound`, with two exceptions:
+///
+/// - A wildcard host is replaced by the host that this node advertises for Raft.
+/// - A loopback address yields an empty string if the cluster spans several machines.
 pub(super) fn advertised(s: &Settings, key: TypedKey<String>, bound: &str) -> String {
     let configured = s.value(key);
     if !configured.is_empty() {
@@ -372,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_with_and_without_the_node_itself_mean_the_same() {
+    fn the_peer_list_may_include_or_omit_this_node() {
         let without = cluster(&with(&[("raft.peers", "c@10.0.0.3:5001, b@10.0.0.2:5001")]));
         let all = "a@10.0.0.1:5001,b@10.0.0.2:5001,c@10.0.0.3:5001";
         assert_eq!(without, cluster(&with(&[("raft.peers", all)])));
@@ -389,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wildcard_is_bound_and_something_else_is_advertised() {
+    fn a_wildcard_listen_address_requires_an_advertised_address() {
         for bind in ["0.0.0.0:5001", "[::]:5001", ":5001", "10.0.0.1:0"] {
             let given = [("raft.enable", "true"), ("raft.node_id", "a"), ("raft.raft_addr", bind)];
             assert_eq!(conflict(&given), ["raft.raft_addr", "raft.advertise"], "{bind}");
@@ -401,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_an_address_they_can_use() {
+    fn addresses_advertised_to_clients_have_no_wildcard() {
         let config = load(&with(&[("rpc.address", "0.0.0.0:7331"), ("kv.listen", ":9090")])).unwrap();
         assert_eq!((&*config.rpc.address, &*config.rpc.advertise), ("0.0.0.0:7331", "10.0.0.1:7331"));
         assert_eq!(config.kv.advertise, "10.0.0.1:9090");
@@ -425,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_without_certificates_is_on_one_machine_and_says_so() {
+    fn a_cluster_without_tls_needs_loopback_and_an_explicit_opt_in() {
         let plain = [("raft.tls.ca", ""), ("raft.tls.cert", ""), ("raft.tls.key", "")];
         let local = [("raft.raft_addr", "127.0.0.1:5001"), ("raft.peers", "b@127.0.0.1:5002")];
         let without = [&MEMBER[..], &plain, &local].concat();
@@ -448,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_a_member_is_refused_naming_the_settings() {
+    fn invalid_member_settings_are_refused_by_key() {
         let peers = ("raft.peers", "b@10.0.0.2:5001");
         let (enable, join) = (("raft.enable", "true"), ("raft.join", "10.0.0.2:5001"));
         assert_eq!(missing(&[enable, ("raft.node_id", "a"), peers]), "raft.raft_addr");

@@ -150,8 +150,8 @@ impl File<'_> {
         Source::File { path: self.path.to_owned(), line: line_of(self.text, key) }
     }
 
-    /// Returns whether the value's line has escape sequences. If it has, invisible characters in the value
-    /// count as deliberate.
+    /// Returns whether the value's line contains a backslash escape. The caller then assumes that any
+    /// invisible character in the value was written deliberately.
     fn escapes(&self, source: &Source) -> bool {
         let Source::File { line: Some(line), .. } = source else { return false };
         self.text.lines().nth(line - 1).is_some_and(|line| line.contains('\\'))
@@ -209,7 +209,8 @@ fn suspect(text: &str) -> String {
 fn scalar(key: &Key, value: &Yaml) -> Result<String, YamlValueError> {
     match value {
         Yaml::Bool(value) => Ok(value.to_string()),
-        // Parsing as a float may already have lost digits. Quoting the value preserves them.
+        // YAML has parsed the value as a float, which may have lost digits. Refuse it, so that the operator
+        // puts it in quotes.
         Yaml::Number(value) if value.is_f64() && key.kind != Kind::Fraction => Err(YamlValueError::Unquoted),
         Yaml::Number(value) => Ok(value.to_string()),
         Yaml::String(text) => Ok(text.clone()),

@@ -52,7 +52,7 @@ impl<T> TypedKey<T> {
     }
 }
 
-// Deriving these would require `T: Copy`.
+// Implemented by hand, because deriving `Copy` and `Clone` would require `T: Copy`.
 impl<T> Copy for TypedKey<T> {}
 
 impl<T> Clone for TypedKey<T> {
@@ -183,8 +183,8 @@ impl Key {
 
     /// Parses and validates a value of this key.
     ///
-    /// Surrounding white space, quotes and invisible characters are always stripped from addresses. From
-    /// other values, they are stripped only if the value is invalid as written.
+    /// A value may be surrounded by white space, quotes or invisible characters. For an address, these are
+    /// always stripped. Any other value is first tried as written, and is stripped only if that fails.
     ///
     /// # Errors
     ///
@@ -193,8 +193,8 @@ impl Key {
         let tidy = text::tidy(text);
         if self.is_address() {
             let value = self.read_as_is(tidy);
-            // Look for invisible characters in a list only after parsing it, because its separators may be
-            // tabs or line breaks.
+            // A list may use tabs or line breaks as separators, and those would count as invisible
+            // characters. For a list, therefore, check the parsed items instead of the original text.
             let left = match &value {
                 Ok(list @ Value::List(_)) => list.to_string(),
                 Ok(_) | Err(_) => tidy.to_owned(),

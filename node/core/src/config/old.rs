@@ -9,7 +9,7 @@ use crate::config::table;
 pub struct Old {
     /// The key's path in the YAML file.
     pub name: &'static str,
-    /// The former default. This value causes no warning.
+    /// The key's former default. A file that sets the key to this value causes no warning.
     pub default: &'static str,
     /// The key's current status.
     pub now: Now,
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_key_is_none_of_todays_and_leads_to_one() {
+    fn legacy_keys_are_not_current_and_their_new_names_exist() {
         for old in OLD {
             assert!(table::find(old.name).is_none(), "{}", old.name);
             if let Now::Called(name) = old.now {

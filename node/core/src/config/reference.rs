@@ -29,7 +29,8 @@ sources, without secrets.
 ## All settings
 ";
 
-/// Groups of sections, one group per table. The empty name selects the top-level keys.
+/// The sections of the configuration file that each table on the page covers. The empty name selects the
+/// top-level keys.
 const TABLES: [&[&str]; 7] = [
     &["", "node"],
     &["da"],

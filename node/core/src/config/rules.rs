@@ -84,7 +84,8 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
         [table::RAFT_HEARTBEAT_INTERVAL, table::RAFT_ELECTION_TIMEOUT_MIN, table::RAFT_ELECTION_TIMEOUT_MAX];
     let heartbeat_timeout = settings.setting(table::RAFT_HEARTBEAT_TIMEOUT);
     let overridden = own.into_iter().all(|key| !settings.value(key).is_zero());
-    // Do not warn about the default value, because `baton init` writes it into `evnode.yaml`.
+    // `raft.heartbeat_timeout` has no effect if all three Raft times are set. Warn only if its value is not
+    // the default, because `baton init` writes the default into `evnode.yaml`.
     if overridden && heartbeat_timeout.value != heartbeat_timeout.key.default_value() {
         warnings.push(warning(heartbeat_timeout, "the other three Raft times are set"));
     }
@@ -200,14 +201,15 @@ pub(crate) fn roots(s: &Settings) -> Roots {
 
 /// Returns `da.submit_options` in the form that the DA node expects.
 ///
-/// celestia-node ignores `gas_price` unless `is_gas_price_set` is true. That flag is added if the options
-/// contain a positive price but not the flag.
+/// celestia-node ignores `gas_price` unless `is_gas_price_set` is true. If the options have a positive price
+/// and do not mention that flag, this function therefore sets it.
 pub fn submit_options(s: &Settings) -> String {
     let configured = s.value(table::DA_SUBMIT_OPTIONS);
     let Ok(options) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&configured) else {
         return configured;
     };
-    // Go matches JSON field names case-insensitively.
+    // The DA node matches JSON field names case-insensitively, as Go does. Lower-case the names, so that the
+    // lookups below do the same.
     let mut options: serde_json::Map<_, _> =
         options.into_iter().map(|(name, value)| (name.to_lowercase(), value)).collect();
     let has_price =
@@ -356,8 +358,8 @@ fn check_catch_up(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Refuses block times below one second for Ethereum clients that require each block's timestamp, in seconds,
-/// to exceed its parent's.
+/// Refuses a block time below one second if the Ethereum client cannot support it. Such a client counts time
+/// in whole seconds, and requires each block's timestamp to exceed its parent's.
 fn check_seconds(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     let needs_seconds =

@@ -53,7 +53,8 @@ impl Accounts {
     async fn tx_path(&self, hash: &str) -> Option<String> {
         let tx = self.query("eth_getTransactionByHash", json!([hash])).await;
         let Some(height) = tx["blockNumber"].as_str().map(|_| number(&tx["blockNumber"])) else {
-            // The transaction is pending, and the queue identifies it by Baton's own hash.
+            // The transaction is still pending. The queue knows it by Baton's hash rather than its Ethereum
+            // hash, so fetch the raw bytes and compute Baton's hash.
             let raw = self.query("eth_getRawTransactionByHash", json!([hash])).await;
             let raw = hex::decode(raw.as_str()?.strip_prefix("0x")?).ok()?;
             return Some(format!("tx/{}", Tx(raw.into()).hash()));
@@ -65,8 +66,8 @@ impl Accounts {
         Some(format!("tx/{height}/{index}"))
     }
 
-    /// Searches the blocks below the height `below`, newest first, for transactions from or to `address`.
-    /// Returns the table rows and the lowest height that was searched.
+    /// Searches for transactions from or to `address`. The search starts just under the height `below` and
+    /// goes backwards. Returns the table rows and the lowest height that was searched.
     async fn sent_or_received(&self, address: &str, mut below: Height) -> (Vec<Vec<Cell>>, Height) {
         let until = Instant::now() + SEARCH_TIME_LIMIT;
         let mut rows = vec![];
@@ -273,7 +274,8 @@ impl Explorer for Accounts {
     }
 }
 
-/// Returns the next non-empty blocks below the height `below`, and the lowest height that was searched.
+/// Searches backwards for non-empty blocks, starting just under the height `below`. Returns their heights and
+/// the lowest height that was searched.
 fn next_non_empty(
     reader: &Reader,
     mut below: Height,
@@ -288,7 +290,7 @@ fn next_non_empty(
         match reader.block(below)? {
             Some(block) if block.txs().is_empty() => {}
             Some(_) => non_empty.push(below),
-            // This node does not keep older blocks.
+            // This node does not keep this block or older ones, so report the search as complete.
             None => return Ok((non_empty, reader.initial_height())),
         }
     }

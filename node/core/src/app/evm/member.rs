@@ -37,10 +37,10 @@ impl Upstream {
         let refuse =
             |error: &dyn std::fmt::Display| ExitError::config(format!("eth.forward: {name}: {error}"));
         let url = Url::parse(address).map_err(|error| refuse(&error))?;
-        // A redirect would turn the request into a GET.
+        // Do not follow redirects, because a redirect would turn the POST into a GET.
         let client = Client::builder().redirect(Policy::none()).connect_timeout(DIAL_WITHIN);
-        // Drop idle connections before the server does, because a request on a connection that was just
-        // closed would fail.
+        // Close idle connections sooner than the server would. A request fails if it is sent on a connection
+        // that the server has just closed.
         let client = client.timeout(ANSWER_WITHIN).pool_idle_timeout(DIAL_WITHIN);
         let client = if is_local(&url) { client.no_proxy() } else { client };
         let client = client.build().map_err(|error| refuse(&error))?;

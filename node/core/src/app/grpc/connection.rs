@@ -25,7 +25,7 @@ use tower::service_fn;
 
 /// Timeout for connecting.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// Maximum response size, in bytes, except for lists of transactions.
+/// Maximum response size, in bytes. A response with pending transactions has a separate, higher limit.
 pub const LONGEST_ANSWER: usize = 4 << 20;
 /// Maximum number of characters quoted from an engine's error message.
 const LONGEST_REASON: usize = 500;
@@ -228,7 +228,8 @@ impl Connection {
         match timeout(self.within, answer).await {
             Err(_) => Err(CallError::Late { address, method, within: self.within }),
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            // A status has a source only if it comes from the transport, not from the engine.
+            // Only a status from the transport has a source error. A status without one is the engine's own
+            // reply.
             Ok(Err(status)) => match std::error::Error::source(&status) {
                 Some(cause) => Err(CallError::Lost { address, method, reason: root_cause(cause) }),
                 None => {

@@ -142,8 +142,8 @@ impl Remote {
         Ok(Session { connection, first_root, reports, at, max_gas })
     }
 
-    /// Checks that the engine can receive a block of the maximum size. Otherwise such a block would halt the
-    /// chain.
+    /// Checks that the engine can receive a block of the maximum size, by sending it a test request of that
+    /// size. If the engine's message limit were too low, the first large block would halt the chain.
     async fn check_request_size(&self, connection: &Connection) -> Result<(), EngineError> {
         // Leave room for the message framing and a state root.
         let bytes = self.config.block_bytes.saturating_add(64 << 10);
@@ -158,15 +158,15 @@ impl Remote {
                 "{error}: a block may have {bytes} bytes. Raise the engine's limit for received messages \
                  (Go: grpc.MaxRecvMsgSize, Python: grpc.max_receive_message_length)"
             ))),
-            // The test request contains no valid transaction, so only a refusal because of its size is an
-            // error.
+            // The test request contains no valid transaction, so the engine may refuse it. Any refusal other
+            // than the size limit above shows that the engine received the request.
             Ok(_) | Err(CallError::Refused { .. }) => Ok(()),
             Err(error) => Err(unavailable(error)),
         }
     }
 
-    /// Drops the session if `error` shows that the connection is lost. A working connection is kept, because
-    /// it is the only evidence that the engine process has not restarted.
+    /// Drops the session if `error` shows that the connection is lost. After other errors the session is
+    /// kept. An unbroken connection is the only evidence that the engine process has not restarted.
     fn drop_session_if_lost(&mut self, error: &CallError) {
         if matches!(error, CallError::NoConnection { .. } | CallError::Lost { .. }) {
             self.session = None;
@@ -189,8 +189,9 @@ impl Remote {
         let (height, hash, mut session) = (block.height(), block.hash(), self.session().await?);
         let recorded = self.records.executed(height).map_err(failed)?;
         let (at, before) = (&session.at, StateRoot(block.header().app_hash.clone()));
-        // The engine may already have executed this block. If the node has no record of that, a crash lost
-        // the response. The block is then sent again, and the engine returns the same root.
+        // The engine may already have executed this block. Normally the node then has a record of the
+        // execution. If it has none, a crash lost the engine's response. In that case the block is sent again
+        // below, and the engine returns the same root.
         let is_last = height == at.height && height > self.before_first();
         match recorded {
             Some(recorded) if is_last && recorded.block == hash => {
@@ -430,7 +431,8 @@ impl Execution for Remote {
     }
 
     async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        // Keep all records: they are needed to verify an engine that is restored from a backup of any age.
+        // Keep all records. The engine may be restored from a backup of any age, and the record at that
+        // height is needed to verify its state.
         Ok(())
     }
 }

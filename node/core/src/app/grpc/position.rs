@@ -169,8 +169,9 @@ impl Remote {
         }
     }
 
-    /// Records that the engine must restart with an empty state. Later connections assume an empty engine,
-    /// and executing the first block verifies that assumption.
+    /// Records that the engine must restart with an empty state. On later connections, the node assumes that
+    /// the engine is empty and sends it the first block. The resulting state root shows whether the engine
+    /// really was empty.
     fn require_empty(&self, first_root: &StateRoot) -> Result<(), EngineError> {
         let head = self.records.head().map_err(failed)?.unwrap_or_default();
         let first_root = first_root.0.clone();
@@ -178,8 +179,8 @@ impl Remote {
         self.records.put(self.records.generation(), &head, None).map_err(failed)
     }
 
-    /// Builds the error for a state root that differs from the root recorded for the same block. An engine
-    /// that cannot report its position must then be restarted with an empty state.
+    /// Builds the error for a state root that differs from the root recorded for the same block. If the
+    /// engine cannot report its position, also records that it must be restarted with an empty state.
     pub(super) fn root_mismatch(
         &self,
         first_root: &StateRoot,

@@ -1,7 +1,7 @@
 //! The node's records of the blocks that a gRPC engine has executed.
 //!
-//! The records are in the node's store. Each record enters the write-ahead log after its block, so a crash
-//! may lose the most recent records.
+//! The records are in the node's store. A record is written to the write-ahead log later than the block that
+//! it describes. A crash may therefore keep the most recent blocks but lose their records.
 
 use std::sync::Arc;
 
@@ -95,8 +95,8 @@ impl Records {
         Self(store)
     }
 
-    /// Returns the store's generation, which changes whenever the store is reopened. Data read in an earlier
-    /// generation may have been lost.
+    /// Returns the store's generation, which changes whenever the store is reopened. Reopening may lose
+    /// recent writes, so a value read in an earlier generation may no longer be in the store.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.0.generation()
@@ -208,7 +208,7 @@ mod tests {
 
     /// Later versions must be able to read the stored records.
     #[test]
-    fn the_encoding_of_records_stays() {
+    fn the_encoding_of_records_is_stable() {
         let head = Head {
             chain_id: "c".to_owned(),
             first_root: Bytes::from_static(b"f"),

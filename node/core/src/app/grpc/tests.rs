@@ -100,7 +100,7 @@ async fn blocks_are_executed_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn an_engine_that_comes_back_empty_is_filled_again() {
+async fn an_engine_that_restarts_empty_executes_all_blocks_again() {
     for kind in [Kind::Reports, Kind::Compares] {
         let (mut fake, disk, chain) = (Fake::start(kind).await, Disk::new(), chain(5));
         let mut engine = remote(&fake, &disk);
@@ -175,7 +175,7 @@ async fn a_refusal_names_the_address_the_method_and_the_reason() {
 }
 
 #[tokio::test]
-async fn an_engine_with_another_root_than_before_is_noticed() {
+async fn a_state_root_that_differs_from_the_record_is_detected() {
     for kind in [Kind::Reports, Kind::Compares] {
         let (mut fake, disk, chain) = (Fake::start(kind).await, Disk::new(), chain(3));
         let mut engine = remote(&fake, &disk);
@@ -190,7 +190,7 @@ async fn an_engine_with_another_root_than_before_is_noticed() {
 }
 
 #[tokio::test]
-async fn an_engine_goes_back_when_it_can() {
+async fn rollback_works_only_if_the_engine_supports_it() {
     let (fake, disk, chain) = (Fake::start(Kind::Reports).await, Disk::new(), chain(4));
     let mut engine = remote(&fake, &disk);
     assert_eq!(follow(&mut engine, &chain).await, Ok(4));
@@ -209,7 +209,7 @@ async fn an_engine_goes_back_when_it_can() {
 }
 
 #[tokio::test]
-async fn an_engine_that_takes_no_large_block_is_refused_at_once() {
+async fn an_engine_with_a_low_message_limit_is_refused_on_connect() {
     let (fake, disk) = (Fake::start(Kind::Reports).await, Disk::new());
     fake.inject(Fault::SmallMessageLimit);
     assert_unavailable_with(
@@ -238,9 +238,10 @@ async fn an_engine_filters_transactions_and_has_a_pool() {
     assert_eq!(engine.execution_info().await.map(|info| info.max_gas), Ok(0));
 }
 
-/// A machine crash can lose the records of the last blocks that the engine has executed.
+/// A machine crash can lose the node's records of the last executed blocks. The engine is then ahead of the
+/// records, and the adapter must accept the engine's position.
 #[tokio::test]
-async fn an_engine_ahead_of_the_records_is_taken_over() {
+async fn an_engine_ahead_of_the_records_keeps_its_position() {
     let (fake, disk, chain) = (Fake::start(Kind::Reports).await, Disk::new(), chain(3));
     let mut engine = remote(&fake, &disk);
     assert_eq!(follow(&mut engine, &chain).await, Ok(3));

@@ -48,7 +48,8 @@ pub(super) enum Fault {
     WrongSizes,
 }
 
-/// The engine's state, with a copy for each height from 0.
+/// The engine's state. It keeps the transaction set after each height, starting at height 0, so that it can
+/// roll back.
 struct State {
     after: Vec<(u64, BTreeSet<Bytes>)>,
     executed: usize,
@@ -246,7 +247,7 @@ impl Fake {
         self.engine.state().fault = fault;
     }
 
-    /// Returns the number of blocks that changed the state since it was last empty.
+    /// Returns the number of blocks that the engine has applied since it last started with an empty state.
     pub(super) fn executed(&self) -> usize {
         self.engine.state().executed
     }
