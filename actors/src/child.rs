@@ -26,8 +26,8 @@ impl Child {
         Self { name, stop: Some(stop), done, finish: None, check: None }
     }
 
-    /// Sets the recipient of `StopProducing`, so that the child can finish its current work before it is
-    /// stopped.
+    /// Sets the recipient of `StopProducing`. That message lets the child finish its current work before the
+    /// child is stopped.
     #[must_use]
     pub fn finishing_by(mut self, finish: Recipient<StopProducing>) -> Self {
         self.finish = Some(finish);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_child_that_does_not_go_in_time_can_be_waited_for_again() {
+    async fn a_stop_that_times_out_can_be_awaited_again() {
         let (stop, stopped) = oneshot::channel();
         let (gone, done) = oneshot::channel();
         let child = Child::new("slow", stop, done);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_child_that_waits_for_ever_is_gone_when_stop_returns() {
+    async fn stop_drops_an_actor_that_is_blocked_forever() {
         tokio::task::LocalSet::new()
             .run_until(async {
                 let dropped = Rc::new(Cell::new(false));

@@ -1,8 +1,8 @@
 //! The DA actor submits blobs to the data availability layer and reads them back.
 //!
 //! It handles `SubmitBlobs`, `GetBlobs`, `GetDaHead` and `AwaitDaBlock`, with timeouts and concurrency
-//! limits. It refuses submissions from an older term than the newest one it has seen. The actor owns only the
-//! connection; the DA submitter tracks which blocks are submitted and included.
+//! limits. It remembers the newest Raft term of any submission, and refuses submissions from older terms. The
+//! actor owns only the connection; the DA submitter tracks which blocks are submitted and included.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -77,8 +77,8 @@ pub trait DaLayer {
     /// Returns the header of the DA block at `height`.
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError>;
 
-    /// Waits for the next block that the DA layer announces, whether or not it has blobs in the namespace. A
-    /// limited number of announcements is buffered between calls.
+    /// Waits until the DA layer announces its next block. A block is announced even if it has no blobs in
+    /// `namespace`. A limited number of announcements is buffered between calls.
     ///
     /// Returns `DaError::Other` if the DA layer does not support announcements.
     async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
@@ -187,7 +187,7 @@ impl Da {
         Self { layer, config, metrics, newest, submits, reads, heads, pace, warned_block_time: false }
     }
 
-    /// Refuses grants of older terms, whose producers may still be running.
+    /// Refuses a grant from an older term, because the DA submitter of that term may still be running.
     fn admit(&mut self, grant: Grant) -> Result<(), DaError> {
         if grant.term < self.newest && !planted(Mutation::NoDaFence) {
             return Err(DaError::StaleGrant(grant.term.0));
@@ -203,8 +203,8 @@ impl Da {
         self.metrics.block_time.set(measured.as_secs_f64());
         let configured = self.config.block_time;
         let is_off = measured * 2 > configured * 3 || configured * 2 > measured * 3;
-        // Do not warn about a very short block time. It indicates the development server, which makes a block
-        // for each submission.
+        // Do not warn if the measured block time is very short. Such a time indicates the development server,
+        // which makes a block for each submission and so has no fixed block time.
         let is_off = is_off && measured >= MIN_PUBLIC_BLOCK_TIME;
         if is_off && !configured.is_zero() && !std::mem::replace(&mut self.warned_block_time, true) {
             warn!(

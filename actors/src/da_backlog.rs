@@ -10,9 +10,10 @@ use baton_messages::types::Height;
 /// transactions are grouped into epochs of `epoch` DA blocks each. `submission` is the maximum size of a
 /// submission.
 ///
-/// Full nodes check each block that reaches DA more than one epoch length after an epoch has ended. The chain
-/// up to that block must contain that epoch's forced transactions. The check also applies to a block that was
-/// produced earlier and then waited in the backlog. The backlog must therefore drain within one epoch.
+/// When an epoch ends, the chain has a grace period of one more epoch to include that epoch's forced
+/// transactions. Full nodes check every block that reaches DA after the grace period: the forced transactions
+/// must be in that block or in an earlier one. A block that was produced in time but waited too long in the
+/// backlog can fail this check. The backlog must therefore drain within one epoch.
 ///
 /// In the worst case, a submission takes two DA blocks and is only half full. One epoch then carries the
 /// bytes of `epoch / 4` full submissions.
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pile_counts_each_block_once_and_forgets_what_is_on_da() {
+    fn each_block_is_counted_once_and_dropped_when_it_is_on_da() {
         let mut pile = PendingSizes::default();
         assert_eq!(pile.settle(Height(4)), Height(5));
         pile.count(Height(5), Some(10));

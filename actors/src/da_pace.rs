@@ -18,8 +18,8 @@ pub struct Pace {
 impl Pace {
     /// Records a header. Returns the block time if the header completes a measurement.
     pub fn observe(&mut self, head: DaHead) -> Option<Duration> {
-        // Restart the measurement if the header has no time or goes backwards, as after a switch to another
-        // chain or DA node.
+        // Restart the measurement if the header has no time, or if its height or time is below that of the
+        // measurement's first header. This can happen after a switch to another chain or DA node.
         let from = self.from.filter(|from| from.height <= head.height && from.time <= head.time);
         let Some(from) = from.filter(|_| head.time.0 != 0) else {
             self.from = Some(head).filter(|head| head.time.0 != 0);
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_without_a_time_and_of_another_chain_measure_nothing() {
+    fn a_missing_time_or_a_lower_height_restarts_the_measurement() {
         let mut pace = Pace::default();
         assert_eq!((pace.observe(head(1, 0)), pace.observe(head(90, 0))), (None, None));
         pace.observe(head(100, 1_000_000));

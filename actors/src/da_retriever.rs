@@ -124,8 +124,8 @@ enum Error {
 enum Round {
     /// Reading continues at `next`. `reread` is set if the syncer requested that height.
     Read { next: DaHeight, decoder: Decoder, reread: bool, large: bool, held: Option<Held> },
-    /// All heights below `next` were read. The DA node does not have `next`, although the known head is at or
-    /// above it.
+    /// All heights below `next` were read. The DA node does not have height `next` yet, although an earlier
+    /// reply reported a head at least that high.
     Short { next: DaHeight, decoder: Decoder },
     /// All heights below `next` were read. Reading `next` failed.
     Broken { next: DaHeight, decoder: Decoder, error: Error },
@@ -137,8 +137,8 @@ enum Round {
     Head(DaHeight),
     /// The DA layer does not support announcements.
     NoAnnouncements,
-    /// The result of checking that DA still has the newest header that the retriever found. `None` if the DA
-    /// head is below that header's DA height.
+    /// Whether DA still has the newest header that the retriever found. `None` if this cannot be checked,
+    /// because the DA head is below the DA height at which the header was found.
     Checked(Option<bool>),
 }
 
@@ -229,8 +229,8 @@ impl DaRetriever {
         if let Some(pause) = self.pause.take() {
             pause.cancel(ctx);
         }
-        // Read one height at a time after a failure: concurrent reads that fail together could keep failing
-        // forever.
+        // After a failure, read one height at a time. If the concurrent reads caused the failure, repeating
+        // them could fail forever.
         let in_flight = if self.failures > 0 || self.large { 1 } else { self.config.in_flight };
         let reading = Reading {
             config: Config { in_flight, ..self.config.clone() },
@@ -345,9 +345,9 @@ impl DaRetriever {
         self.update_gauges();
     }
 
-    /// Schedules a check that DA still has the header in `held`, if the DA head is below a height that was
-    /// already read. Either the DA layer was reset, or the reply came from a lagging DA node behind the same
-    /// address.
+    /// Handles a DA head that is below a height that was already read. Either the DA layer was reset, or the
+    /// reply came from a lagging DA node behind the same address. To find out which, schedules a check that
+    /// DA still has the header in `held`.
     fn recheck_if_head_dropped(&mut self, head: DaHeight) {
         if head.0.saturating_add(1) < self.next.0 {
             self.recheck.get_or_insert(0);
@@ -456,8 +456,8 @@ impl Actor for DaRetriever {
 impl Handler<DaHint> for DaRetriever {
     type Result = ();
 
-    /// Queues a hint. A false hint costs at most one request. Hints far above the head or beyond the queue
-    /// limit are dropped.
+    /// Queues a hint. A false hint costs at most one request. The hint is dropped if its height is far above
+    /// the DA head, or if the queue is full.
     fn handle(&mut self, DaHint(height): DaHint, _: &mut Context<Self>) {
         let Some(head) = self.head else { return };
         if height >= self.next
@@ -522,7 +522,8 @@ impl Reading {
         Ok(Round::Hinted { decoder: self.decoder })
     }
 
-    /// Reads up to the head, but at most `together` heights, and offers the blobs to the syncer in order.
+    /// Reads the DA heights from `from` to `head`, and offers their blobs to the syncer in order. Stops after
+    /// `config.together` heights.
     async fn read(mut self, from: DaHeight, head: DaHeight) -> Result<Round, Error> {
         let last = head.0.min(from.0.saturating_add(self.config.together - 1));
         let (links, config) = (self.links.clone(), self.config.clone());

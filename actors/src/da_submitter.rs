@@ -73,8 +73,8 @@ pub struct Config {
     pub submit_within: Duration,
     /// Timeout of requests to the other actors.
     pub reply_within: Duration,
-    /// Number of DA blocks for which the DA mempool keeps a submission. A submission with an unknown outcome
-    /// may be included until then.
+    /// Number of DA blocks for which the DA mempool keeps a submission. During that period, DA may still
+    /// include a submission whose outcome is unknown.
     pub pool_blocks: u64,
     /// The configured gas price, used only in reports. Empty if the DA node chooses the price.
     pub gas_price: String,
@@ -136,20 +136,21 @@ crate::metrics! {
 
 /// Maximum number of pending blocks measured in one pass, so that a long backlog does not block the thread.
 const MAX_BLOCKS_PER_PASS: usize = 256;
-/// Maximum number of bytes measured in one pass, unless `max_bytes` is larger. A backlog is read from disk,
-/// which blocks the other actors.
+/// Maximum number of bytes measured in one pass, unless `max_bytes` is larger. The limit is needed because
+/// measuring reads the blocks from disk, and the other actors on this thread must wait meanwhile.
 const MAX_BYTES_PER_PASS: usize = 4 << 20;
 
-/// Maximum number of submissions per lane and DA block time, unless the lane has a backlog.
+/// Maximum number of submissions that a lane makes in one DA block time. Does not apply while the lane has a
+/// backlog.
 const SUBMISSIONS_PER_DA_BLOCK: u32 = 20;
 
 /// Upper bound on the bytes that a blob needs in addition to its transactions.
 const BLOB_OVERHEAD: usize = 64 << 10;
-/// The submitter lowers the size limit of new blocks when DA refuses a blob as too large. This is the lowest
-/// such limit, in bytes.
+/// Lower bound on the size limit of new blocks, in bytes. The submitter reduces that limit when DA refuses a
+/// blob as too large.
 const MIN_BLOCK_LIMIT: usize = 16 << 10;
-/// Retry interval for a blob that DA refused as too large, in DA block times. The limit may have changed by
-/// then.
+/// Retry interval for a blob that DA refused as too large, in DA block times. A retry can succeed if DA's
+/// size limit has been raised.
 const TOO_BIG_RETRY_BLOCKS: u32 = 10;
 
 #[derive(Debug)]
@@ -243,7 +244,8 @@ impl DaSubmitter {
         let (done, tip) = (done.max(before_first), self.reader.tip().height);
         let mut pile = std::mem::take(&mut self.lane(lane).pile);
         let mut height = pile.settle(done);
-        // With `Immediate`, the header lane needs no measuring: every block has a header blob.
+        // With `Immediate`, only the number of blobs matters. Every block has a header blob, so the header
+        // lane knows that number without reading the blocks.
         if self.config.batching.strategy != Strategy::Immediate || lane == Lane::Data {
             let mut room = self.config.max_bytes.max(MAX_BYTES_PER_PASS);
             for _ in 0..MAX_BLOCKS_PER_PASS {
@@ -462,8 +464,9 @@ impl DaSubmitter {
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
                 return self.end_too_big(lane, what, *sent, error.limit(), ctx);
             }
-            // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). Search for
-            // them once, without waiting for a copy in DA's mempool to expire.
+            // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). So search for
+            // the blobs once. Unlike after an unknown outcome, do not wait until the submission would have
+            // expired from DA's mempool.
             (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {
                 Some(Unconfirmed::new(what, sent.since, 0))
             }
@@ -489,9 +492,9 @@ impl DaSubmitter {
 
     /// Handles a single blob that DA refuses as too large.
     ///
-    /// The blob cannot be split, because readers expect a block's data in one blob. The block and all later
-    /// ones therefore wait. The submitter lowers the size limit of new blocks and names the stuck block in
-    /// its status.
+    /// The blob cannot be split, because readers expect a block's data in one blob. So neither this block nor
+    /// any later block can be posted until DA accepts the blob. The submitter lowers the size limit of new
+    /// blocks and names the stuck block in its status.
     fn end_too_big(
         &mut self,
         lane: Lane,

@@ -83,8 +83,9 @@ pub trait Execution: 'static {
     /// as before; the transaction results may then be omitted.
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError>;
 
-    /// Executes a block with hints from the leader: see [`Sharing`]. Intended for engines that verify a built
-    /// block faster than they build one. Replaces `execute_block` if [`Config::hints`] is set.
+    /// Executes a block with a hint, which is the block as the leader's engine built it: see [`Sharing`].
+    /// Intended for engines that verify a built block faster than they build one. Replaces `execute_block` if
+    /// [`Config::hints`] is set.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,
@@ -130,10 +131,11 @@ pub trait Execution: 'static {
     /// If the imported root is correct, the staged families replace the engine's, and the `generation` of the
     /// engine's store changes.
     ///
-    /// The default implementation writes the records unchanged and computes no root. The actor then checks
-    /// the root through `position`, after the old state has been replaced. An adapter that computes the root
-    /// during the import keeps its old state if the snapshot is bad. Return `Corrupt` if the snapshot is
-    /// invalid.
+    /// An adapter that computes the root during the import keeps its old state if the snapshot is bad. The
+    /// default implementation writes the records unchanged and computes no root. In that case the actor first
+    /// replaces the old state, and only then calls `position` to check the root.
+    ///
+    /// Return `Corrupt` if the snapshot is invalid.
     async fn import_state(
         &mut self,
         store: &dyn Backend,
@@ -191,8 +193,8 @@ pub struct Engine {
     health: Health,
     /// Snapshot settings. `None` if this node has no snapshots.
     snapshots: Option<SnapshotPlan>,
-    /// `Some` while a background task completes a written snapshot (see `exporting.rs`). Holds the latest
-    /// final height.
+    /// `Some` while a background task completes a written snapshot (see `exporting.rs`). Holds the height of
+    /// the latest final block.
     completing: Option<Height>,
     /// The snapshot import in progress, if any.
     importing: Importing,
@@ -404,8 +406,8 @@ impl Engine {
             None => info!("the engine responds again"),
         }
         self.metrics.healthy.set(i64::from(trouble.is_none()));
-        // `do_send` preserves the order of reports even if the mailbox is full. Reports are rare, so
-        // bypassing the mailbox limit is safe.
+        // Use `do_send`, because it delivers the reports in order even if the mailbox is full. It ignores the
+        // mailbox limit, which is safe because reports are rare.
         self.links.health.do_send(EngineHealthChanged { trouble });
     }
 

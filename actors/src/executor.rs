@@ -69,36 +69,39 @@ pub struct Config {
     pub reply_within: Duration,
     /// Retry delay after a failure, and the polling interval while production is blocked.
     pub retry_after: Duration,
-    /// Idle time after which a pending signature gets its own log entry instead of waiting for the next
-    /// block.
+    /// If no block is produced for this long, a pending signature is written in a log entry of its own.
+    /// Normally the next block's entry carries the signature.
     pub record_signature_after: Duration,
     /// Whether a block may be signed before its parent's signature is in the log.
     ///
-    /// Signing then overlaps with the next block's commit, and each signature reaches the log one block
-    /// later. See [`signs_ahead`].
+    /// If set, one block is signed while the next block is being committed. Each signature then reaches the
+    /// log one block later than it otherwise would. See [`signs_ahead`].
     pub signs_ahead: bool,
     /// Whether each block's timestamp must be in a later second than its parent's, as most Ethereum clients
     /// require.
     pub rising_seconds: bool,
 }
 
-/// Returns whether the block time is so short that a block is due before its parent is likely to be signed.
+/// Returns whether the block time is so short that a block's parent is usually still unsigned when the block
+/// is due.
 #[must_use]
 pub fn signs_ahead(block_time: Duration) -> bool {
     block_time < MAX_SIGNATURE_WAIT
 }
 
-/// Maximum number of blocks and bytes added to the DA backlog count per round.
+/// Maximum number of blocks, and of bytes, that one round reads to measure the DA backlog.
 const BACKLOG_SCAN_LIMIT: (usize, usize) = (256, 8 << 20);
 
-/// Maximum time that a due block waits for its parent's signature. Proposing both together saves a log entry.
+/// Maximum time that a due block waits for its parent's signature. If the signature arrives in time, the
+/// block's log entry carries it, which saves a separate entry.
 const MAX_SIGNATURE_WAIT: Duration = Duration::from_millis(5);
-/// Maximum lateness of a block that the executor makes up for by starting later blocks sooner. Timers fire up
-/// to 2 ms late, which would otherwise noticeably lengthen very short block times.
+/// Maximum delay that the executor compensates for. If a block starts late, the following blocks start
+/// sooner, by up to this amount. Timers fire up to 2 ms late, so without compensation very short block times
+/// would be noticeably longer than configured.
 const MAX_TIMER_SLIP: Duration = Duration::from_millis(5);
 /// Maximum number of unsigned blocks before production pauses.
 const MAX_UNSIGNED: usize = 4;
-/// Time that is enough for a hand-off, regardless of the block time.
+/// Time that a hand-off is assumed to need at most, regardless of the block time.
 const HAND_OFF_ALLOWANCE: Duration = Duration::from_secs(1);
 
 /// The executor's outgoing messages.
@@ -130,8 +133,8 @@ pub struct Links {
     pub check_guard: Recipient<CheckGuard>,
     /// Signs a committed header.
     pub sign: Recipient<SignHeader>,
-    /// Signs a header again if a crash lost its signature before it reached the log. The header must be the
-    /// parent of the one in the guard.
+    /// Signs a header again if a crash lost its signature before the signature reached the log. The header
+    /// must be the parent of the header in the guard.
     pub sign_again: Recipient<SignAgain>,
     /// Returns the header that the guard holds.
     pub signer_view: Recipient<GetSignerView>,
@@ -196,14 +199,14 @@ pub enum Error {
     /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A DA epoch that may be due cannot be read. No block is built, because it could omit forced
-    /// transactions.
+    /// This node cannot read a DA epoch whose forced transactions may already be due. No block is built,
+    /// because the block could omit those transactions.
     #[error("forced inclusion: {0}")]
     ForcedInclusion(String),
 }
 
-/// A block, and the position in DA's sequence of forced transactions that the chain reaches with it. A retry
-/// proposes both unchanged.
+/// A block to propose, and its forced inclusion position. The position states how far the chain has consumed
+/// the forced transactions on DA, including this block. A retry proposes both unchanged.
 #[derive(Clone, Debug)]
 struct Proposal {
     block: Arc<Block>,
@@ -239,7 +242,8 @@ pub struct Executor {
     signing_since: Instant,
     /// Whether the guard has been compared with the chain under this grant.
     guard_checked: bool,
-    /// The guard's height when it was compared with the chain. Set only if several blocks were unsigned then.
+    /// The guard's height at the time of the guard check. Set only if more than one block was unsigned at
+    /// that time.
     guarded: Option<Height>,
     /// Error from the last signing attempt.
     signing_error: Option<String>,
@@ -255,8 +259,8 @@ pub struct Executor {
     failover: Span,
     last_block_at: Option<Instant>,
     pause: Option<String>,
-    /// Whether a block is due, as reported to the supervisor. False during a pause that a different leader
-    /// could not end either.
+    /// Whether a block is due, as reported to the supervisor. During a pause, it is false if a different
+    /// leader would have to pause too, so that the supervisor does not attempt a useless hand-off.
     due: bool,
     /// Whether the executor is between rounds.
     between_rounds: bool,
@@ -272,7 +276,8 @@ pub struct Executor {
     publish_queue: PublishQueue,
     /// Running count of the blocks and bytes that wait for DA.
     pile: PendingSizes,
-    /// Current limit on transaction bytes per block. It is below the configured limit if DA accepts less.
+    /// Current limit on transaction bytes per block. It is lower than the configured limit if DA has refused
+    /// a block as too large.
     max_bytes: usize,
 }
 
@@ -369,7 +374,8 @@ impl Executor {
 
     /// Ends a round and schedules the next one after `pause`.
     ///
-    /// If a stop was requested, closes the executor instead, unless a proposal still has an unknown outcome.
+    /// If a stop was requested, closes the executor instead. Closing is deferred while a proposal has an
+    /// unknown outcome.
     fn schedule_round(&mut self, pause: Duration, ctx: &mut Context<Self>) {
         self.between_rounds = true;
         if !self.stopping.is_empty() && self.in_doubt.is_none() {
@@ -384,7 +390,8 @@ impl Executor {
         }
     }
 
-    /// Ends a blocked round. The next round starts at `check_again`, or after `longest` at the latest.
+    /// Ends a round that could not proceed. The next round starts when `check_again` is called, or when
+    /// `longest` has elapsed.
     fn wait(&mut self, longest: Duration, ctx: &mut Context<Self>) {
         self.between_rounds = true;
         if !self.stopping.is_empty() && self.in_doubt.is_none() {
@@ -626,8 +633,8 @@ impl Executor {
         self.end_in_failure(&failure, ctx);
     }
 
-    /// Records that a proposal's outcome is unknown. Only the same bytes may be proposed again at this height
-    /// (A6).
+    /// Records that a proposal's outcome is unknown. The block may still be committed, so only the same block
+    /// may be proposed again at this height (A6).
     fn mark_in_doubt(&mut self, proposal: &Proposal) {
         self.metrics.unknown.inc();
         self.in_doubt = (!planted(Mutation::RetryWithSibling)).then(|| proposal.clone());
@@ -659,7 +666,8 @@ impl Executor {
         match reply {
             Ok(Ok(executed)) => {
                 fail::fail_point!("executor.after_execute");
-                // The engine also logs each block, but only this event is linked to the failover span.
+                // The engine actor already logs each block. Log it here too, because only this event is
+                // linked to the failover span.
                 trace!(height = executed.height.0, root = %executed.root, "produced a block");
                 let ready = self.publish_queue.executed(executed.height);
                 self.begin_publishing(ready, ctx);
@@ -779,9 +787,9 @@ impl Handler<StopProducing> for Executor {
 
     /// Stops production at a block boundary.
     ///
-    /// If the next block is due soon, it is produced first. This leaves the next leader time to take over
-    /// without missing a slot (hazard L4). That time is half a block time or `HAND_OFF_ALLOWANCE`, whichever
-    /// is shorter.
+    /// The next leader needs time to take over without missing a slot (hazard L4). The executor allows half a
+    /// block time or `HAND_OFF_ALLOWANCE` for that, whichever is shorter. If the next block is due sooner,
+    /// the executor produces that block before it stops.
     fn handle(&mut self, message: StopProducing, _: &mut Context<Self>) -> Self::Result {
         debug!(reason = %message.reason, "finishing the last block");
         let (stopped, done) = oneshot::channel();

@@ -5,10 +5,10 @@
 //! Every member reads ahead from that position, so a new leader continues exactly where the previous one
 //! stopped (hazards E7, I8).
 //!
-//! An unreadable DA height is retried, never skipped. An epoch becomes *due* half an epoch length after its
-//! end. Until then, blocks may omit its transactions. This deadline leaves time for the block that contains
-//! them to reach DA before full nodes consider them missing. While a due epoch is unread, blocks contain only
-//! forced transactions.
+//! An unreadable DA height is retried, never skipped. When an epoch ends, blocks may omit its transactions
+//! for another half epoch. The epoch is then *due*. Full nodes enforce a later deadline, which leaves time
+//! for the block with those transactions to reach DA. As long as this node has not read a due epoch, it puts
+//! only forced transactions into blocks.
 
 pub mod stream;
 
@@ -50,8 +50,8 @@ pub struct Config {
     pub max_bytes: usize,
     /// Number of buffered transactions at which reading pauses.
     pub max_txs: usize,
-    /// The DA layer's block time. It is the interval for polling the DA head, and is used to estimate the DA
-    /// height until the real block time is measured.
+    /// The DA layer's configured block time. The inbox polls the DA head at this interval. Until the real
+    /// block time has been measured, the inbox also uses this value to estimate the current DA height.
     pub da_block_time: Duration,
     /// Timeout for one DA request.
     pub reply_within: Duration,
@@ -61,7 +61,7 @@ pub struct Config {
 const IN_FLIGHT: usize = 4;
 /// Maximum number of DA heights read per round.
 const HEIGHTS_PER_ROUND: u64 = 32;
-/// Maximum age, in DA block times, at which a reported head is considered current.
+/// A DA head is considered current if its age is at most this many DA block times.
 const MAX_HEAD_AGE_BLOCKS: u128 = 3;
 /// Maximum time by which the local clock is assumed to be ahead of the DA layer's clock.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(120);
@@ -88,7 +88,8 @@ crate::metrics! {
             pub waiting_bytes: Gauge => "waiting_bytes", "Bytes of forced transactions waiting for a block";
             pub skipped: Counter => "skipped", "Forced transactions too large for a block";
             pub failures: Counter => "failures", "Failed attempts to read forced transactions";
-            /// Also 1 while an unread epoch may be due. Blocks then contain only forced transactions.
+            /// The value is also 1 if this node cannot rule out that an unread epoch is due. While the value
+            /// is 1, blocks contain only forced transactions.
             pub behind: Gauge => "behind", "1 while an epoch is due that this node has not read";
         }
     }
@@ -136,8 +137,8 @@ pub struct Inbox {
     shown: ForcedPosition,
     head: Option<Head>,
     pace: Pace,
-    /// Upper bound on how far the local clock is ahead of the DA layer's clock. It is the smallest age that
-    /// any DA head had when it was received.
+    /// Upper bound on how far the local clock is ahead of the DA layer's clock. Whenever a DA head arrives,
+    /// its age is measured with the local clock. The bound is the smallest such age.
     clock_lead: Duration,
     /// Reply channels of requests that wait until all due epochs are read.
     waiting: Vec<oneshot::Sender<()>>,
@@ -209,8 +210,8 @@ impl Inbox {
         self.busy = true;
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> = match self.to_read() {
             Some((from, to)) => {
-                // After a failure, read one height at a time, because concurrent reads might keep failing
-                // together.
+                // After a failure, read one height at a time. If the concurrent reads caused the failure,
+                // repeating them could fail forever.
                 let at_once = if self.failures > 0 { 1 } else { IN_FLIGHT };
                 Box::pin(read(self.links.clone(), self.config.clone(), (from, to), at_once))
             }
@@ -243,7 +244,8 @@ impl Inbox {
                 let pause = if self.to_read().is_some() { Duration::ZERO } else { self.config.da_block_time };
                 self.pause_for(pause, ctx);
             }
-            // The DA node that replied has not reached the known head, which came from another DA node.
+            // The DA node that replied does not have this height yet. The known head came from another DA
+            // node, which is further ahead.
             Some(Error::Da(DaError::FromTheFuture(_))) => {
                 let last = DaHeight(self.stream.next().0.saturating_sub(1));
                 self.head = self.head.map(|head| Head { height: last, ..head });
@@ -276,9 +278,12 @@ impl Inbox {
 
     /// Estimates the current DA height.
     ///
-    /// A DA node that is cut off from its network keeps reporting its last block without an error. The
-    /// estimate therefore adds the number of DA blocks that fit into that block's age. It also uses the DA
-    /// height that the log records for this chain's submissions, because those may still succeed.
+    /// A DA node that is cut off from its network keeps reporting its last block as the head, without an
+    /// error. The estimate therefore starts at the reported head and adds the number of DA block times that
+    /// have passed since that block.
+    ///
+    /// This chain's submissions may still succeed while the reported head is stale. In that case the estimate
+    /// is at least the DA height that the log records for those submissions.
     fn estimated(&self, head: Head) -> DaHeight {
         let age = match head.time {
             Timestamp(0) => head.at.elapsed(),
@@ -287,8 +292,8 @@ impl Inbox {
         let block_time = self.pace.block_time().unwrap_or(self.config.da_block_time);
         let passed = age.as_nanos() / block_time.as_nanos().max(1);
         let estimated = head.height.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
-        // Ignore the DA height in the log while the head is fresh, because that height is too high after a
-        // reset of the DA layer.
+        // Ignore the DA height in the log while the head is fresh. If the DA layer was reset, the height in
+        // the log is too high.
         let is_fresh = passed <= MAX_HEAD_AGE_BLOCKS;
         DaHeight(if is_fresh { estimated } else { estimated.max(self.reader.da_progress().da_height.0) })
     }
@@ -336,8 +341,8 @@ impl Inbox {
         self.pause = Some(timer);
     }
 
-    /// Checks whether an epoch that this node has not read may be due, based on the estimated DA height. If
-    /// so, returns a description of the problem.
+    /// Returns a description of the problem if this node has not read an epoch that may be due. Uses the
+    /// estimated DA height to decide whether the epoch is due.
     fn behind(&self) -> Option<String> {
         let detail = self.trouble.as_deref().map_or_else(String::new, |trouble| format!(" ({trouble})"));
         let Some(head) = self.head else {

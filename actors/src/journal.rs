@@ -299,7 +299,8 @@ impl Handler<Applied> for Journal {
 
     /// Records all blocks up to the tip when the syncer of a full or light node reports progress.
     ///
-    /// A node that is catching up applies blocks faster than they could be recorded one at a time.
+    /// The blocks are recorded in bulk, because a node that is catching up applies them too fast to record
+    /// each one separately.
     fn handle(&mut self, _: Applied, _: &mut Context<Self>) {
         let tip = self.reader.tip().height;
         self.fill(tip.next());
@@ -437,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_has_one_line_over_all_lives() {
+    fn a_block_is_recorded_once_across_restarts() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events.jsonl");
         journal(&path, Rotation::NEVER).blocks(vec![block(1), block(2), block(2)]);
@@ -446,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_missed_and_cannot_be_read_any_more_is_one_line() {
+    fn missed_blocks_that_cannot_be_backfilled_share_one_line() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events.jsonl");
         let mut journal = journal(&path, Rotation::NEVER);
@@ -457,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_goes_on_where_a_file_was_put_aside() {
+    fn recording_resumes_at_the_right_block_after_a_rotation() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events.jsonl");
         let rotation = Rotation { max_bytes: 200, keep: 3 };
@@ -485,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_and_members_have_names() {
+    fn leaders_and_members_are_recorded_by_name() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("events.jsonl");
         let mut journal = journal(&path, Rotation::NEVER);

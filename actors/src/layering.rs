@@ -1,7 +1,9 @@
-//! Checks the import rule of ADR 10: outside test code, only an actor's own files import from its module.
+//! Checks the import rule of ADR 10: outside test code, an actor's module may be imported only by that
+//! actor's own files.
 //!
-//! An actor is a top-level module that implements `Actor`. The rule also binds the other modules, so that
-//! they cannot re-export a part of an actor. The scan is textual and assumes rustfmt's layout.
+//! An actor is a top-level module that implements `Actor`. Modules without an actor may not import from an
+//! actor either, so that they cannot re-export a part of it. The scan is textual and assumes rustfmt's
+//! layout.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -51,7 +53,8 @@ fn production_code(text: &str) -> String {
     code.join("\n")
 }
 
-/// Returns the top-level module that a path starts with. `members` is a part of the Raft actor.
+/// Returns the top-level module that a path starts with. For `members` it returns `raft`, because that module
+/// is a part of the Raft actor.
 fn owner(path: &str) -> &str {
     match path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_' && c != '*').next() {
         Some("members") => "raft",

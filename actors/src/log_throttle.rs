@@ -37,8 +37,8 @@ impl LogThrottle {
     }
 }
 
-/// Returns whether two reasons are equal apart from numbers. Names and `host:port` addresses do not count as
-/// numbers.
+/// Returns whether two reasons are equal apart from numbers. Digits within a name or a `host:port` address do
+/// not count as numbers, so they must match.
 fn is_same(one: &str, other: &str) -> bool {
     let is_number =
         |word: &str| word.starts_with(|first: char| first.is_ascii_digit()) && !word.contains(':');
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_reason_is_said_when_it_changes_and_once_a_minute() {
+    async fn a_reason_is_logged_when_it_changes_and_once_a_minute() {
         let mut quiet = LogThrottle::default();
         let mut logged = 0;
         for _ in 0..480 {

@@ -1,11 +1,11 @@
 //! The notary actor, which advances this node's guard to the signatures made by other members.
 //!
 //! A follower signs nothing, so its guard would fall behind. The notary periodically reads the newest signed
-//! header from the store and sends it to the signer, which verifies it and advances the guard.
+//! header from the store and sends it to the signer. The signer verifies the header and advances the guard.
 //!
-//! The notary skips blocks that were signed since this node became the only voter. The node signed those
-//! blocks itself, so its guard has recorded them. A guard that lacks them is an old copy of the file and must
-//! not be advanced (`docs/adr/0007-double-sign-guard.md`).
+//! If this node is the only voter, the notary skips the blocks signed since the node became the only voter.
+//! The node signed those blocks itself, so its guard must already have recorded them. If the guard lacks
+//! them, the guard file is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,8 +43,8 @@ pub struct Links {
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// Number of blocks below the tip to search for a signature. The chain never ends in more unsigned blocks
-/// than this.
+/// Number of blocks below the tip to search for a signature. This is enough, because the number of unsigned
+/// blocks at the end of the chain is never higher.
 const SEARCH_DEPTH: u64 = 64;
 
 #[derive(Debug)]

@@ -43,8 +43,8 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Creates an observer. `fork` and `left_out` describe a fork or a forced inclusion violation found
-    /// before this start.
+    /// Creates an observer. `fork` describes a fork that an earlier run found, if any. `left_out` does the
+    /// same for forced transactions that the proposer omitted.
     #[must_use]
     pub const fn new(links: Links, fork: Option<String>, left_out: Option<String>) -> Self {
         Self {
@@ -135,8 +135,8 @@ impl Handler<RetrievalChanged> for Observer {
 impl Handler<ForkFound> for Observer {
     type Result = ();
 
-    /// Records the fork, which makes the node unready. No block from the fork on becomes final. The node
-    /// keeps running, because one of the two branches is correct.
+    /// Records the fork, which makes the node unready. Blocks at or above the fork's height never become
+    /// final. The node keeps running, because one of the two branches is correct.
     fn handle(&mut self, message: ForkFound, _: &mut Context<Self>) {
         self.fork.get_or_insert(message.reason);
     }

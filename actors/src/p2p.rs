@@ -1,9 +1,9 @@
-//! The peer-to-peer actor: gossip and exchange (request and reply) of headers and block data with other
-//! nodes.
+//! The peer-to-peer actor, which shares headers and block data with other nodes. It uses two protocols:
+//! gossip, and a request-reply protocol called *exchange*.
 //!
 //! The actor publishes this node's blocks, validates incoming gossip, fetches ranges from several peers in
 //! parallel, serves stored blocks, and scores peers. On full and light nodes, the syncer makes the final
-//! decision on gossip.
+//! decision on whether a gossiped item is valid.
 //!
 //! The inputs are network events and requests from other actors (`handlers`). The outputs are network
 //! commands, `Gossiped` and `PeerChanged`. Connections and I/O belong to the network adapter behind
@@ -308,10 +308,11 @@ impl P2p {
         }));
     }
 
-    /// Subscribes to gossip only while it is needed, which saves the leader from sending it.
+    /// Subscribes to gossip only while this node needs it. The leader then does not have to send gossip to
+    /// members that have no use for it.
     ///
-    /// A member receives blocks through the Raft log and needs gossip only to forward it to peers outside the
-    /// cluster. A witness also needs gossip to learn the signer's key.
+    /// A member receives blocks through the Raft log, so it needs gossip only for forwarding to peers outside
+    /// the cluster. A witness also needs gossip until it has learned the signer's key.
     fn subscribe_as_needed(&mut self) {
         let is_needed = self.links.members.is_none()
             || self.peers.has_other_than(&self.members)
@@ -470,8 +471,8 @@ impl P2p {
             return;
         }
         if data.len() + ENVELOPE > MAX_PUBSUB_RPC {
-            // Forwarding this message would make ev-node peers reset the stream. Do not penalize the sender,
-            // because publishers do not check the size.
+            // The message is too large: forwarding it would make ev-node peers reset the stream. Do not
+            // penalize the sender, because even honest publishers do not check the size.
             debug!(%peer, bytes = data.len(), "dropping a message: too large to forward");
             return self.settle(token, peer, service, Verdict::Ignore);
         }
@@ -541,11 +542,11 @@ impl P2p {
         self.settle_blaming_publisher(token, from, key.0, verdict);
     }
 
-    /// Applies the verdict of a check that ev-node peers skip, such as signature verification. An honest peer
-    /// may therefore forward a message that fails this check.
+    /// Applies the verdict of a check that ev-node peers skip, such as signature verification.
     ///
-    /// A rejection penalizes the publisher instead of the forwarder. An attacker can create publisher
-    /// identities for free, so the forwarder is also rate-limited.
+    /// An honest ev-node peer may forward a message that fails such a check. A rejection therefore penalizes
+    /// the message's publisher instead of the forwarder. An attacker can create publisher identities for
+    /// free, so the forwarder is also rate-limited.
     fn settle_blaming_publisher(&mut self, token: Token, from: &Sender, service: Service, verdict: Verdict) {
         let mut responsible = &from.forwarder;
         if verdict == Verdict::Reject {

@@ -117,8 +117,8 @@ impl Accounts {
 
     /// Reserves the least recently used account and returns its index, or `None` if all accounts are busy.
     ///
-    /// If every free account is backing off, picks the one whose backoff ends first. Waiting is unnecessary,
-    /// because the submitter has its own backoff.
+    /// If every free account is backing off, picks the account whose backoff ends first. That account is used
+    /// at once, because the DA submitter already waits between its retries.
     pub fn take(&mut self, now: Instant) -> Option<usize> {
         let most = self.most_in_flight;
         let free = self.accounts.iter_mut().enumerate().filter(|(_, account)| account.in_flight < most);
@@ -163,7 +163,7 @@ impl Accounts {
     }
 }
 
-/// A client's accounts, with asynchronous waiting for a free one.
+/// The accounts of a DA client. A caller can wait asynchronously until an account is free.
 #[derive(Debug)]
 pub struct Payers {
     accounts: Mutex<Accounts>,
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn an_account_has_no_more_under_way_than_it_may() {
+    fn concurrent_submissions_per_account_are_limited() {
         let (mut accounts, now) = (three(), Instant::now());
         let taken: Vec<usize> = (0..3).map(|_| accounts.take(now).unwrap()).collect();
         assert_eq!((taken, accounts.take(now)), (vec![0, 1, 2], None));
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_account_rests_longer_each_time_while_others_go_on() {
+    fn a_refused_account_backs_off_exponentially_while_others_are_used() {
         let (mut accounts, now) = (three(), Instant::now());
         assert_eq!(used(&mut accounts, now, Outcome::Refused), "a");
         let turns: Vec<String> = (0..4).map(|_| used(&mut accounts, now, Outcome::Taken)).collect();
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn when_all_rest_the_one_that_rests_the_shortest_is_used() {
+    fn if_all_accounts_back_off_the_earliest_to_finish_is_used() {
         let (mut accounts, now) = (three(), Instant::now());
         for millis in [30, 10, 20] {
             used(&mut accounts, now + Duration::from_millis(millis), Outcome::Refused);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outcome_nobody_knows_is_a_short_rest() {
+    fn an_unknown_outcome_causes_a_short_backoff() {
         let (mut accounts, now) = (three(), Instant::now());
         assert_eq!(used(&mut accounts, now, Outcome::Unknown), "a");
         assert_eq!(used(&mut accounts, now, Outcome::Taken), "b");
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_the_accounts_fault_sends_it_to_rest() {
+    fn only_errors_caused_by_the_account_count_as_refusals() {
         let words = String::new;
         assert_eq!(Outcome::of(&Ok(())), Outcome::Taken);
         assert_eq!(Outcome::of::<()>(&Err(DaError::AccountSequence(words()))), Outcome::Refused);
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_finds_all_accounts_busy_waits_for_the_first_to_come_back() {
+    async fn a_submission_waits_for_a_free_account_if_all_are_busy() {
         let payers = Payers::new(Accounts::new(&["a".to_owned()], 1), Metrics::default());
         let first = payers.next().await.unwrap();
         let waits = tokio::time::timeout(Duration::from_secs(9), payers.next()).await;

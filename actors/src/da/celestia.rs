@@ -190,15 +190,15 @@ impl Celestia {
         rpc::response(method, &answer)
     }
 
-    /// Submits blobs. Hashing and encoding run on another thread, because a few megabytes would delay block
-    /// production and transaction intake by milliseconds.
+    /// Submits blobs. Hashing and encoding run on another thread. On the actors' thread, encoding a few
+    /// megabytes would delay block production and transaction intake by milliseconds.
     async fn send_blobs(&self, blobs: Vec<Blob>, options: SubmitOptions) -> Result<u64, DaError> {
         const METHOD: &str = "blob.Submit";
         let id = self.next_id();
         let write = move || rpc::request(id, METHOD, &(SubmissionJson(&blobs), options));
         let text = blocking(Completion::Thread, write).await?;
-        // If the response is lost, the blobs may already be on DA. The submitter searches for them before it
-        // retries.
+        // Never resend the request here: if only the response was lost, the blobs may already be on DA. The
+        // DA submitter searches for the blobs before it retries.
         self.send(METHOD, (id, text.into()), Repeat::Never).await
     }
 
@@ -256,9 +256,11 @@ impl Celestia {
     }
 }
 
-/// An empty `blob.GetAll` result is not trusted if it took at least this long. celestia-node reports a block
-/// without blobs at once. If it lacks the block, it queries its peers for a minute and then also reports no
-/// blobs.
+/// An empty `blob.GetAll` result is not trusted if the request took at least this long.
+///
+/// If a block really has no blobs, celestia-node replies at once. If celestia-node lacks the block, it
+/// queries its peers for a minute and then returns the same empty result. Only the duration distinguishes the
+/// two cases.
 const SLOW_EMPTY_RESULT: Duration = Duration::from_secs(45);
 
 /// Whether a request may be sent again when its outcome is unknown.
@@ -293,7 +295,8 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     if let Some(authorization) = authorization {
         headers.insert(AUTHORIZATION, authorization);
     }
-    // A redirect would turn the POST into a GET, or send the blobs to a host that was not configured.
+    // Do not follow redirects. A redirect would turn the POST into a GET, or send the blobs to a host that
+    // was not configured.
     let builder = reqwest::Client::builder().default_headers(headers).redirect(Policy::none());
     // As in Go, proxy settings from the environment do not apply to local addresses.
     let builder = if is_local(url) { builder.no_proxy() } else { builder };

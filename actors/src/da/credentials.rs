@@ -1,5 +1,5 @@
-//! Credentials for the DA node: the auth token, and secrets embedded in its URL. Keeps both out of logs and
-//! error messages.
+//! Handles the credentials for the DA node, and keeps them out of logs and error messages. The credentials
+//! are the auth token and any secrets in the DA node's URL.
 
 use std::fmt;
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_copy_along_with_a_token_is_left_out() {
+    fn white_space_quotes_and_bearer_prefix_are_stripped_from_a_token() {
         for pasted in [
             "a.b.c",
             " a.b.c\r\n",
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_token_says_what_is_wrong_with_it() {
+    fn the_advice_for_a_refused_token_names_the_likely_cause() {
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
         let expired = Flaw::Expired("2025-01-02T03:04:05Z".parse().unwrap());
         let read_only = Flaw::ReadOnly(vec!["public".to_owned(), "read".to_owned()]);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_shown_without_what_lets_somebody_use_it() {
+    fn secrets_in_an_address_are_redacted() {
         for (address, wanted) in [
             ("http://127.0.0.1:26658", "http://127.0.0.1:26658"),
             ("https://da.invalid/", "https://da.invalid/"),

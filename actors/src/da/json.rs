@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_with::base64::Base64;
 use serde_with::{DisplayFromStr, PickFirst, serde_as};
 
-/// Returns whether `text` starts like a JSON object. Needed because serde also decodes a struct from an
-/// array.
+/// Returns whether `text` starts like a JSON object. Successful decoding does not prove this, because serde
+/// also decodes a struct from a JSON array.
 #[must_use]
 pub fn is_object(text: &[u8]) -> bool {
     text.trim_ascii_start().first() == Some(&b'{')
@@ -50,13 +50,14 @@ pub struct BlobJson {
     #[serde_as(as = "Option<Base64>")]
     #[serde(default, alias = "Data")]
     pub data: Option<Vec<u8>>,
-    /// 0, or 1 for a blob that includes its signer.
+    /// The blob's format version: 1 if the blob includes its signer, otherwise 0.
     #[serde(default, alias = "ShareVersion")]
     pub share_version: u8,
     /// The commitment to the data.
     #[serde(default, alias = "Commitment")]
     pub commitment: Option<CommitmentJson>,
-    /// The index of the blob's first share in the block. -1 in a submission.
+    /// The position in the DA block of the blob's first share (Celestia's unit of storage). A submission sets
+    /// it to -1.
     #[serde(default = "no_index", alias = "Index")]
     pub index: i64,
     /// The signer of a version 1 blob. Omitted otherwise, because ev-node refuses an empty signer.
@@ -288,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn submit_options_leave_out_what_is_not_set() {
+    fn submit_options_omit_unset_fields() {
         assert_eq!(serde_json::to_string(&SubmitOptions::default()).unwrap(), "{}");
         let json = r#"{"gas_price":0.002,"is_gas_price_set":true,"tx_priority":2,"key_name":"da"}"#;
         let options: SubmitOptions = serde_json::from_str(json).unwrap();

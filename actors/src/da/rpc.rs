@@ -83,8 +83,9 @@ pub fn classify(error: &RpcError) -> DaError {
     const KINDS: [(&str, Kind); 14] = [
         ("given height is from the future", DaError::FromTheFuture),
         ("blob: over size limit", DaError::TooBig),
-        // celestia-app's size limits: for a transaction, for the sum of its blobs, and for the mempool. The
-        // error about the blobs has an old and a new wording.
+        // celestia-app has three size limits: for a transaction, for the total size of a transaction's blobs,
+        // and for the mempool. The error about the total size is listed twice, because its wording has
+        // changed.
         ("larger than the application's configured MaxTxSize", DaError::TooBig),
         ("total blob size too large", DaError::TooBig),
         ("blob(s) too large", DaError::TooBig),
@@ -112,7 +113,8 @@ pub fn classify(error: &RpcError) -> DaError {
     }
 }
 
-/// Detects a mempool's rejection of an oversized transaction. That error has a code but no description.
+/// Returns whether `text` is a mempool's rejection of an oversized transaction. That error has no
+/// description, so it is recognised by its code.
 fn is_too_large(text: &str) -> bool {
     text.contains(REFUSED) && text.trim_end().ends_with("code: 21")
 }
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_told_apart_by_a_part_of_their_text() {
+    fn errors_are_classified_by_a_substring_of_their_text() {
         let reasons = [
             ("header: given height is from the future: 9 > 8", "from_the_future"),
             ("rpc: blob: over size limit", "too_big"),
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_check_refused_is_in_no_pool() {
+    fn a_submission_refused_by_an_admission_check_counts_as_never_sent() {
         for text in [
             "broadcast tx error: hash 6F error: insufficient fees code: 13",
             "method 'blob.Submit' not found (code -32601)",
@@ -192,8 +194,8 @@ mod tests {
             assert!(was_never_sent(text), "{text}");
         }
         assert!(!was_never_sent("eviction poll timeout: transaction 6F was evicted"));
-        // This error proves nothing: the DA network's consensus node may have accepted the transaction and
-        // then restarted.
+        // This error does not prove that the submission was never sent. The DA network's consensus node may
+        // have accepted the transaction and then restarted.
         assert!(!was_never_sent(
             "rpc error: code = Unavailable desc = dial tcp: connect: connection refused"
         ));
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_words_for_nothing_there_mean_nothing_there() {
+    fn only_the_blob_not_found_error_means_a_missing_blob() {
         assert!(is_not_found(&classified("blob: not found")));
         assert!(!is_not_found(&classified("key: not found")));
         assert!(!is_not_found(&classified("given height is from the future")));

@@ -30,12 +30,12 @@ use tracing::{debug, info, warn};
 
 use crate::da::rpc;
 
-/// Connect timeout, including the DNS lookup. It must exceed five seconds, after which a resolver tries its
-/// second name server.
+/// Connect timeout, including the DNS lookup. A resolver tries its second name server only after five
+/// seconds, so the timeout must be longer than that.
 pub const DIAL_WITHIN: Duration = Duration::from_secs(10);
 /// Initial reconnect backoff. Doubles after each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
-/// Maximum reconnect backoff. Equals ev-node's interval between attempts to return from HTTP to WebSocket.
+/// Maximum reconnect backoff. After a fallback to HTTP, ev-node retries the WebSocket at the same interval.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// Interval between pings. The server uses the same interval.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
@@ -413,7 +413,7 @@ fn dispatch_value(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_js
 }
 
 fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The code that holds the lock cannot panic.
+    // No code panics while it holds the lock, so poisoning can be ignored.
     of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,10 +1,10 @@
 //! Classifies blobs as header envelopes, legacy plain headers, signed data, or foreign blobs.
 //!
-//! An envelope is a signed header with a second signature by the proposer over the whole. See `docs/wire.md`
-//! for the formats.
+//! An envelope holds a signed header and a second signature by the proposer. The second signature covers the
+//! entire signed header. See `docs/wire.md` for the formats.
 //!
-//! Anyone can write to the namespaces. Blobs that do not decode, or that the chain's proposer did not sign,
-//! are only counted.
+//! Anyone can write to the namespaces. A blob is foreign if it does not decode, or if the chain's proposer
+//! did not sign it. Foreign blobs are counted and otherwise ignored.
 
 use std::sync::Arc;
 
@@ -70,12 +70,13 @@ impl Decoder {
 
     /// Decodes a header. Returns `None` if the blob is not a header and may be data.
     fn header(&mut self, at: DaHeight, bytes: &[u8]) -> Option<Found> {
-        // Require an envelope only above the first signed one. Older headers have no envelope, and their DA
-        // heights may be read again.
+        // Require an envelope only at DA heights above that of the first signed envelope. Lower DA heights
+        // hold legacy headers without an envelope, and the retriever may read those heights again.
         let strict = self.strict_from.is_some_and(|from| at > from);
         let (signed, kind) = match DaHeaderEnvelope::decode(bytes) {
             Ok(envelope) => {
-                // Signed data sometimes decodes as an envelope. A real header has a proposer address.
+                // A data blob sometimes decodes as an envelope by accident. Unlike a real header, the result
+                // has no proposer address.
                 if envelope.signed.header.proposer_address.is_empty() {
                     return None;
                 }

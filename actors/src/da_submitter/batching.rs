@@ -5,9 +5,11 @@
 //!
 //! There are two differences from ev-node:
 //!
-//! - A new submitter treats its delay as already elapsed, so that a failover does not delay a block twice.
-//! - Every strategy posts once the backlog reaches half of the limit at which block production pauses. With
-//!   `size`, ev-node can pause production while its strategy still holds the blobs back (hazard D12).
+//! - A new submitter does not wait for `max_delay` before its first post. Otherwise a block could wait once
+//!   under the old leader and again under the new leader.
+//! - Block production pauses when the DA backlog reaches a limit, so every strategy posts once the backlog
+//!   reaches half of that limit. ev-node's `size` strategy lacks this rule, and can still hold blobs back
+//!   when production pauses (hazard D12).
 
 use std::time::Duration;
 
@@ -98,7 +100,8 @@ pub struct PendingBlocks {
     pub bytes: usize,
     /// Time since the lane last posted under this grant. `None` before its first post.
     pub since_last: Option<Duration>,
-    /// Whether the other lane is ahead. This lane then delays inclusion, which needs both header and data.
+    /// Whether the other lane is ahead. A block is included only when both its header and its data are on DA,
+    /// so inclusion is then waiting for this lane.
     pub behind: bool,
     /// Whether an operator has paused production.
     pub paused: bool,
@@ -166,21 +169,21 @@ mod tests {
     }
 
     #[test]
-    fn at_once_waits_for_nothing() {
+    fn the_immediate_strategy_posts_any_pending_blob() {
         let immediate = batching(Strategy::Immediate);
         assert_eq!(immediate.verdict(&waiting(1, 1, 0)), Some(Reason::Immediate));
         assert_eq!(immediate.verdict(&waiting(0, 0, 99)), None);
     }
 
     #[test]
-    fn size_waits_for_bytes_and_never_for_time() {
+    fn the_size_strategy_posts_on_size_and_ignores_time() {
         let size = batching(Strategy::Size);
         assert_eq!(size.verdict(&waiting(9, 999, 3_600)), None);
         assert_eq!(size.verdict(&waiting(9, 1000, 0)), Some(Reason::Size));
     }
 
     #[test]
-    fn with_forced_inclusion_nothing_waits_for_long_or_for_others() {
+    fn forced_inclusion_caps_the_delay_and_removes_the_minimum_batch() {
         for strategy in [Strategy::Size, Strategy::Time, Strategy::Adaptive] {
             let forced = batching(strategy).in_time_for_forced(Duration::from_secs(4));
             assert_eq!(forced.verdict(&waiting(1, 1, 3)), None);
@@ -189,14 +192,14 @@ mod tests {
     }
 
     #[test]
-    fn time_waits_for_the_delay_and_never_for_bytes() {
+    fn the_time_strategy_posts_after_the_delay_and_ignores_size() {
         let time = batching(Strategy::Time);
         assert_eq!(time.verdict(&waiting(9, 5_000, 5)), None);
         assert_eq!(time.verdict(&waiting(9, 1, 6)), Some(Reason::Time));
     }
 
     #[test]
-    fn adaptive_takes_whichever_comes_first() {
+    fn the_adaptive_strategy_posts_on_size_or_time() {
         let adaptive = batching(Strategy::Adaptive);
         assert_eq!(adaptive.verdict(&waiting(9, 999, 5)), None);
         assert_eq!(adaptive.verdict(&waiting(9, 1000, 5)), Some(Reason::Size));
@@ -204,14 +207,14 @@ mod tests {
     }
 
     #[test]
-    fn fewer_blobs_than_the_least_wait_whatever_else_holds() {
+    fn a_batch_below_min_items_waits_despite_size_and_time() {
         for strategy in [Strategy::Size, Strategy::Time, Strategy::Adaptive] {
             assert_eq!(batching(strategy).verdict(&waiting(2, 5_000, 99)), None, "{strategy:?}");
         }
     }
 
     #[test]
-    fn no_strategy_waits_for_blocks_that_an_operator_does_not_want() {
+    fn every_strategy_posts_at_once_when_production_is_paused() {
         for strategy in [Strategy::Immediate, Strategy::Size, Strategy::Time, Strategy::Adaptive] {
             let last = PendingBlocks { paused: true, ..waiting(1, 1, 0) };
             assert!(batching(strategy).verdict(&last).is_some(), "{strategy:?}");
@@ -221,14 +224,14 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_that_has_posted_nothing_does_not_wait_for_a_delay() {
+    fn the_first_batch_does_not_wait_for_the_delay() {
         let first = PendingBlocks { since_last: None, ..waiting(3, 3, 0) };
         assert_eq!(batching(Strategy::Time).verdict(&first), Some(Reason::Time));
         assert_eq!(batching(Strategy::Size).verdict(&first), None);
     }
 
     #[test]
-    fn no_strategy_holds_back_so_much_that_production_would_pause() {
+    fn every_strategy_posts_before_the_backlog_pauses_production() {
         for strategy in [Strategy::Size, Strategy::Time, Strategy::Adaptive] {
             let few = PendingBlocks { heights: 100, ..waiting(1, 1, 0) };
             assert_eq!(batching(strategy).verdict(&few), Some(Reason::Backlog), "{strategy:?}");

@@ -45,8 +45,8 @@ pub(super) struct LaneState {
 /// A lane's next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Search DA for a submission with an unknown outcome. Holds the DA height when the submission began, if
-    /// known.
+    /// Search DA for a submission with an unknown outcome. Holds the DA height at which the submission began,
+    /// if known.
     Search(Option<DaHeight>),
     /// Check that DA still has the blobs that it accepted.
     Verify(LossCheck),
@@ -118,8 +118,9 @@ pub(super) struct LossCheck {
 /// Detects from the recorded progress that DA was reset or rolled back, and returns the check to run in that
 /// case.
 ///
-/// The sign of a reset is that the lane's last posted range of blocks has a lower DA height than the range
-/// before it. The submitter that posted the last range may have stopped before it could check for lost blobs.
+/// A reset is detected if the lane's last posted range of blocks has a lower DA height than the previous
+/// range. The submitter that posted the last range may have stopped before it could check for lost blobs, so
+/// each new submitter looks for a reset at startup.
 fn went_back(reader: &Reader, lane: Lane) -> Result<Option<LossCheck>, StoreError> {
     let progress = reader.da_progress();
     let done = if lane == Lane::Header { progress.headers } else { progress.data };
@@ -140,7 +141,8 @@ pub(super) struct LossMonitor {
     check: Option<LossCheck>,
     /// Time of the next check.
     next: Instant,
-    /// The DA height before the last detected decrease. Prevents handling the same decrease twice.
+    /// The DA height just before the last detected decrease. Remembered so that the same decrease is not
+    /// handled twice.
     below: Option<DaHeight>,
 }
 
@@ -151,15 +153,15 @@ impl LossMonitor {
 
     /// Returns the check that is due, if any.
     fn due_check(&mut self, done: Height) -> Option<LossCheck> {
-        // Keep the same check until it completes: blobs posted in the meantime prove nothing about older
-        // ones.
+        // Keep `up_to` unchanged until the check completes. Finding a newer blob on DA would not prove that
+        // the older blobs are still there.
         (Instant::now() >= self.next)
             .then(|| *self.check.get_or_insert(LossCheck { up_to: done, went_back: false }))
     }
 
     pub(super) fn check_completed(&mut self, block_time: Duration) {
-        // A check after a DA reset covers only the blocks from before the reset. Check the newest blocks
-        // right after it.
+        // A check for a DA reset covers only the blocks that were posted before the reset. So when such a
+        // check completes, check the newest blocks at once.
         let were_old = self.check.is_some_and(|check| check.went_back);
         let pause = if were_old { Duration::ZERO } else { block_time * CHECK_INTERVAL_BLOCKS };
         (self.check, self.next) = (None, Instant::now() + pause);
@@ -169,9 +171,9 @@ impl LossMonitor {
         self.next = Instant::now() + block_time * CHECK_RETRY_BLOCKS;
     }
 
-    /// Schedules an immediate check because the DA height has decreased: a new range of blocks was included
-    /// below `was`, the DA height of the previous range. Returns `false` if this decrease was already
-    /// handled.
+    /// Schedules an immediate check because the DA height has decreased. `was` is the DA height of the
+    /// previous range of blocks, and the new range was included at a lower DA height. Returns `false` if this
+    /// decrease was already handled.
     pub(super) fn went_back(&mut self, up_to: Height, was: DaHeight) -> bool {
         if self.below == Some(was) {
             return false;
@@ -192,7 +194,7 @@ mod tests {
     const BLOCK: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn a_question_without_an_answer_is_repeated_as_it_was() {
+    async fn a_failed_check_is_retried_for_the_same_blocks() {
         let mut loss_monitor = LossMonitor::new(None);
         let check = LossCheck { up_to: Height(7), went_back: false };
         assert_eq!(loss_monitor.due_check(Height(7)), Some(check));
@@ -206,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_layer_that_went_back_is_asked_at_once() {
+    async fn a_decrease_of_the_da_height_triggers_an_immediate_check() {
         let mut loss_monitor = LossMonitor::new(None);
         loss_monitor.check_completed(BLOCK);
         assert_eq!(loss_monitor.due_check(Height(7)), None);

@@ -1,5 +1,5 @@
-//! Finds the last block with a data blob, that is, with transactions. On an idle chain, millions of empty
-//! blocks may follow it.
+//! Finds the last block that has transactions, and therefore a data blob. On an idle chain, millions of empty
+//! blocks may follow that block, so the search uses a cache.
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn earlier_searches_change_no_result() {
+    async fn the_cache_does_not_change_search_results() {
         let (reader, mut random) = (chain().store.reader(), StdRng::seed_from_u64(1));
         for _ in 0..40 {
             let search = LastBlob::default();

@@ -10,7 +10,8 @@ use tracing::{debug, info, warn};
 use super::posting::Error;
 use crate::log_throttle::LogThrottle;
 
-/// Duration after which an outage causes a warning. Shorter outages end before an operator could react.
+/// Duration after which an outage causes a warning. A shorter outage needs no warning, because it ends before
+/// an operator could react.
 const WARN_AFTER: Duration = Duration::from_secs(30);
 
 /// The kind of line to log.
@@ -33,7 +34,8 @@ impl Outage {
     pub(super) fn failed(&mut self, error: &Error, waiting: u64, pause: Duration) {
         let reason = reason(error);
         if !is_of_da(error) {
-            // Either the failing component logs the error itself, or another member has become leader.
+            // The error needs no warning here. If another component failed, that component logs the error
+            // itself. If another member has become leader, the error is expected.
             return debug!("not posted to DA: {reason}");
         }
         match self.news(Instant::now(), &reason) {
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_outage_is_a_warning_once_it_lasts_and_then_once_a_minute() {
+    async fn an_outage_warns_after_30_seconds_and_then_once_a_minute() {
         let mut outage = Outage::default();
         let mut news = vec![];
         for second in 0..150 {
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_connection_is_named_without_the_layers_around_it() {
+    fn a_refused_connection_is_described_without_nested_context() {
         let text = "error sending request: client error (Connect): tcp connect error: Connection refused (os error 111)";
         assert_eq!(reason(&Error::Da(DaError::Unavailable(text.to_owned()))), "DA refuses connections");
         let funds = Error::Da(DaError::Rejected("insufficient funds".to_owned()));

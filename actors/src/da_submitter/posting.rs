@@ -225,11 +225,11 @@ impl Posting {
     }
 
     /// Records the start of a submission and the current DA height in the log, so that the next leader waits
-    /// for its outcome. Returns that DA height.
+    /// for the submission's outcome. Returns that DA height.
     ///
-    /// The log entry must refer to a block that is already recorded as posted. No such block exists before a
-    /// lane's first submission, so its start is not recorded. The next leader then always assumes that a
-    /// submission is in flight.
+    /// The start of a lane's first submission is not recorded. The log entry must refer to a block that is
+    /// already recorded as posted, and no such block exists yet. A new leader that finds no entry therefore
+    /// assumes that a submission is in flight.
     async fn announce(&self) -> Result<Option<DaHeight>, Error> {
         let done = self.done();
         if self.what == Target::Next && done < self.reader.initial_height() {
@@ -334,7 +334,7 @@ impl Posting {
         Ok(recorded.map_err(|source| Error::NoReply { callee: "raft", source })??)
     }
 
-    /// Records the height that both lanes have reached as included.
+    /// Records in the log that blocks are included, up to the highest block that both lanes have posted.
     pub(super) async fn include(&self) -> Result<(), Error> {
         let progress = self.reader.da_progress();
         let both = progress.headers.min(progress.data);
@@ -345,8 +345,8 @@ impl Posting {
     }
 }
 
-/// Maximum number of bytes hashed for a report. This is duplicate work, because the DA client also hashes
-/// every blob.
+/// Maximum number of bytes hashed for a report. The limit is low because the DA client also hashes every
+/// blob, so the hashing here is duplicate work.
 const MAX_HASHED_BYTES: usize = 256 << 10;
 
 /// Computes the commitments of the first few blobs, for the report.

@@ -25,8 +25,9 @@ const SEARCH_RETRIES: u32 = 5;
 const SEARCH_PAUSE: Duration = Duration::from_millis(100);
 
 impl Posting {
-    /// Searches DA for the blobs of a submission with an unknown outcome, and records those it finds. An
-    /// accepted submission may appear in a DA block only after a delay.
+    /// Searches DA for the blobs of a submission with an unknown outcome, and records the blobs that it
+    /// finds. A blob that is not found may still appear later, because DA can include an accepted submission
+    /// after a delay.
     ///
     /// # Errors
     ///
@@ -74,8 +75,8 @@ impl Posting {
         Ok(Posted::Searched { found, to, head, missing })
     }
 
-    /// Returns the first DA height to search: the height when the submission began or, if that is unknown,
-    /// the lane's last recorded DA height.
+    /// Returns the first DA height to search, which is the DA height at which the submission began. If that
+    /// height is unknown, returns the lane's last recorded DA height.
     fn search_from(&self, began: Option<DaHeight>) -> Result<DaHeight, Error> {
         let known = match began {
             Some(began) => Some(began),
@@ -99,8 +100,9 @@ impl Posting {
                     debug!(%height, %error, "skipping a DA block: its blobs may be posted twice");
                     return Ok(Some(Vec::new()));
                 }
-                // Skip the block, or one unreadable block would stop all submissions. Baton's full nodes
-                // ignore duplicates.
+                // Skip the block, because otherwise one unreadable DA block would stop all submissions. If
+                // the block did hold the blobs, they are posted twice. Baton's full nodes ignore such
+                // duplicates.
                 Err(error @ DaError::Other(_)) if failures == SEARCH_RETRIES => {
                     warn!(%height, %error, "cannot read a DA block: its blobs may be posted twice");
                     return Ok(Some(Vec::new()));
@@ -115,14 +117,15 @@ impl Posting {
         }
     }
 
-    /// Checks that DA still has the lane's blobs up to `up_to`. Records a lost range in the log, so that it
-    /// is posted again.
+    /// Checks that DA still has the lane's blobs up to block `up_to`. If blobs are lost, records their range
+    /// in the log, so that they are posted again.
     ///
-    /// A DA layer that was reset or rolled back has lost its newest blobs. A binary search finds the first
-    /// lost one.
+    /// A reset or rollback of the DA layer removes its newest blobs and keeps the older ones. A binary search
+    /// can therefore find the first lost blob.
     ///
-    /// A loss is assumed only if two reads in a row return the DA block without the blob. A failed read
-    /// proves nothing. If `went_back` is set, a DA height above the current head also counts as lost.
+    /// A blob counts as lost only if two reads in a row return its DA block without the blob. A failed read
+    /// proves nothing. If `went_back` is set, a blob also counts as lost if its recorded DA height is above
+    /// the current DA head.
     ///
     /// # Errors
     ///
@@ -161,8 +164,9 @@ impl Posting {
         Ok(Some((self.reader.range_begins(self.lane, gone)?.unwrap_or(gone), up_to)))
     }
 
-    /// Returns whether the last blob at or below `height` is at the DA height recorded in the log. Returns
-    /// `None` if there is no such blob or the check is inconclusive.
+    /// Takes the lane's last blob for a block at or below `height`, and returns whether DA has that blob at
+    /// the DA height recorded in the log. Returns `None` if there is no such blob or the check is
+    /// inconclusive.
     async fn is_there(
         &self,
         mut height: Height,
@@ -240,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_found_is_recorded_up_to_the_first_gap() {
+    fn found_blobs_are_recorded_up_to_the_first_missing_one() {
         let items =
             [item(4, Some("a")), item(5, None), item(6, Some("b")), item(7, Some("c")), item(8, Some("d"))];
         let on_da = [("a", 10), ("b", 10), ("d", 11)];

@@ -19,8 +19,8 @@ pub(super) struct Unconfirmed {
     pub(super) began: Option<DaHeight>,
     /// Number of DA blocks for which the mempool keeps a submission.
     pool_blocks: u64,
-    /// The DA height at which the submission expires. If the search reaches this height without finding it,
-    /// it will never be included.
+    /// The DA height at which the submission expires from the mempool. If the search reaches this height
+    /// without finding the blobs, the submission will never be included.
     over_at: Option<DaHeight>,
     /// The latest DA head, and the time when it was first observed.
     head: Option<(DaHeight, Instant)>,
@@ -44,8 +44,9 @@ impl Unconfirmed {
         block_time: Duration,
     ) -> bool {
         let over_at = *self.over_at.get_or_insert(DaHeight(head.0.saturating_add(self.pool_blocks)));
-        // A head below `began` means that DA was reset, and it may take years to reach that height again. New
-        // heads below `began` therefore do not restart the timer, so that the wait still ends.
+        // A head below `began` suggests that DA was reset. DA may then need years to reach the expiry height,
+        // so only the timer can end the wait. The timer is therefore not restarted while the head advances
+        // below `began`.
         let below = |at: DaHeight| self.began.is_some_and(|began| at < began);
         let since = match self.head {
             Some((known, since)) if known == head || (below(known) && below(head)) => since,
@@ -92,7 +93,7 @@ mod tests {
     const BLOCK: Duration = Duration::from_secs(3);
 
     #[tokio::test(start_paused = true)]
-    async fn a_submission_is_waited_for_as_long_as_a_pool_keeps_it() {
+    async fn the_wait_lasts_until_the_submission_expires_from_the_mempool() {
         let at = DaHeight;
         let mut known = Unconfirmed::new(Target::Next, Some(at(100)), 36);
         assert!(!known.is_over(at(135), at(135), LONG, BLOCK));
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_da_layer_that_makes_no_blocks_is_not_waited_for_for_ever() {
+    async fn the_wait_times_out_if_the_da_head_does_not_advance() {
         let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(7)), 36);
         assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
         tokio::time::advance(LONG - Duration::from_secs(1)).await;

@@ -40,7 +40,7 @@ impl Handler<ExecuteBlock> for Engine {
                 this.hints.missed(height);
             }
             let answer = this.execute(message, ctx);
-            // The caller may have timed out.
+            // Ignore a send error: it only means that the caller has timed out.
             ctx.spawn(async move { drop(sender.send(answer.await)) }.into_actor(this));
         }));
         Box::pin(async move {

@@ -1,7 +1,7 @@
 //! Takes snapshots of the engine's state.
 //!
-//! The state is captured between two blocks and written in the background. A written snapshot stays pending
-//! until the block after it is final, and is then completed.
+//! The state is captured between two blocks and written in the background. The written snapshot of height h
+//! stays pending until block h+1 is final. The actor then completes the snapshot.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::engine::{EngineError, EnginePosition};
@@ -48,7 +48,8 @@ impl SnapshotPlan {
 
     fn complete(&self, metrics: &Metrics) {
         let reader = self.store.reader();
-        // A full node learns the signer's key from the headers.
+        // Prefer the signer recorded in the store, because a full node learns the signer's key only from the
+        // headers.
         let signer = reader.follow().map(|follow| follow.signer).filter(|signer| !signer.pub_key.is_empty());
         match self.snapshots.complete(&reader, signer.as_ref().unwrap_or(&self.signer)) {
             Ok(None) => {}
@@ -90,9 +91,11 @@ impl Engine {
         }
     }
 
-    /// Completes the pending snapshot if its height is below `height`, the latest final height.
+    /// Completes the pending snapshot if the snapshot's height is below `height`. `height` is that of the
+    /// latest final block.
     ///
-    /// Runs in the background, because it syncs files and deletes an old snapshot, which may be large.
+    /// The work runs in the background, because it syncs files and deletes an old snapshot, which may be
+    /// large.
     pub(super) fn begin_completing(&mut self, height: Height, ctx: &mut Context<Self>) {
         let is_final =
             |plan: &&SnapshotPlan| plan.snapshots.pending().is_some_and(|pending| pending < height);

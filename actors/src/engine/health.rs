@@ -7,7 +7,7 @@ use baton_messages::engine::EngineError;
 /// Prefix of the health report for a hung call. The call's name and the timeout follow it.
 pub const HUNG_CALL_PREFIX: &str = "the engine has not responded to";
 
-/// The engine's current problems, and the last one that was reported.
+/// The engine's current problems, and the problem that was last reported.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     /// Set while a call is past its timeout.
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_trouble_is_reported_once_and_its_end_too() {
+    fn a_problem_and_its_recovery_are_each_reported_once() {
         let mut health = Health::default();
         assert_eq!(health.changed(), None);
         let away = EngineError::Unavailable("refused".into());
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_poison_block_is_trouble_until_a_block_is_executed() {
+    fn a_poison_error_is_cleared_by_a_successful_execution() {
         let mut health = Health::default();
         let poison = EngineError::Poison { height: Height(3), index: Some(1), reason: "fails".into() };
         health.answered(Some(&poison));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_stays() {
+    fn a_corruption_error_is_never_cleared() {
         let mut health = Health::default();
         let damage = EngineError::Corrupt("a node is missing".into());
         health.answered(Some(&damage));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_an_answer() {
+    fn an_error_reply_clears_the_hung_state() {
         let mut health = Health::default();
         health.hangs("position", Duration::from_secs(1));
         assert!(health.changed().flatten().is_some());

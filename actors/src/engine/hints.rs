@@ -2,9 +2,9 @@
 //! than they build it themselves.
 //!
 //! Hints are used only if `Config::hints` is set. A block's hint arrives shortly after the block is
-//! committed. A follower waits for the hint before it executes the block, if the leader is known and has sent
-//! hints recently. The wait ends early if the leader changes or reports that it has no hint for the block.
-//! Otherwise a timeout ends it.
+//! committed. If the leader is known and has sent hints recently, a follower waits for the hint before it
+//! executes the block. The follower stops waiting when the hint arrives, the leader changes, the leader
+//! reports that it has no hint for the block, or a timeout expires.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,8 +21,8 @@ use super::result_cache::BlockId;
 
 /// Number of recent hints kept in memory, for an engine that lags slightly.
 const MAX_HINTS: usize = 64;
-/// Minimum timeout for a hint. The timeout follows the delays of recent hints, but those are too short if a
-/// full block follows empty ones.
+/// Minimum timeout for a hint. The timeout is derived from the delays of recent hints. Hints for empty blocks
+/// arrive quickly, so without a minimum the timeout would be too short for the next full block.
 const MIN_HINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum timeout for a hint. If the leader's hints take longer, the follower stops waiting for them.
 const MAX_HINT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -39,8 +39,8 @@ pub(super) struct Hints {
     expected: bool,
     /// Height and time of the last execution request.
     requested: Option<(Height, Instant)>,
-    /// Estimated delay between an execution request and its hint. Each new hint sets it to that hint's delay
-    /// or to half the previous estimate, whichever is larger.
+    /// Estimated delay between an execution request and its hint. On each new hint, the estimate is halved,
+    /// but never set below that hint's delay.
     delay: Duration,
     waiting: Vec<(Height, oneshot::Sender<()>)>,
 }
@@ -56,7 +56,7 @@ impl Hints {
         self.waiting.clear();
     }
 
-    /// Stores a hint from the leader and releases the requests up to its height.
+    /// Stores a hint from the leader, and ends the wait of all requests for blocks up to the hint's height.
     pub(super) fn shared(&mut self, hint: BuildHint, now: Instant) {
         let height = hint.height;
         let late = self.requested.filter(|(requested, _)| *requested == height).map(|(_, at)| now - at);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_waits_only_where_the_leader_sends_hints() {
+    fn a_block_waits_for_its_hint_only_if_the_leader_sends_hints() {
         let (mut hints, start) = (Hints::default(), Instant::now());
         hints.led_by(LEADER, false);
         assert_eq!(waits(&mut hints, 1, start), None, "it may be of a version without hints");
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_leader_is_waited_for_longer_up_to_a_limit() {
+    fn the_hint_timeout_grows_with_the_leaders_delay_up_to_a_limit() {
         let (mut hints, start) = (Hints::default(), Instant::now());
         hints.led_by(LEADER, false);
         assert_eq!(waits(&mut hints, 1, start), None);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn another_leader_ends_every_wait() {
+    fn a_leader_change_ends_every_wait() {
         let (mut hints, start) = (Hints::default(), Instant::now());
         hints.led_by(LEADER, false);
         hints.shared(hint(1), start);

@@ -1,8 +1,9 @@
 //! Imports a snapshot into the engine.
 //!
-//! Each chunk is checked against the manifest and written to a staging area. If the adapter can compute the
-//! root of the staged state, the engine keeps its old state until that root matches the manifest's. Otherwise
-//! the root is checked after the replacement, and a mismatch leaves the engine empty.
+//! Each chunk is checked against the manifest and written to a staging area. The staged state then replaces
+//! the engine's state. If the adapter can compute the root of the staged state, that root is compared with
+//! the manifest's before the replacement, so a bad snapshot leaves the old state intact. With any other
+//! adapter, the root is compared after the replacement, and a bad snapshot leaves the engine empty.
 
 use std::cell::RefCell;
 use std::rc::Rc;

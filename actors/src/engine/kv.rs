@@ -4,9 +4,9 @@
 //! malformed transactions in the same way, so no block can fail with `Poison` (P10). The state root comes
 //! from an incrementally updated hash tree (ADR 0004).
 //!
-//! Each block is written as one unsynced batch with the values, the tree nodes, the undo record and the
-//! position. That batch follows the block itself in the store's write-ahead log. After a crash the engine can
-//! therefore be behind the stored blocks, but never ahead of them (P4). The missing blocks are replayed.
+//! Executing a block writes one unsynced batch with the values, the tree nodes, the undo record and the
+//! position. The store's write-ahead log always holds the block before that batch. After a crash the engine
+//! can therefore be behind the stored blocks, but never ahead of them (P4). The missing blocks are replayed.
 
 use std::sync::Arc;
 
@@ -44,8 +44,8 @@ use testapp::Testapp;
 pub use view::{Listing, Stats, View};
 use written::WriteCache;
 
-/// Maximum bytes of old values in one block's undo record. The whole record is held in memory, and a record
-/// above 64 MiB could not be decoded.
+/// Maximum bytes of old values in one block's undo record. The limit is needed because the whole record is
+/// held in memory, and because a record above 64 MiB could not be decoded.
 const MAX_UNDO_BYTES: usize = 16 << 20;
 
 /// How state roots are computed. Must be the same on all nodes and must never change for a chain.
@@ -247,7 +247,8 @@ impl Kv {
     /// Reads the old values of the changed keys for the undo record, and removes no-op changes from
     /// `changes`.
     ///
-    /// Returns `None` if the old values exceed the undo limit. Even a small block can overwrite large values.
+    /// Returns `None` if the old values exceed `MAX_UNDO_BYTES`. This can happen even for a small block,
+    /// because a short transaction can overwrite a large value.
     fn replaced(
         &self,
         after: Option<Hash>,
@@ -338,8 +339,9 @@ impl Kv {
         Ok(Executed { height, hash, root: self.state_root(root), results: Arc::new(results) })
     }
 
-    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call. The store
-    /// may be intact: an outdated `self.head` can look like damage.
+    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call. After a
+    /// reopening, `self.head` may be outdated. The mismatch then looks like damage even if the store is
+    /// intact.
     fn retry_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
@@ -429,14 +431,14 @@ impl Execution for Kv {
         Ok(pool.pending(request.max_bytes))
     }
 
-    /// Removes empty transactions and those too large for any block. Once a transaction does not fit,
-    /// postpones all later ones too, to preserve the order.
+    /// Removes empty transactions and those too large for any block. If a transaction does not fit into this
+    /// block, it is postponed together with all later ones, to preserve the order.
     ///
-    /// Malformed transactions from the queue stay in the block, because they were accepted (P3). Execution
-    /// skips them.
+    /// Malformed transactions from the queue stay in the block, because the node has already acknowledged
+    /// them to their clients (P3). Execution skips them.
     ///
-    /// Forced transactions come from DA and were never accepted. With `Roots::Testapp`, malformed forced
-    /// transactions are removed, as testapp does. Otherwise this node would wrongly accuse an ev-node
+    /// That promise does not cover forced transactions, which come from DA. With `Roots::Testapp`, malformed
+    /// forced transactions are removed, as testapp does. Otherwise this node would wrongly accuse an ev-node
     /// proposer of omitting them.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let mut left = Some(request.max_bytes);

@@ -1,4 +1,5 @@
-//! Cache of recent execution results. The executor and the syncer may both request the same block.
+//! Cache of recent execution results. The executor and the syncer may both request the same block, and the
+//! cache lets them share one execution.
 
 use std::collections::BTreeMap;
 

@@ -233,7 +233,7 @@ async fn calls_run_one_at_a_time_in_the_order_of_asking() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn executor_and_syncer_get_the_same_answer_to_one_execution() {
+async fn two_requests_for_one_block_share_a_single_execution() {
     local(async {
         let fixture = Fixture::new();
         let first = block(1, "a");
@@ -251,7 +251,7 @@ async fn executor_and_syncer_get_the_same_answer_to_one_execution() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_last_answers_are_kept_and_a_rollback_forgets_them() {
+async fn the_result_cache_is_bounded_and_a_rollback_invalidates_it() {
     local(async {
         let fixture = Fixture::new();
         let blocks = [block(1, "a"), block(2, "b"), block(3, "c")];
@@ -272,7 +272,7 @@ async fn only_the_last_answers_are_kept_and_a_rollback_forgets_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hanging_call_is_reported_refused_and_recovered_from() {
+async fn a_hung_call_is_reported_and_requests_are_refused_until_it_ends() {
     local(async {
         let fixture = Fixture::new();
         fixture.script.0.hang.set(true);
@@ -330,7 +330,7 @@ async fn more_requests_than_the_limit_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_leave_places_for_the_nodes_own_requests() {
+async fn client_submissions_cannot_fill_the_whole_queue() {
     local(async {
         let fixture = Fixture::new();
         let submit = || async { fixture.engine.send(SubmitTxs { txs: vec![] }).await.unwrap() };
@@ -348,7 +348,7 @@ async fn clients_leave_places_for_the_nodes_own_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poison_block_is_told_until_it_is_taken_back() {
+async fn a_poison_block_keeps_the_engine_unhealthy_until_a_rollback() {
     local(async {
         let fixture = Fixture::new();
         let first = block(1, "a");
@@ -366,7 +366,7 @@ async fn a_poison_block_is_told_until_it_is_taken_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_engine_that_is_away_is_reported_until_it_answers() {
+async fn an_unavailable_engine_is_unhealthy_until_a_call_succeeds() {
     local(async {
         let fixture = Fixture::new();
         let away = EngineError::Unavailable("connection refused".into());
@@ -472,7 +472,7 @@ fn hint(block: &Arc<Block>) -> HintShared {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_shares_what_its_engine_builds() {
+async fn a_leader_shares_the_blocks_that_its_engine_builds() {
     local(async {
         let fixture = Fixture::sharing(true);
         fixture.engine.send(led(Role::Leader, Some(1))).await.unwrap();

@@ -28,8 +28,8 @@ pub const fn next_second(time: Timestamp) -> Timestamp {
 
 /// Returns the time until the clock reaches the second that follows the parent's timestamp.
 ///
-/// Returns zero if the wait would exceed two seconds, because the parent's timestamp then came from a skewed
-/// clock.
+/// Returns zero if the wait would exceed two seconds. Such a wait means that the parent's timestamp came from
+/// a skewed clock, and production does not wait for that clock.
 #[must_use]
 pub const fn until_later_second(parent: Timestamp, now: Timestamp) -> Duration {
     let wait = next_second(parent).0.saturating_sub(now.0);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_waits_for_a_second_of_its_own() {
+    fn a_block_waits_for_a_later_second_than_its_parent() {
         let wait = |parent, now| until_later_second(Timestamp(parent), Timestamp(now)).as_nanos();
         assert_eq!(next_second(Timestamp(5 * SECOND)), Timestamp(6 * SECOND));
         assert_eq!(wait(5 * SECOND + 1, 5 * SECOND + 2), u128::from(SECOND - 2));

@@ -82,9 +82,9 @@ impl BlockBuilder {
         let mut max_bytes = self.max_bytes.max(bytes);
         let mut batch = self.next_queued(height, max_bytes - bytes).await?;
         if batch.txs.is_empty() && bytes == 0 && self.max_bytes < self.config.max_bytes {
-            // The size limit was lowered because DA refused a block, so the next queued transaction may no
-            // longer fit. Give it a block of its own under the configured limit. Otherwise it would block the
-            // queue.
+            // The size limit was lowered because DA refused a block. The next queued transaction may exceed
+            // the lowered limit, and would then hold up the queue forever. So fetch that transaction under
+            // the configured limit, and give it a block of its own.
             max_bytes = self.config.max_bytes;
             batch = self.next_queued(height, max_bytes).await?;
             batch.txs.truncate(1);
@@ -133,8 +133,8 @@ impl BlockBuilder {
 
     /// Returns the next forced transactions.
     ///
-    /// The result is empty and keeps the current position in two cases: this node has no inbox, or a voter's
-    /// version does not support forced inclusion.
+    /// Returns no transactions and an unchanged position if this node has no inbox, or if any voter runs a
+    /// version without forced inclusion.
     async fn forced(&self) -> Result<Forced, Error> {
         let in_force = self.reader.command_version() >= FORCED_VERSION;
         let Some(inbox) = self.links.inbox.as_ref().filter(|_| in_force) else {
@@ -147,14 +147,14 @@ impl BlockBuilder {
     }
 }
 
-/// The contents of a block, and the position in DA's sequence of forced transactions that the chain reaches
-/// with it.
+/// The transactions of a block, and its forced inclusion position. The position states how far the chain has
+/// consumed the forced transactions on DA, including this block.
 struct Batch {
     txs: Vec<Tx>,
     forced: ForcedPosition,
     /// Whether the engine permanently rejected forced transactions.
     ///
-    /// The position must then advance even if the block is empty, because later forced transactions have an
-    /// inclusion deadline.
+    /// If so, a block is produced even if it is empty. Only a block can move the position past the rejected
+    /// transactions, and the forced transactions behind them have an inclusion deadline.
     advances_forced: bool,
 }

@@ -18,8 +18,9 @@ crate::metrics! {
             /// The value only rises, but is a gauge to match ev-node.
             pub txs: Gauge => "total_txs", "Transactions in blocks produced by this node";
             pub txs_per_block: Histogram = tx_counts() => "txs_per_block", "Transactions per block";
-            /// `block_production` runs from the batch request until the block is executed. `block_choose`,
-            /// `block_filter` and `block_encode` are its steps before the proposal.
+            /// The operation `block_production` lasts from the batch request until the block is executed. It
+            /// includes the operations `block_choose`, `block_filter` and `block_encode`, which precede the
+            /// proposal.
             pub operations: Family<Operation, Histogram> = Family::new_with_constructor(seconds)
                 => "operation_duration_seconds", "Duration by operation";
             pub commit: Histogram = seconds()

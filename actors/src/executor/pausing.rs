@@ -1,8 +1,10 @@
 //! The executor's behaviour while an operator has paused production.
 //!
 //! The grant remains valid. No blocks are built, but committed blocks are still signed, executed, published
-//! and posted to DA (P7). Each round reads the pause state from the applied log. The confirmation that the
-//! operator receives is based on the same state.
+//! and posted to DA (P7).
+//!
+//! Each round reads the pause state from the applied log. The reply to the operator's command is based on the
+//! same state, so the reply and the executor agree on whether production is paused.
 
 use std::sync::Arc;
 
@@ -40,7 +42,8 @@ impl Executor {
                 self.in_doubt = None;
                 self.executed = None;
             }
-            // Keep the proposal. After the pause, this same block must be proposed again.
+            // No block was committed at this height. Keep the proposal, because the same block must be
+            // proposed again when the pause ends.
             Ok(None) if self.stopping.is_empty() => {}
             Ok(None) => return self.close(),
             Err(error) => {

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_told_once_when_it_is_both_signed_and_executed() {
+    fn a_block_is_published_once_when_it_is_both_signed_and_executed() {
         let mut publish_queue = PublishQueue::default();
         assert_eq!(heights(&publish_queue.executed(Height(2))), [0; 0]);
         assert_eq!(heights(&publish_queue.signed(block(1), Bytes::new())), [1]);

@@ -40,8 +40,8 @@ impl Executor {
         let last_signed = last_signed.map(|signed| (signed.header.height, signed.header.hash()));
         let check = CheckGuard { last_block, last_signed };
         let (check_guard, within) = (self.links.check_guard.clone(), self.config.reply_within);
-        // An earlier proposal may have been committed since the grant. Fetch the engine's height, because
-        // that block must not be published before it is executed here (P10).
+        // A block proposed under an earlier grant may have been committed after this grant was issued. That
+        // block must not be published before this node has executed it (P10), so fetch the engine's height.
         let position = self.links.position.send(GetPosition).timeout(within);
         let view = (self.unsigned.len() > 1).then(|| self.links.signer_view.clone());
         let checking = async move {
@@ -109,8 +109,9 @@ impl Executor {
 
     /// Returns the maximum number of signatures that may be missing from the log.
     ///
-    /// After a crash, only two headers can be signed again: the one in the guard, and its parent, whose hash
-    /// that header contains.
+    /// A crash loses the signatures that are not in the log, so their headers must be signed again. The
+    /// signer allows that for only two headers: the header in the guard, and its parent. The signer
+    /// recognises the parent by the parent hash in the guarded header.
     fn max_unrecorded(&self) -> usize {
         1 + usize::from(self.config.signs_ahead)
     }
@@ -167,7 +168,8 @@ impl Executor {
     /// Requests the signature of the first unsigned block.
     ///
     /// After a crash, the guard may already hold the header of that block's child. In that case the child is
-    /// signed first. The signed child then proves to the signer that the parent may be signed again.
+    /// signed first. The signed child contains its parent's hash, which proves to the signer that the parent
+    /// may be signed again.
     fn signature(
         &self,
         block: &Arc<Block>,
@@ -259,12 +261,12 @@ impl Executor {
 
     /// Starts signing the next block, and appends the oldest pending signature to the log if necessary.
     ///
-    /// Normally the next proposal carries that signature. It gets its own log entry if the chain is idle, or
-    /// if it holds up the signing of another block.
+    /// Normally the next proposal carries that signature. The signature gets its own log entry if the chain
+    /// is idle, or if another block cannot be signed until this signature is in the log.
     pub(super) fn begin_recording(&mut self, ctx: &mut Context<Self>) {
         if self.closed {
-            // The executor has stopped for a hand-off. Append nothing more, because the next leader must have
-            // the last log entry before it can take over.
+            // The executor has stopped for a hand-off. The next leader can take over only once it has the
+            // whole log, so any further entry would delay the hand-off.
             return;
         }
         self.forget_recorded();

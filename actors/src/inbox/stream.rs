@@ -1,8 +1,9 @@
 //! Buffer of forced transactions that have been read from DA but are not in a block yet.
 //!
-//! An epoch is a fixed range of DA heights. As in ev-node, its transactions become available once its last
-//! height exists. A position is an epoch and a number of transactions within it. That number includes
-//! transactions skipped as too large, so a position does not depend on a node's size limits.
+//! An epoch is a fixed range of DA heights. As in ev-node, an epoch's transactions become available once DA
+//! has reached the epoch's last height. A position consists of an epoch and the number of that epoch's
+//! transactions that have been consumed. That number includes transactions skipped as too large, so a
+//! position does not depend on a node's size limits.
 
 use std::collections::VecDeque;
 
@@ -113,8 +114,8 @@ impl Stream {
 
     /// Returns the next transactions from epochs that are complete at DA height `head`.
     ///
-    /// The result is limited to `max_bytes` of encoded size and to the peers' transaction limit per block. A
-    /// single transaction may exceed `max_bytes`.
+    /// The total encoded size is at most `max_bytes`, unless the result is a single transaction. The count is
+    /// at most `MAX_TXS`, the number of transactions that peers accept in one block.
     #[must_use]
     pub fn show(&self, head: DaHeight, max_bytes: usize) -> Forced {
         let ended = |at: ForcedPosition| self.epochs.at(at.da_height).end <= head;
@@ -142,7 +143,7 @@ impl Stream {
         Forced { from: self.base, txs, end, behind: None }
     }
 
-    /// Returns the first epoch that is not fully read, or not complete at DA height `head`.
+    /// Returns the first epoch that this node has not fully read, or that has not ended by DA height `head`.
     #[must_use]
     pub fn waits_for(&self, head: DaHeight) -> Epoch {
         let next = if self.next <= head { self.next } else { DaHeight(head.0 + 1) };
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_is_shown_in_da_order_once_its_last_height_exists() {
+    fn an_epoch_is_available_in_da_order_once_its_last_height_exists() {
         let stream = two_epochs();
         let early = stream.show(DaHeight(11), 100);
         assert_eq!((shown(&early), early.end), (vec![], at(10, 0)));
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_spills_over_and_nothing_overtakes_it() {
+    fn txs_that_do_not_fit_move_to_the_next_batch_in_order() {
         let mut stream = two_epochs();
         let first = stream.show(DaHeight(12), 7);
         assert_eq!((shown(&first), first.end), (vec!["a", "bb"], at(10, 2)));
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_reader_goes_on_exactly_where_the_log_says() {
+    fn a_new_stream_resumes_exactly_at_the_position_in_the_log() {
         for (position, expected) in [
             (at(0, 0), vec!["a", "bb", "c", "d"]),
             (at(10, 1), vec!["bb", "c", "d"]),
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn it_waits_for_the_first_epoch_that_is_not_read_or_not_over() {
+    fn the_stream_waits_for_the_first_unread_or_incomplete_epoch() {
         let stream = two_epochs();
         assert_eq!(stream.next(), DaHeight(14));
         assert_eq!(stream.waits_for(DaHeight(20)).end, DaHeight(15), "not read");

@@ -76,7 +76,7 @@ pub struct Leadership {
     pub takeover: Option<Takeover>,
 }
 
-/// The first block of a term and the gap before it. All members compute the same values.
+/// The first block of a term, and the time since the previous block. All members compute the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Takeover {
     pub term: Term,
@@ -188,8 +188,8 @@ impl Recent {
     pub(super) fn view(&self, seen: Option<u64>) -> RecentView {
         let leadership = self.leads.clone().map(|leads| {
             let takeover = self.takeover.filter(|takeover| takeover.term == leads.term);
-            // A member that was offline learns of a new leader late. Use the time of the term's first block
-            // if that is earlier.
+            // A member that was offline learns of a new leader late, so its `since` is too late. Use the time
+            // of the term's first block if that is earlier.
             let since = takeover.map_or(leads.since, |takeover| takeover.time.min(leads.since));
             Leadership { takeover, since, ..leads }
         });
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_found_again_leads_since_its_first_block() {
+    fn a_leadership_reported_late_is_dated_from_its_first_block() {
         let mut recent = Recent::default();
         recent.block(Term(1), Height(7), Timestamp(20 * SECOND));
         recent.block(Term(2), Height(8), Timestamp(22 * SECOND));

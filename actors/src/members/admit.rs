@@ -3,10 +3,10 @@
 //! Raft calls must come from members of the effective membership, identified by their storage UUID (hazards
 //! A9, E4). There are two exceptions:
 //!
-//! - A node without a membership accepts calls from any node of the same chain, because a leader may be
-//!   adding it.
-//! - A member that was down for a long time may not know the current leader. It accepts an unknown leader of
-//!   its own cluster, because it could not learn the new membership otherwise.
+//! - A node without a membership accepts calls from any node of the same chain, because the caller may be a
+//!   leader that is adding this node.
+//! - A member that was down for a long time may not know the current leader. The member accepts an unknown
+//!   leader of its own cluster, because only that leader can send it the new membership.
 
 use std::fmt;
 
@@ -125,13 +125,13 @@ impl fmt::Display for Denial {
     }
 }
 
-/// Checks that the caller's name matches the name that the membership records for its storage. `Identify` and
-/// `Join` requests are exempt.
+/// Checks that the caller's name matches the name that the membership records for the caller's storage UUID.
+/// `Identify` and `Join` requests are exempt.
 ///
 /// # Errors
 ///
-/// Returns `Impostor` if the names differ, which means that a copy of a member's disk runs under another
-/// name.
+/// Returns `Impostor` if the names differ. The caller is then a different node that runs on a copy of a
+/// member's disk.
 pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<(), Denial> {
     match request {
         Request::Identify | Request::Join { .. } => Ok(()),
@@ -171,7 +171,8 @@ pub fn admit(
         // Open to any node of the same chain. The handshake has already checked the chain.
         Request::Identify | Request::Join { .. } => Ok(()),
         Request::Condition(condition) if condition.member != caller => Err(Denial::Impostor),
-        // Open to all members. These requests give a member no power that it would not have as leader.
+        // Open to all members. No stricter check is needed: a member could do the same things if it were the
+        // leader.
         Request::Condition(_)
         | Request::Forward { .. }
         | Request::Fetch { .. }
@@ -211,9 +212,10 @@ fn admit_raft(
         return Ok(());
     }
     match &call.call {
-        // This node does not know the candidate as a voter. Admit it if its log extends beyond this node's
-        // membership entry, because that log may contain a newer membership. A removed member does not
-        // qualify, because it has no entries after its removal.
+        // This node does not know the candidate as a voter, but this node's membership may be outdated. Admit
+        // the candidate if its log extends beyond this node's latest membership entry, because that log may
+        // contain a newer membership. A removed member is not admitted, because it received no entries after
+        // its removal.
         Call::Vote(ballot) | Call::PreVote(ballot) => {
             let newer = ballot.last.map(|last| (last.term, last.index))
                 > here.membership.map(|here| (here.term, here.index));
@@ -223,8 +225,8 @@ fn admit_raft(
                 MemberStatus::Stranger | MemberStatus::Voter => Err(Denial::Stranger),
             }
         }
-        // A leader was elected by a quorum of this cluster, even if this node does not know it as a voter.
-        // Raft itself rejects stale terms.
+        // Only a leader sends these calls, and a quorum of this cluster has elected it. So accept the call
+        // even if this node does not know the leader as a voter. Raft itself rejects stale terms.
         Call::Append(_) | Call::Snapshot { .. } | Call::Transfer { .. } if here.cluster.is_some() => Ok(()),
         Call::Append(_) | Call::Snapshot { .. } | Call::Transfer { .. } => Err(Denial::Stranger),
     }
@@ -269,9 +271,10 @@ mod tests {
         admit(&here(), CALLER, caller_status, request)
     }
 
-    /// Other versions send this exact text, and a removed node must recognise it.
+    /// Other versions of Baton send this exact text. A node relies on the text to detect that it has been
+    /// removed, so the text must not change.
     #[test]
-    fn what_a_stranger_is_told_keeps_its_words() {
+    fn the_denial_text_for_non_members_is_stable() {
         let words = "the caller's storage is not in the membership: add it as a learner first";
         assert_eq!(Denial::Stranger.to_string(), words);
         assert!(Denial::Stranger.matches_text(words));
@@ -281,13 +284,13 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_may_stand_and_lead() {
+    fn a_voter_may_request_votes_and_append_entries() {
         assert_eq!(asked(MemberStatus::Voter, &raft(OWN, ballot(10))), Ok(()));
         assert_eq!(asked(MemberStatus::Voter, &raft(OWN, append(CALLER))), Ok(()));
     }
 
     #[test]
-    fn another_cluster_is_refused_whoever_speaks() {
+    fn calls_for_another_cluster_are_refused_from_any_caller() {
         for caller_status in [MemberStatus::Voter, MemberStatus::Learner, MemberStatus::Stranger] {
             assert_eq!(asked(caller_status, &raft(OTHER, append(CALLER))), Err(Denial::OtherCluster));
             assert_eq!(asked(caller_status, &raft(OTHER, ballot(99))), Err(Denial::OtherCluster));
@@ -295,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_speaks_for_another_member() {
+    fn a_caller_may_not_use_the_id_of_another_member() {
         assert_eq!(asked(MemberStatus::Voter, &raft(OWN, append(MemberId(8)))), Err(Denial::Impostor));
         let condition = Condition { member: MemberId(8), ..Condition::default() };
         assert_eq!(asked(MemberStatus::Voter, &Request::Condition(condition)), Err(Denial::Impostor));
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_member_gets_no_vote_and_a_newer_membership_does() {
+    fn a_non_voter_is_admitted_as_candidate_only_with_a_newer_log() {
         assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, ballot(9))), Err(Denial::Stranger));
         assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, ballot(10))), Err(Denial::Stranger));
         assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, ballot(11))), Ok(()));
@@ -326,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_away_hears_leaders_it_does_not_know_yet() {
+    fn a_member_accepts_an_unknown_leader_of_its_own_cluster() {
         assert_eq!(asked(MemberStatus::Stranger, &raft(OWN, append(CALLER))), Ok(()));
         let legacy = LocalState { cluster: None, ..here() };
         let refused = admit(&legacy, CALLER, MemberStatus::Stranger, &raft(OWN, append(CALLER)));
@@ -334,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_node_takes_its_first_calls_from_anybody() {
+    fn a_node_without_a_cluster_accepts_raft_calls_from_any_node() {
         let empty = LocalState::default();
         for call in [ballot(10), append(CALLER)] {
             assert_eq!(admit(&empty, CALLER, MemberStatus::Stranger, &raft(OTHER, call)), Ok(()));
@@ -345,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_ask_who_is_there_and_to_join_and_nothing_else() {
+    fn non_members_may_only_send_identify_and_join_requests() {
         assert_eq!(asked(MemberStatus::Stranger, &Request::Identify), Ok(()));
         assert_eq!(asked(MemberStatus::Stranger, &Request::Join { member: Member::default() }), Ok(()));
         let condition = Condition { member: CALLER, ..Condition::default() };

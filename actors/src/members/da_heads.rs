@@ -39,8 +39,9 @@ async fn heads(shared: &ClusterState) -> BTreeMap<MemberId, DaHeight> {
         }
     });
     let mut heads: BTreeMap<MemberId, DaHeight> = join_all(pending).await.into_iter().flatten().collect();
-    // Query this node's DA height last. An outage that affects all members may end during the requests. A
-    // height from before that moment would make this node seem to be behind the others.
+    // Query this node's DA height last. A DA outage that affects all members may end while the requests are
+    // running. If this node had queried DA first, it could have a height from during the outage, and would
+    // wrongly seem to be behind the other members.
     heads.extend(own(shared, answer_within(shared)).await.map(|head| (shared.id(), head)));
     heads
 }

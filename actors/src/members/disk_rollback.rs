@@ -1,13 +1,14 @@
 //! Detects members whose disk was restored to an earlier state, for example from a VM snapshot or a copy.
 //!
-//! Such a member votes and replies with a log that lacks entries it had acknowledged. A committed entry could
-//! then be missing on a majority (hazard A11). Every node therefore records a watermark for each member. If a
-//! member's log ends before its watermark after a restart, its votes and replies are ignored until it has
-//! caught up.
+//! Such a member has lost log entries that it had acknowledged, but still votes and replies. A committed
+//! entry could then be missing on a majority (hazard A11). Every node therefore records a *watermark* for
+//! each member: a committed entry that the member is known to have stored. No leader ever removes a committed
+//! entry. So if a restarted member's log ends below its watermark, its disk has been rolled back. The
+//! member's votes and replies are then ignored until it has caught up.
 //!
-//! The watermark is a *committed* entry that the member is known to have stored. An entry qualifies when the
-//! member's durable log ends in that entry's term, at or after its index. Such a log must contain the entry.
-//! No leader ever removes a committed entry, so a log that later lacks it has been rolled back.
+//! The watermark advances when a member reports the last entry of its durable log. Suppose that this entry
+//! has the same term as a committed entry, and the same or a higher index. The member's log must then contain
+//! the committed entry, which becomes the new watermark.
 //!
 //! A *boot* is one run of a member's process. Boot numbers increase with each restart.
 
@@ -46,15 +47,18 @@ struct MemberState {
     at: Option<LogIdRecord>,
     /// The highest term that the member has reported.
     term: u64,
-    /// The highest term reported by an earlier boot, which may have voted in that term.
+    /// The highest term that the member reported before its latest restart. The member may already have voted
+    /// in that term.
     before: u64,
     lost: Option<Rollback>,
     /// The member's highest acknowledgement to this node as leader.
     acknowledged: Option<Acknowledged>,
 }
 
-/// A log position that a member acknowledged to this node as leader. A leader never truncates entries during
-/// its own term. If a later boot of the member lacks them in the same term, the member's disk has lost them.
+/// A log position that a member acknowledged while this node was the leader.
+///
+/// A leader never truncates entries during its own term. So if the member restarts within that term and then
+/// lacks the acknowledged entries, its disk has lost them.
 #[derive(Clone, Copy, Debug)]
 struct Acknowledged {
     boot: u64,
@@ -143,8 +147,8 @@ impl RollbackDetector {
         self.known().get_mut(&member).map_or(Ok(()), |known| known.check_log_end(boot, end))
     }
 
-    /// Returns whether a vote from this boot counts. It does not count in a term in which an earlier boot may
-    /// already have voted.
+    /// Returns whether the vote that a member casts in `term` counts. The vote does not count if the member
+    /// may already have voted in that term before restarting as `boot`.
     pub fn may_vote(&self, member: MemberId, boot: u64, term: u64) -> bool {
         self.known().get(&member).is_none_or(|known| {
             let before = if boot > known.boot { known.term } else { known.before };
@@ -160,12 +164,12 @@ impl RollbackDetector {
         known.acknowledged = before.or(Some(Acknowledged { boot, term, index }));
     }
 
-    /// Checks a conflict reply to this node, the leader of `term`. `entry` is the append's previous entry,
-    /// which the member does not have.
+    /// Checks a conflict reply that a member sent to this node, the leader of `term`. The reply means that
+    /// the member lacks `entry`, which is the entry just before the appended ones.
     ///
     /// # Errors
     ///
-    /// Returns an error if an earlier boot had that entry, or a loss was already detected.
+    /// Returns an error if the member had that entry in an earlier boot, or if a loss was already detected.
     pub fn on_conflict(
         &self,
         member: MemberId,
@@ -241,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_had_and_was_not_committed_may_be_gone() {
+    fn losing_uncommitted_entries_is_not_a_rollback() {
         // Entry 10 was written but not committed, so another leader may have truncated it.
         for end in [at(3, 9), at(3, 10), at(4, 10)] {
             assert_eq!(caught_up().on_status(M, 2, 4, end, at(3, 9)), Ok(()));

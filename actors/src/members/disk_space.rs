@@ -17,11 +17,11 @@ pub(crate) fn is_full(report: &Condition) -> bool {
     report.reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER))
 }
 
-/// Checks whether the live voters can form a quorum only with the help of voters that are low on disk space.
-/// If so, returns the names of the voters that are low on space.
+/// Returns the names of the live voters that are low on disk space, if the other live voters are too few for
+/// a quorum. Returns `None` if there is no quorum even with all live voters.
 ///
-/// Block production must stop in that case. A store on a completely full disk cannot be reopened, so more
-/// blocks would eventually destroy the quorum.
+/// Block production must stop if names are returned. More blocks would fill those disks completely, and a
+/// store on a full disk cannot be reopened. The cluster would then lose its quorum.
 pub(crate) fn without(
     membership: &Membership,
     conditions: &BTreeMap<MemberId, (Condition, Duration)>,
@@ -34,7 +34,7 @@ pub(crate) fn without(
     let live: Vec<_> = voters.iter().filter(|id| report(id).is_some() || reachable.contains(id)).collect();
     let full: Vec<_> = live.iter().copied().filter(|id| report(id).is_some_and(is_full)).copied().collect();
     let quorum = voters.len() / 2 + 1;
-    // If only this node's disk is full, the supervisor handles it.
+    // Ignore the case that only this node is low on disk space, because the supervisor handles that case.
     let needed = full.iter().any(|id| *id != own) && live.len() >= quorum && live.len() - full.len() < quorum;
     needed.then(|| {
         let name = |id| membership.get_node(id).map_or_else(|| id.to_string(), |member| member.name.clone());
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn full_disks_are_named_when_no_quorum_is_without_them() {
+    fn full_disks_are_named_if_a_quorum_depends_on_them() {
         const FULL: &str = "disk: 7 bytes are free";
         assert_eq!(without(&[(1, "", 0), (2, FULL, 0), (3, "", 0)]), None);
         assert_eq!(without(&[(1, "", 0), (2, FULL, 0), (3, FULL, 0)]).as_deref(), Some("n2, n3"));

@@ -21,7 +21,8 @@ use crate::raft::Raft;
 const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of hints in flight. Further hints are dropped.
 const MAX_IN_FLIGHT: usize = 64;
-/// Time for which a member is skipped after it denied a hint. The member may be upgraded in the meantime.
+/// Time for which a member is skipped after it denied a hint. The leader then tries again, because the member
+/// may have been upgraded.
 const SKIP_AFTER_DENIAL: Duration = Duration::from_secs(30);
 
 /// The number of hints in flight, and the members that recently denied a hint.
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_that_refuses_hints_is_spared_for_a_while() {
+    fn a_member_that_denies_hints_is_skipped_for_a_while() {
         let (mut hints, start) = (Hints::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         let (old, new) = (MemberId(1), MemberId(2));
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_on_the_way_are_limited() {
+    fn hints_in_flight_are_limited() {
         let (mut hints, now) = (Hints::default(), Instant::now());
         let begun = (0..1_000).filter(|_| hints.begins(MemberId(1), now)).count();
         assert_eq!(begun, MAX_IN_FLIGHT);

@@ -44,9 +44,9 @@ async fn form_or_join(shared: Arc<ClusterState>, raft: Openraft, bootstrap: Boot
     while let Ok(led) = raft.is_initialized().await
         && shared.reader().has_belonged() == Ok(false)
     {
-        // If a leader has contacted this node, wait for that leader's log entries. The leader may lose
-        // leadership before this node's addition is committed. In that case the node must request to join
-        // again.
+        // If a leader has contacted this node, give that leader time to send its log entries. Do not leave
+        // the loop yet: the leader may lose leadership before this node's addition is committed, and this
+        // node must then request to join again.
         if led {
             tokio::time::sleep(LONGEST_PAUSE).await;
             if shared.reader().has_belonged() != Ok(false) {
@@ -126,13 +126,15 @@ pub(crate) async fn initialise(
     }
 }
 
-/// Notifies the leader of this member's new address, using a join request with the same storage id.
+/// Notifies the leader of this member's new address by sending a join request. The leader recognises the
+/// existing member by the UUID of its storage.
 pub(crate) async fn announce(shared: Arc<ClusterState>) -> Result<(), String> {
     let addresses = shared.addresses();
     request_join(&shared, addresses).await
 }
 
-/// Requests to join as a learner. Returns the reason to keep waiting, even after a successful request.
+/// Requests to join as a learner. Always returns an error that describes what the node is waiting for: after
+/// a successful request, the node still needs the leader's log.
 async fn join(shared: &ClusterState, addresses: Vec<String>) -> Result<(), String> {
     request_join(shared, addresses).await?;
     Err("joined as a learner: waiting for the leader's log".to_owned())
@@ -144,8 +146,8 @@ async fn request_join(shared: &ClusterState, addresses: Vec<String>) -> Result<(
     let mut tried = vec![];
     let mut reason = "no other member is known".to_owned();
     while let Some(address) = next.pop() {
-        // Skip this node's own address. Another node may name it as the leader's address, if the leader ran
-        // on this machine before the disk was replaced.
+        // Skip this node's own address. Another node may report that address as the leader's. This happens if
+        // this machine was the leader before its disk was replaced.
         if tried.contains(&address) || address == shared.own.address {
             continue;
         }

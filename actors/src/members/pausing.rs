@@ -1,7 +1,7 @@
 //! Records an operator's pause or resume command in the log.
 //!
-//! Any member accepts the command and forwards it to the leader. A pause also binds later leaders, until
-//! another entry resumes production.
+//! Any member accepts the command and forwards it to the leader. A pause stays in effect across leader
+//! changes, until another log entry resumes production.
 
 use std::sync::Arc;
 
@@ -93,8 +93,9 @@ pub enum Refusal {
 
 /// Checks that the entry can be appended.
 ///
-/// The current pause state is deliberately ignored. A pause may be a retry after a lost reply. A resume may
-/// refer to a pause that this leader has not applied yet.
+/// The check deliberately ignores whether production is currently paused. A second pause must succeed,
+/// because it may be a retry after a lost reply. A resume must succeed even if production seems to be
+/// running, because this leader may not have applied the pause yet.
 fn check(reason: Option<&str>, version: u8) -> Result<(), Refusal> {
     if version < PAUSE_VERSION {
         return Err(Refusal::Version(version));
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_requires_that_every_voter_knows_the_entry() {
+    fn a_pause_requires_a_log_entry_version_that_supports_it() {
         for asked in [Some("da"), None] {
             assert_eq!(check(asked, PAUSE_VERSION - 1), Err(Refusal::Version(PAUSE_VERSION - 1)));
             assert_eq!(check(asked, PAUSE_VERSION), Ok(()));

@@ -38,8 +38,9 @@ impl Handler<ExchangePeerAddresses> for Raft {
     }
 }
 
-/// Chooses the listen address that other members should dial. Prefers the host of this node's cluster
-/// address, then any non-loopback address, then any address.
+/// Chooses the listen address that other members should dial. The first choice is an address on the same host
+/// as `advertised`, this node's cluster address. The second choice is any non-loopback address, and the last
+/// is any address.
 fn best<'a>(listens: &'a [String], advertised: &str) -> Option<&'a str> {
     let fits = |address: &&String| address.len() <= MAX_ADDRESS;
     let of_host = |address: &&String| {
@@ -68,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn members_dial_each_other_where_the_cluster_knows_them() {
+    fn the_announced_address_prefers_the_host_of_the_cluster_address() {
         let listens = ["127.0.0.1", "::1", "192.168.1.2", "10.0.0.5", "fd00::5"].map(address);
         assert_eq!(best(&listens, "10.0.0.5:5001"), Some(&*listens[3]));
         assert_eq!(best(&listens, "[fd00::5]:5001"), Some(&*listens[4]));

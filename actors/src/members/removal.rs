@@ -1,8 +1,8 @@
 //! Detects that this node has been removed from the cluster.
 //!
 //! A removed node is not notified, because the removal entry is replicated only to the remaining members.
-//! However, the node sends a status report every heartbeat interval, and the members now deny it as coming
-//! from a non-member.
+//! However, the node keeps sending a status report every heartbeat interval. The members now reject these
+//! reports because the sender is not a member. The node infers its removal from these rejections.
 //!
 //! While a leader is active, only that leader's rejection counts. Other members may reject this node just
 //! because they have not yet received the entry that *added* it.
@@ -38,9 +38,12 @@ impl Removal {
 
     /// Returns the name of a member whose rejection is credible, if any.
     ///
-    /// `led_by` is the last leader that contacted this node, and the time of that contact. A rejection must
-    /// be newer than that contact. For the duration `longest` after the contact, only that leader's rejection
-    /// is credible. If no leader has made contact, every rejection is credible.
+    /// `led_by` is the last leader that contacted this node, and the time of that contact.
+    ///
+    /// - If no leader has made contact, every rejection is credible.
+    /// - A rejection that is older than the contact is never credible.
+    /// - A newer rejection from that leader is credible at once.
+    /// - A newer rejection from another member is credible once `longest` has elapsed since the contact.
     #[must_use]
     pub fn by(&self, led_by: Option<(MemberId, Instant)>, now: Instant, longest: Duration) -> Option<&str> {
         let is_credible = |(member, (_, received_at)): &(&MemberId, &(String, Instant))| match led_by {
@@ -67,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_report_of_a_peer_counts_only_without_a_leader() {
+    fn a_rejection_by_a_follower_counts_only_without_an_active_leader() {
         let start = Instant::now();
         let last_contact = Some((LEADER, start));
         let mut removal = Removal::default();
@@ -84,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_heard_later_takes_it_back() {
+    fn a_later_contact_from_a_leader_invalidates_earlier_rejections() {
         let start = Instant::now();
         let mut removal = Removal::default();
         removal.answered(LEADER, "leader", true, start);
@@ -100,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_again_or_is_no_member_any_more_says_nothing() {
+    fn a_rejection_is_dropped_if_its_sender_accepts_later_or_leaves() {
         let start = Instant::now();
         let mut removal = Removal::default();
         removal.answered(OTHER, "other", true, start);

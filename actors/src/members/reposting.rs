@@ -33,8 +33,8 @@ async fn note(
     let range = within(from, to, reader.initial_height(), on_da);
     let range = range.map_err(|error| ChangeError::Refused(error.to_string()))?;
     for lane in [Lane::Header, Lane::Data] {
-        // The log records posted blocks in ranges, with one entry per range. Extend the lost blocks down to
-        // the start of the range that contains the first one.
+        // The log records posted blocks in ranges, with one entry per range. If the first lost block is in
+        // the middle of such a range, mark the blocks as lost from the start of that range.
         let begins = reader.range_begins(lane, range.0);
         let from = begins.map_err(|error| ChangeError::Refused(error.to_string()))?.unwrap_or(range.0);
         let command = Command::Submitted(Submitted::noting(lane, (from, range.1), DaNote::Lost));
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_posted_before_is_posted_again() {
+    fn a_repost_is_clamped_to_previously_posted_blocks() {
         let within = |from, to| within(Height(from), Height(to), Height(5), Height(20));
         assert_eq!(within(1, 9), Ok((Height(5), Height(9))));
         assert_eq!(within(9, 99), Ok((Height(9), Height(20))));

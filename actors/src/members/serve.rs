@@ -90,8 +90,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
     let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
     admit::admit(&here, caller.id, caller_status, &request)?;
     let member = view.as_ref().and_then(|view| view.membership_config.membership().get_node(&caller.id));
-    // Skip the name check for a membership entry without an address. A standalone node wrote that entry, and
-    // may have been renamed since. See `ClusterState::name_of`.
+    // Skip the name check for a membership entry without an address. Such an entry dates from when the member
+    // was a standalone node, and the member may have been renamed since. See `ClusterState::name_of`.
     let member = member.filter(|member| !member.address.is_empty());
     admit::admit_name(member.map(|member| &*member.name), &caller.name, &request)?;
     admit_disk(shared, caller, caller_status, &request, view.as_ref())?;
@@ -102,8 +102,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             validate::call(&call.call, &known).map_err(malformed)?;
             raft(shared, call, &known).await
         }
-        // The sender treats an accepted status report as proof that it is a member. This node cannot check
-        // that while Raft is stopped.
+        // The sender treats an accepted status report as proof that it is still a member. While Raft is
+        // stopped, this node cannot check the sender's membership, so it denies the report.
         Request::Condition(_) if view.is_none() => Err(Denial::Stopped.into()),
         // A node without a membership accepts reports from any node. It does not store them, because the
         // number of non-members is unbounded.
@@ -128,7 +128,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             shared.set_peer_address(caller.id, address);
             Ok(Answer::Taken)
         }
-        // A node without a membership also replies to non-members, but does not query the DA layer for them.
+        // Only a node without a membership admits this request from a non-member. It replies without querying
+        // the DA layer.
         Request::DaHead if caller_status == MemberStatus::Stranger => Ok(Answer::DaHead(None)),
         Request::DaHead => Ok(Answer::DaHead(da_heads::answer(shared).await)),
         Request::Report(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
@@ -143,8 +144,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
         }
         Request::Settings if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::Settings => Ok(Answer::Settings(shared.settings.clone())),
-        // While Raft is stopped, this node does not know whether it has a membership. It must not be mistaken
-        // for an empty node.
+        // While Raft is stopped, this node does not know whether it has a membership. Deny the request, so
+        // that the caller does not mistake this node for an empty one.
         Request::Identify if view.is_none() => Err(Denial::Stopped.into()),
         Request::Identify => Ok(Answer::Identity(shared.identity(&here))),
         Request::Join { member } => Ok(Answer::Join(join(shared, caller, member, here.leads).await)),
@@ -204,8 +205,8 @@ fn known(view: &View) -> Known {
     Known { term: view.current_term, committed: record(view.local_committed) }
 }
 
-/// Records contact with a leader. Like openraft, this uses the arrival time of the call, because the reply
-/// may wait for the disk.
+/// Records contact with a leader. Like openraft, this uses the time at which the call arrives. The time of
+/// the reply would be too late, because the reply may wait for the disk.
 fn record_leader_contact(shared: &ClusterState, vote: &VoteRecord, known: &Known) {
     if vote.term >= known.term {
         shared.led_by(vote.voted_for);
@@ -284,8 +285,9 @@ fn request_of(append: Append) -> Result<AppendEntriesRequest<TypeConfig>, Refusa
 
 /// Checks that a snapshot is durably installed, and updates the metrics.
 ///
-/// On a slow disk, openraft reports success for a repeated snapshot while the first request is still
-/// installing it. The leader would then wrongly consider the snapshot durable (B13).
+/// On a slow disk, the leader may resend a snapshot while the first request is still installing it. openraft
+/// then reports success for the second request at once. Without this check, the leader would wrongly consider
+/// the snapshot durable (B13).
 async fn confirm_snapshot(shared: &ClusterState, covered: Option<LogId>) -> Result<(), Refusal> {
     let Some(covered) = covered else { return Ok(()) };
     if !shared.store.rests_on(covered).await.map_err(unreadable)? {

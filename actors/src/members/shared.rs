@@ -47,7 +47,7 @@ pub struct ClusterState {
     pub(crate) snapshots: Option<Snapshots>,
     /// Allows one DA query at a time on behalf of other members.
     pub(crate) da_query_permit: tokio::sync::Semaphore,
-    /// Receive the members' reports of their DA submissions.
+    /// Local recipients of the members' reports about their DA submissions.
     reports: Vec<Recipient<DaReported>>,
     /// Receives the blocks that the leader's engine built.
     hints: Option<Recipient<HintShared>>,
@@ -103,8 +103,8 @@ struct State {
 /// New addresses that members have announced, but that are not in the membership yet.
 ///
 /// Committing an address change may require the moved member's acknowledgement. That member must therefore be
-/// reachable at its new address before the change. A moved member repeats its announcement. If the
-/// announcements stop, the address in the membership applies again.
+/// reachable at its new address before the change is committed. A moved member repeats its announcement
+/// periodically. If the announcements stop, the address in the membership applies again.
 #[derive(Debug, Default)]
 pub struct Moved(Mutex<BTreeMap<MemberId, MovedTo>>);
 
@@ -328,11 +328,12 @@ impl ClusterState {
         self.rollbacks.on_status(condition.member, condition.boot, condition.term.0, end, committed)
     }
 
-    /// Returns the member name for a storage id. Uses the applied membership while Raft is stopped.
+    /// Returns the member name for a storage UUID. Uses the applied membership while Raft is stopped.
     ///
-    /// Returns `None` for a membership entry without an address. A standalone node wrote such an entry, and
-    /// may be renamed when it grows into a cluster. Joining nodes receive the old entry first, and must not
-    /// refuse the node because of its new name.
+    /// Returns `None` for a membership entry without an address, because the name in such an entry may be
+    /// outdated. The entry dates from when the member was a standalone node, and a node may be renamed when
+    /// it grows into a cluster. A joining node receives the old entry first. It must not then refuse the
+    /// member for having a different name.
     pub(crate) fn name_of(&self, storage: Uuid) -> Option<String> {
         let id = MemberId::of(storage);
         let member = match self.view() {
@@ -387,8 +388,8 @@ impl ClusterState {
         }
     }
 
-    /// Returns whether this node's configured address differs from its membership entry. A node that is
-    /// temporarily started without an address has not moved.
+    /// Returns whether this node's configured address differs from the address in its membership entry.
+    /// Returns `false` if no address is configured, because a node may be started temporarily without one.
     pub(crate) fn has_moved(&self, view: &View) -> bool {
         let known = view.membership_config.membership().get_node(&self.id());
         let address = &self.own.address;

@@ -79,8 +79,8 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Error text of a handshake in which this node's boot number conflicts with one that the remote node
-    /// recorded for the same storage. This indicates a copied or rolled-back disk.
+    /// Error text of a handshake that failed because of this node's boot number. The remote node has recorded
+    /// a conflicting boot number for the same storage, which indicates a copied or rolled-back disk.
     pub const OUTLIVED: &str = "it knows another life of this storage";
 
     /// Returns whether the handshake failed with `OUTLIVED`.
@@ -96,8 +96,8 @@ pub type Serve = Arc<dyn Fn(Caller, Class, Bytes) -> BoxFuture<'static, Result<B
 /// Looks up the member name for a storage UUID. Returns `None` for a non-member.
 pub type Names = Arc<dyn Fn(Uuid) -> Option<String> + Send + Sync>;
 
-/// Callback for a node whose process ended, detected when the remote side has closed or reset every
-/// connection.
+/// Callback that is invoked when another node's process has ended. The transport assumes this when that node
+/// has closed or reset every connection.
 pub type Gone = Arc<dyn Fn(Uuid) + Send + Sync>;
 
 /// Sends calls to other members and receives their calls. Each process has one transport.

@@ -1,8 +1,9 @@
 //! Wire format of the requests and replies between members, encoded with the versioned codec.
 //!
-//! openraft's types are never sent, because their layout is not stable across openraft versions. Changing any
-//! type here changes the golden bytes in the tests and requires a new format version, because nodes of two
-//! versions communicate during a rolling upgrade.
+//! openraft's types are never sent, because their layout is not stable across openraft versions.
+//!
+//! Nodes of two Baton versions communicate during a rolling upgrade, so changing any type here requires a new
+//! format version. The tests detect such a change by comparing the encoding with fixed bytes.
 
 use baton_messages::cluster::{
     ChangeError, Condition, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
@@ -129,8 +130,8 @@ impl Request {
 /// A Raft protocol call, with the cluster that it is meant for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftCall {
-    /// The caller's cluster. The handshake cannot provide it, because the connection may predate the caller's
-    /// membership.
+    /// The caller's cluster. It is sent with every call, because the handshake may have taken place before
+    /// the caller joined a cluster.
     pub cluster: Uuid,
     pub call: Call,
 }
@@ -548,7 +549,7 @@ mod tests {
     const RAFT: &str = "0100100102030405060708090a0b0c0d0e0f10";
 
     #[test]
-    fn raft_calls_keep_their_bytes() {
+    fn the_encoding_of_raft_calls_is_stable() {
         let ballot = Ballot { vote: vote(), last: Some(id(2, 9)), transfer: true };
         golden(&raft(Call::Vote(ballot)), &format!("{RAFT}0003050101020901"));
         golden(&raft(Call::PreVote(ballot)), &format!("{RAFT}0103050101020901"));
@@ -580,7 +581,7 @@ mod tests {
     }
 
     #[test]
-    fn other_questions_keep_their_bytes() {
+    fn the_encoding_of_other_requests_is_stable() {
         let condition = Condition {
             member: MemberId(1),
             boot: 2,
@@ -645,7 +646,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_keep_their_bytes() {
+    fn the_encoding_of_replies_is_stable() {
         golden(&Answer::Vote { vote: vote(), granted: true, last: None }, "01000305010100");
         golden(&Answer::Append(Appended::Success), "010100");
         golden(&Answer::Append(Appended::Partial(Some(id(2, 9)))), "010101010209");
@@ -710,7 +711,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_the_same_after_it_was_sent() {
+    fn a_log_entry_round_trips_through_its_wire_form() {
         let nodes = BTreeMap::from([(MemberId(1), Member::default()), (MemberId(2), Member::default())]);
         let membership = Membership::new(vec![BTreeSet::from([MemberId(1)])], nodes).expect("coherent");
         for payload in [
@@ -731,7 +732,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_with_too_much_in_it_is_cut() {
+    fn an_oversized_status_report_is_truncated() {
         let reasons = vec!["ä".repeat(150); 20];
         let bytes = encode(&Request::Condition(Condition { reasons, ..Condition::default() }));
         let Ok(Request::Condition(condition)) = request(&bytes) else { panic!("a condition") };

@@ -188,8 +188,8 @@ impl Expected<'_> {
     /// none of them.
     ///
     /// The result is truncated when its in-memory size would exceed [`MAX_ANSWER`]. It is also truncated at
-    /// the first item with a future timestamp. The leader's clock or the local clock may be wrong, but the
-    /// earlier items are still needed (hazard H22).
+    /// the first item with a future timestamp. Such a timestamp may only mean that the leader's clock or the
+    /// local clock is wrong, so the items below that height are still returned (hazard H22).
     ///
     /// # Errors
     ///
@@ -220,9 +220,9 @@ impl Expected<'_> {
                 return Err(Wrong::Height { found: item.height(), expected });
             }
             if let Some(before) = items.last() {
-                // The timestamp is at most `MAX_DRIFT` ahead of the clock; that was checked above. Pass a
-                // later time to bypass the stricter limit for gossip, because peers store and serve blocks up
-                // to `MAX_DRIFT` ahead.
+                // `check_after` applies the timestamp limit for gossip. That limit is too strict here,
+                // because peers store and serve blocks up to `MAX_DRIFT` ahead of the clock. Bypass the limit
+                // by passing a later time. The `MAX_DRIFT` limit was already checked above.
                 item.check_after(before, self.now.plus(MAX_DRIFT))?;
                 // Many small transactions take more space in memory than on the wire, so truncate the reply.
                 if weight + item.weight() > MAX_ANSWER {
@@ -237,8 +237,8 @@ impl Expected<'_> {
 
     /// Validates a peer's newest header, including its signature. Returns `None` if the peer has no header.
     ///
-    /// A header with a future timestamp is accepted, because it only indicates the chain's height. It is
-    /// validated again when its block is fetched (hazard H22).
+    /// A header with a future timestamp is accepted, because this node uses the header only to learn the
+    /// chain's height. The header is validated again when its block is fetched (hazard H22).
     ///
     /// # Errors
     ///
@@ -295,7 +295,7 @@ impl Expected<'_> {
             Status::Invalid => return Err(Wrong::Status),
         }
         let item = T::decode_item(&response.body)?;
-        // Chain IDs are case-insensitive, as in go-header.
+        // Chain IDs are case-insensitive, as in go-header, the library that ev-node uses.
         if !item.chain_id().eq_ignore_ascii_case(self.chain_id) {
             return Err(Wrong::Chain(item.chain_id().chars().take(64).collect()));
         }
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_linked_range_from_the_first_height_may_be_short() {
+    fn a_range_reply_may_have_fewer_items_than_requested() {
         let chain = answer(&headers(5));
         assert_eq!(range(2, 4, &chain[1..]), Ok(4));
         assert_eq!(range(2, 9, &chain[1..3]), Ok(2));
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_behind_is_no_lie_of_the_peer() {
+    fn a_future_timestamp_is_excused_if_clock_skew_can_explain_it() {
         let mut chain = headers(1);
         chain[0].signed.header.time = Timestamp(NOW.0 + 61_000_000_000);
         assert!(range(1, 1, &answer(&chain)).is_err_and(|wrong| wrong.is_excusable()));
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_has_the_hash_that_was_asked_for() {
+    fn an_item_requested_by_hash_must_have_that_hash() {
         let metadata = Metadata {
             chain_id: "chain".to_owned(),
             height: Height(1),

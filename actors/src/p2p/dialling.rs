@@ -119,8 +119,8 @@ impl Dialling {
 
     /// Returns whether to report a peer as unreachable. Returns `true` at most once per outage.
     ///
-    /// The decision uses elapsed time instead of the failure count, because other network components dial the
-    /// peer too.
+    /// The decision is based on the duration of the outage. The failure count is unsuitable: other network
+    /// components dial the peer too, so many failures can occur in a short time.
     pub fn is_worth_reporting(&mut self, peer: &PeerId, now: Instant) -> bool {
         let seed = self.seeds.get_mut(peer);
         seed.is_some_and(|seed| {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pauses_double_and_begin_anew_after_a_connection() {
+    fn the_backoff_doubles_and_is_reset_by_a_connection() {
         let now = Instant::now();
         let a = PeerId::from("a");
         let mut dialling = Dialling::new(&[(a.clone(), "/ip4/1.2.3.4/tcp/1/p2p/a".to_owned())], now);

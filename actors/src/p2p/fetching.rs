@@ -261,8 +261,8 @@ fn ranges(service: Service, questions: Vec<range::Question>) -> Vec<OutgoingRequ
 
 /// Selects the peers for a head request from a list sorted best first.
 ///
-/// Half of the selected peers are the best ones. Those may be fast but lack the newest blocks, so the other
-/// half rotates through the remaining peers.
+/// Half of the selection is taken from the top of the list. Those peers are fast, but may lack the newest
+/// blocks. The other half is therefore taken from the remaining peers, in rotation.
 fn heads_of(mut peers: Vec<PeerId>, round: usize) -> Vec<PeerId> {
     const BEST: usize = MAX_HEADS / 2;
     if peers.len() > MAX_HEADS {
@@ -503,8 +503,8 @@ impl P2p {
 
     pub(super) fn expire_requests(&mut self, now: Instant) {
         for (service, peer) in self.fetches.expire(now) {
-            // The request counts against the peer's limit of requests in flight until the network adapter
-            // reports an outcome.
+            // Do not free the peer's request slot here. The slot is freed when the network adapter reports
+            // the request's outcome.
             debug!(%peer, "a peer has not responded in time");
             self.metrics.asked(service, "failed");
             self.score_peer(&peer, PeerBehaviour::Silent);

@@ -35,7 +35,7 @@ enum Seen {
 pub enum Stopped {
     /// The message is a duplicate of an item that was accepted or is being validated. No peer is penalized.
     Copy,
-    /// The timestamp is in the future. The local clock may be the wrong one.
+    /// The timestamp is in the future. No peer is penalized, because this node's clock may be wrong.
     Early,
     /// The message failed a basic check that every node runs before forwarding, so the forwarder is
     /// penalized.
@@ -104,7 +104,7 @@ impl Intake {
             }
             error => Stopped::Forged(error.to_string()),
         })?;
-        // Chain IDs are case-insensitive, as in go-header.
+        // Chain IDs are case-insensitive, as in go-header, the library that ev-node uses.
         if !item.chain_id().eq_ignore_ascii_case(&self.chain_id) {
             let shown: String = item.chain_id().chars().take(64).collect();
             return Err(Stopped::Refused(format!("it belongs to chain {shown:?}")));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_goes_no_further_whatever_its_hint_says() {
+    fn a_duplicate_is_stopped_regardless_of_its_da_height_hint() {
         let mut intake = intake();
         let key = look(&mut intake, &header("chain", NOW, 0)).expect("it is new");
         assert_eq!(look(&mut intake, &header("chain", NOW, 5)), Err(Stopped::Copy));
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_honest_forwards_what_lies_before_the_chain_begins() {
+    fn a_header_below_the_initial_height_is_refused() {
         let mut intake = intake();
         let mut before = header("chain", NOW, 0);
         before.signed.header.height = Height(2);

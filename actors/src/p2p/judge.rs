@@ -32,12 +32,13 @@ pub enum Judgement {
 
 /// Maximum distance below the tip at which items are still forwarded, in blocks.
 const MAX_BELOW_TIP: u64 = 64;
-/// Maximum distance above the tip at which items are accepted, in blocks. The member may be far behind.
+/// Maximum distance above the tip at which items are accepted, in blocks. The value is large because this
+/// member may be far behind the leader.
 const MAX_ABOVE_TIP: u64 = 100_000;
 /// Maximum number of entries in each of the maps `ahead` and `forwarded`.
 const MAX_REMEMBERED: usize = 4096;
-/// Maximum number of data items forwarded per height. Several variants can match one header, because a header
-/// does not commit to all of the metadata.
+/// Maximum number of data items forwarded per height. A header does not cover all of the data's metadata, so
+/// several different data items can match the same header.
 const DATA_VARIANTS: u8 = 4;
 
 /// The items forwarded at one height.
@@ -55,8 +56,8 @@ pub struct Judge {
     proposer: Bytes,
     /// Hash and data commitment of each signed header above the tip.
     ahead: BTreeMap<Height, (Hash, Bytes)>,
-    /// The items already forwarded, by height. Each forwarded message goes to every peer, so re-encoded
-    /// copies must not be forwarded again.
+    /// The items already forwarded, by height. This prevents forwarding a re-encoded copy of the same item,
+    /// which would be costly because each forwarded message goes to every peer.
     forwarded: BTreeMap<Height, Forwarded>,
 }
 
@@ -120,8 +121,8 @@ impl Judge {
         self.forwarded.entry(height).or_default()
     }
 
-    /// Removes the headers that the tip has reached. If too many remain, keeps the lowest, which are needed
-    /// first.
+    /// Removes the headers at or below the tip from `ahead`. If too many headers remain, keeps the lowest
+    /// ones, because they are needed first.
     fn forget(&mut self) {
         let tip = self.reader.tip().height;
         self.ahead = self.ahead.split_off(&tip.next());

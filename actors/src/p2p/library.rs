@@ -1,10 +1,10 @@
 //! Serves stored headers and block data to peers.
 //!
-//! Only signed and executed blocks are served (P10). A block counts as executed if this node has executed it,
-//! or if it is below the tip, because the proposer executed it before building the tip. Full and light nodes
-//! serve all their blocks, because the proposer has already published them.
+//! Only signed and executed blocks are served (P10). Every block below the tip counts as executed, because
+//! the proposer executed it before building the tip. A member serves the tip itself once the member has
+//! executed it. Full and light nodes serve all their blocks, because the proposer has already published them.
 //!
-//! Replies are contiguous and bounded in size. After a short reply, the peer requests the rest.
+//! Replies are contiguous and bounded in size. If a reply is cut short, the peer requests the rest.
 
 use std::collections::HashMap;
 
@@ -43,8 +43,8 @@ pub use self::ServedBlocks as Library;
 
 /// Index from data hash to height for a range of recent blocks.
 ///
-/// Requests by hash extend the index. Each block body is read only once, and only a few are read per request.
-/// A request for an unknown hash therefore costs no more than a request for a known one.
+/// The index is built lazily: each request by hash reads a few more block bodies, and no body is read twice.
+/// This per-request limit also bounds the cost of a request for an unknown hash.
 #[derive(Debug, Default)]
 struct Hashes {
     heights: HashMap<Hash, Height>,
@@ -114,8 +114,8 @@ impl ServedBlocks {
         !self.signer.pub_key.is_empty()
     }
 
-    /// Loads the signer that a full or light node has stored, in case no header has been gossiped since
-    /// startup.
+    /// Loads the signer from the store of a full or light node, if its public key is still unknown. This is
+    /// needed if no header has been gossiped since startup.
     fn learn_from_store(&mut self) {
         if self.signer.pub_key.is_empty()
             && let Some(follow) = self.reader.follow().filter(|follow| !follow.signer.pub_key.is_empty())
@@ -132,8 +132,8 @@ impl ServedBlocks {
     pub fn newest(&self) -> Result<Option<Height>, StoreError> {
         let (tip, headers_only) = (self.reader.tip().height, self.reader.is_headers_only());
         // A full or light node serves its tip even before executing it, because the proposer has already
-        // published that block (P10). The requester may be a sequencer about to sign the next height, so it
-        // must learn the true height.
+        // published that block (P10). Withholding the tip would be dangerous: the requester may be a
+        // sequencer that checks the chain's height before it signs the next block.
         let given = if self.reader.follow().is_some() { tip } else { self.executed };
         let mut height = given.max(tip.previous()).min(tip);
         let lowest = Height(height.0.saturating_sub(UNSIGNED_TAIL)).max(self.reader.initial_height());
@@ -215,7 +215,8 @@ impl ServedBlocks {
     fn range(&self, service: Service, from: Height, last: Height) -> Result<Vec<HeaderResponse>, StoreError> {
         let (mut responses, mut bytes, mut height) = (vec![], 0, from);
         // Each block's data contains the hash of the previous block's data. On a full node that started from
-        // a snapshot, this hash may be wrong. End the reply before a block with a wrong hash.
+        // a snapshot, this hash may be wrong. If a block has a wrong hash, omit that block and all later ones
+        // from the reply.
         let checks_links = self.reader.pruned() > Height(0) && self.reader.follow().is_some();
         let mut before = None;
         while height <= last {
@@ -282,7 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_body_is_read_once_the_new_ones_first() {
+    fn the_hash_index_reads_each_body_once_and_new_blocks_first() {
         let mut hashes = Hashes::default();
         let read = |hashes: &mut Hashes, newest, times| {
             let read = |_| {

@@ -16,7 +16,8 @@ pub(super) const ENVELOPE: usize = 1024;
 /// Size in bytes at which no more blocks are added to the tail.
 const MAX_TAIL: usize = 8 << 20;
 
-/// Messages to publish in order, and the size of any message omitted for being too large.
+/// Messages to publish in order. If a message was too large and had to be omitted, `too_large` holds its
+/// size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Messages {
     pub(super) messages: Vec<(Service, Bytes)>,

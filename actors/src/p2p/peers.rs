@@ -49,7 +49,8 @@ impl Default for Config {
             // Each block needs two messages, and the block time can be as short as one millisecond.
             messages_per_second: 2000,
             burst: 4000,
-            // Each forged message costs two signature checks, and ev-node peers forward them without limit.
+            // Keep this limit low, because each forged message costs two signature checks. ev-node peers
+            // forward forged messages without any limit.
             forged_per_second: 20,
             forged_burst: 200,
             asks_per_peer: 4,
@@ -275,8 +276,8 @@ impl Peers {
 
     /// Updates a peer's score, and bans the peer at the minimum score.
     ///
-    /// Has no effect on a banned peer. Messages sent before the ban may be validated after it, and they must
-    /// not extend the ban.
+    /// Has no effect on a peer that is already banned. Messages that the peer sent earlier may still be in
+    /// validation when the ban begins, and their verdicts must not extend the ban.
     pub fn did(&mut self, peer: &PeerId, deed: PeerBehaviour, now: Instant) -> Consequence {
         if self.is_banned(peer, now) {
             return Consequence::None;
@@ -367,8 +368,8 @@ impl Peers {
         let mut fit: Vec<(&PeerId, &Peer)> = self.connected.iter().filter(|(_, peer)| peer.serves).collect();
         let rank = |peer: &Peer| {
             let speed = peer.speed.unwrap_or(1000.0) / (peer.open + 1) as f64;
-            // Only distinguish good from bad scores. A higher score mostly means that the peer was used more
-            // often.
+            // Use the score only to separate good peers from bad ones. Among good peers, a higher score
+            // mostly means that the peer was used more often.
             (peer.score < -20, speed)
         };
         fit.sort_by(|(_, one), (_, other)| {
@@ -478,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_forgotten_for_a_new_ban_may_connect_again() {
+    fn a_peer_evicted_from_a_full_ban_table_is_unbanned() {
         let now = Instant::now();
         let mut peers = Peers::new(Config { max_bans: 1, ..Config::default() });
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
@@ -492,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_nothing_to_do_with_the_chain_is_named_after_a_while() {
+    fn a_peer_that_neither_serves_nor_subscribes_is_listed_as_idle() {
         let (mut peers, now) = table(&["serves"]);
         let after = Duration::from_secs(60);
         for peer in ["listens", "idles"] {
@@ -539,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_peer_did_before_it_was_banned_makes_the_ban_no_longer() {
+    fn offences_reported_during_a_ban_do_not_extend_it() {
         let (mut peers, now) = table(&["a"]);
         let a = PeerId::from("a");
         let first = Duration::from_secs(600);
@@ -555,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_rejected_messages_ban_and_time_forgives_fewer() {
+    fn four_rejected_messages_cause_a_ban_but_three_decay_to_zero() {
         let (mut peers, now) = table(&["a", "b"]);
         let (a, b) = (PeerId::from("a"), PeerId::from("b"));
         let rejected = PeerBehaviour::Gossiped(Verdict::Reject);
@@ -573,7 +574,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_banned_for_silence_or_haste_or_for_having_nothing() {
+    fn timeouts_empty_replies_and_rate_limits_never_cause_a_ban() {
         let (mut peers, now) = table(&["a", "b"]);
         let a = PeerId::from("a");
         for _ in 0..1000 {
@@ -600,7 +601,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fast_are_asked_first_and_nobody_too_much() {
+    fn fast_peers_are_queried_first_up_to_their_request_limit() {
         let (mut peers, now) = table(&["fast", "slow"]);
         let (fast, slow) = (PeerId::from("fast"), PeerId::from("slow"));
         let served = |millis| PeerBehaviour::Served { bytes: 100_000, took: Duration::from_millis(millis) };
@@ -631,7 +632,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_answer_counts_as_several_questions() {
+    fn a_large_reply_counts_as_several_requests() {
         let (mut peers, now) = table(&["a"]);
         let (a, per_second) = (PeerId::from("a"), Config::default().questions_per_second);
         let asked = (0..per_second).take_while(|_| {
@@ -644,7 +645,7 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_of_bans_is_bounded() {
+    fn the_ban_table_is_bounded() {
         let (mut peers, now) = table(&[]);
         for number in 0..5000u32 {
             let peer = PeerId::from(&*format!("peer {number}"));

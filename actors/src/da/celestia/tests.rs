@@ -44,7 +44,7 @@ fn the_token_is_trimmed_checked_and_never_shown() {
 }
 
 #[test]
-fn a_status_is_told_apart_by_what_helps_against_it() {
+fn http_statuses_map_to_da_errors() {
     let fate = |status: u16, body: &str| {
         let status = StatusCode::from_u16(status).unwrap();
         check_status(status, body.as_bytes(), None).map_err(|error| error.reason())
@@ -63,7 +63,7 @@ fn a_status_is_told_apart_by_what_helps_against_it() {
 }
 
 #[test]
-fn only_what_runs_on_this_machine_is_reached_without_a_proxy() {
+fn only_local_addresses_bypass_the_proxy() {
     let local = |address: &str| is_local(&Url::parse(address).unwrap());
     assert!(local("http://localhost:1") && local("http://127.0.0.1:1") && local("http://[::1]:1"));
     assert!(!local("http://da.example:1") && !local("http://10.0.0.1:1"));

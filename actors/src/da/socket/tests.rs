@@ -71,7 +71,7 @@ async fn a_server_that_pings_but_never_answers_pings_is_alive() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_says_nothing_is_gone_after_half_a_minute() {
+async fn a_silent_connection_is_closed_after_the_idle_timeout() {
     let mut connected = connected().await;
     let answer = connected.call(1).await;
     let started = Instant::now();
@@ -81,7 +81,7 @@ async fn a_server_that_says_nothing_is_gone_after_half_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_find_the_calls_they_belong_to_in_any_order() {
+async fn responses_are_matched_to_their_calls_in_any_order() {
     let mut connected = connected().await;
     let (first, second, third) = (connected.call(1).await, connected.call(2).await, connected.call(3).await);
     drop(second);
@@ -93,7 +93,7 @@ async fn answers_find_the_calls_they_belong_to_in_any_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_json_rpc_ends_the_connection() {
+async fn a_frame_that_is_not_json_rpc_closes_the_connection() {
     let mut connected = connected().await;
     let answer = connected.call(1).await;
     connected.send_text("<html>").await;
@@ -102,7 +102,7 @@ async fn what_is_not_json_rpc_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscriber_hears_its_own_channel_until_it_is_closed() {
+async fn a_subscriber_receives_only_its_own_channel_until_it_is_closed() {
     let mut connected = connected().await;
     let mut own = connected.subscribe(1, 5).await;
     let mut other = connected.subscribe(2, 6).await;
@@ -160,7 +160,7 @@ async fn a_slow_subscriber_loses_only_its_own_newest_events() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_that_nobody_needs_ends() {
+async fn the_connection_closes_when_its_last_sender_is_dropped() {
     let Connected { outbox, server, task } = connected().await;
     drop(outbox);
     task.await.unwrap();

@@ -85,8 +85,9 @@ fn plain_headers_are_accepted_only_before_the_first_envelope() {
     assert_eq!(decoder.strict_from(), Some(DaHeight(20)));
     assert!(!is_taken(&mut decoder, 21));
     assert!(is_taken(&mut decoder, 19), "what lies below may be read again");
-    // A later envelope does not change `strict_from`, but an earlier one lowers it. Envelopes can arrive out
-    // of order, because the retriever reads the DA heights that peers report first.
+    // An envelope at a higher DA height does not change `strict_from`, but an envelope at a lower DA height
+    // lowers it. Envelopes can arrive out of order, because the retriever reads ahead when a peer reports the
+    // DA height of a block.
     for (at, from) in [(40, 20), (15, 15)] {
         assert!(matches!(decoder.read(DaHeight(at), &blob(envelope(1).encode())), Found::Piece(_)));
         assert_eq!(decoder.strict_from(), Some(DaHeight(from)));

@@ -25,8 +25,8 @@ fn genesis() -> InitChain {
     InitChain { time: Timestamp(1), initial_height: Height(1), chain_id: "kv".into() }
 }
 
-/// Builds a block that updates one key, adds one, rewrites one with the same value, and has one invalid
-/// transaction.
+/// Builds a block with four transactions: an update of a key, a new key, a write that leaves a value
+/// unchanged, and an invalid transaction.
 fn block(height: u64) -> Arc<Block> {
     let texts =
         [format!("a={height}"), format!("{height}=b"), "same=value".to_owned(), "nonsense".to_owned()];
@@ -89,7 +89,8 @@ fn take(
 /// Changes one record of a snapshot and recomputes the chunk hashes.
 fn forged(manifest: &Manifest, chunks: &[Bytes], change: impl Fn(&mut Record)) -> (Manifest, Vec<Bytes>) {
     let mut records = records_in(&chunks[0]).expect("honest");
-    // In testapp mode, the root depends on the `KvTree` entries and not on the current values.
+    // Change a `KvTree` entry if there is one. In testapp mode, the root depends on those entries and not on
+    // the current values.
     let entry = records.iter().position(|record| record.family == baton_storage::Family::KvTree);
     change(&mut records[entry.unwrap_or(0)]);
     let store = Store::create_in_memory(&Disk::new(), options("kv"), Uuid::nil()).expect("an empty disk");
@@ -204,7 +205,7 @@ impl Execution for Plain {
 }
 
 #[test]
-fn an_engine_without_code_for_snapshots_gives_and_takes_them() {
+fn the_default_snapshot_methods_export_and_import_the_state() {
     let Node { store, kv } = node(Roots::Tree, 9);
     let mut source = Plain(kv);
     let (manifest, chunks) = snapshot(&mut source, &store);

@@ -14,8 +14,9 @@ pub struct Limits {
     pub bytes: usize,
     /// Maximum size of one transaction, in bytes.
     pub tx_bytes: usize,
-    /// Number of blocks after which a pending transaction is dropped. The sequencer has presumably refused
-    /// it, for example as a duplicate from before a restart.
+    /// Number of blocks after which a pending transaction is dropped. A transaction that is still pending by
+    /// then was presumably refused by the sequencer, for example because it repeats a transaction from before
+    /// a restart.
     pub max_age: u64,
     /// Number of executed transactions whose position in the chain is cached, for replies to duplicates.
     pub remembered: usize,
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_listed_stays_until_it_is_in_a_block() {
+    fn a_listed_transaction_stays_in_the_pool_until_it_is_in_a_block() {
         let mut pool = pool();
         pool.submit(vec![tx("b=1"), tx("a=1"), tx("b=1")]).unwrap();
         assert_eq!(pool.pending(100), [tx("b=1"), tx("a=1")], "in order of arrival, each once");
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duplicate_gets_the_place_of_the_first_until_a_rollback() {
+    fn a_duplicate_gets_the_position_of_the_original_until_a_rollback() {
         let mut pool = pool();
         pool.executed(Height(1), Hash::of(b"1"), &[tx("a=1"), tx("b=1")]);
         let place = Place { height: Height(1), index: 1, header_hash: Hash::of(b"1") };
@@ -185,11 +186,11 @@ mod tests {
         assert_eq!(pool.submit(vec![tx("b=1")]), Ok(vec![Receipt::Queued(tx("b=1").hash())]));
     }
 
-    /// After a restart, the pool does not know which transactions are in the chain. The sequencer knows, but
-    /// only within its replay window. A transaction that the pool still listed after that window would be
-    /// executed twice (P3).
+    /// After a restart, the pool does not know which transactions are in the chain. The sequencer recognises
+    /// such duplicates, but only within its replay window. If the pool kept listing a duplicate until the
+    /// window had passed, the transaction would be executed twice (P3).
     #[test]
-    fn what_the_sequencer_found_in_the_chain_is_listed_no_more() {
+    fn a_transaction_found_in_the_chain_is_no_longer_listed() {
         let mut pool = pool();
         pool.submit(vec![tx("a=1"), tx("b=1")]).unwrap();
         let place = Place { height: Height(1), index: 0, header_hash: Hash::of(b"1") };
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_pool_takes_all_or_nothing() {
+    fn a_submission_over_a_limit_is_refused_as_a_whole() {
         let mut pool = pool();
         pool.submit(vec![tx("a=1"), tx("b=1")]).unwrap();
         let full = SubmitError::QueueFull { txs: 2, bytes: 6 };
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_block_takes_is_dropped_and_memory_has_a_bound() {
+    fn old_transactions_expire_and_the_position_cache_is_bounded() {
         let mut pool = pool();
         pool.submit(vec![tx("a=1")]).unwrap();
         for height in 1..=2 {

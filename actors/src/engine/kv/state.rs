@@ -18,8 +18,9 @@ use crate::engine::{ImportProgress, ImportStep};
 /// Key prefix of imported leaves that are not yet in the tree. It cannot collide with node keys, which begin
 /// with a depth of at most 64.
 ///
-/// The store sorts these leaves by key hash. Inserting them in that order writes each tree node about once,
-/// regardless of the number of keys.
+/// The prefix is followed by the hash of the leaf's key, so the store sorts the leaves by that hash. The
+/// import inserts the leaves in this order, and therefore writes each tree node about once, regardless of the
+/// number of keys.
 const UNSORTED: u8 = 0xfe;
 
 /// Number of leaves inserted into the tree per import step.

@@ -1,9 +1,9 @@
-//! State roots compatible with testapp, ev-node's example application. Needed for chains that testapp
-//! started, or whose full nodes run testapp.
+//! State roots compatible with testapp, ev-node's example application. Needed if testapp started the chain,
+//! or if the chain's full nodes run testapp.
 //!
 //! Every assignment creates an entry `/height/<height>/<key>`. The root is the concatenation of
-//! `<entry>:<value>;` for all entries in sorted order. It grows with the chain and is held in memory, so this
-//! mode only suits experiments with ev-node.
+//! `<entry>:<value>;` for all entries in sorted order. The root grows with the chain and is held in memory,
+//! so this mode only suits experiments with ev-node.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_cleaned_as_gos_datastore_does_it() {
+    fn entry_names_are_normalised_like_go_datastore_keys() {
         let clean = |key: &str| String::from_utf8(entry(Height(7), key.as_bytes()).to_vec()).expect("text");
         assert_eq!(clean("a"), "/height/7/a");
         assert_eq!(clean("/a//b/./c/"), "/height/7/a/b/c");
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_in_the_store_and_are_taken_back() {
+    fn entries_are_persisted_and_can_be_rolled_back() {
         let backend: Arc<dyn Backend> = Arc::new(Disk::new().attach());
         let mut app = Testapp::default();
         let mut root = vec![app.hash()];

@@ -14,7 +14,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A simulated disk that loses unsynced writes in a crash, with read counters.
+/// A simulated disk with read counters. The disk loses unsynced writes in a crash.
 #[derive(Default)]
 struct Rig {
     disk: Disk,
@@ -182,7 +182,7 @@ fn model(map: &mut BTreeMap<Bytes, Bytes>, block: &Block) {
 }
 
 #[test]
-fn the_root_of_known_states_stays_what_it_is() {
+fn known_states_have_fixed_roots() {
     let (_, mut kv) = kv();
     let genesis = now(kv.init_chain(genesis())).unwrap();
     assert_eq!(genesis.to_string(), "df3f619804a92fdb4057192dc43dd748ea778adc52bc498ce80524c014b81119");
@@ -192,7 +192,7 @@ fn the_root_of_known_states_stays_what_it_is() {
 }
 
 #[test]
-fn invalid_transactions_are_skipped_and_say_why() {
+fn invalid_transactions_are_skipped_with_a_reason() {
     let (_, mut kv) = kv();
     let executed = run(&mut kv, &texts(1, &["a=1", "hello", "", "=x", " a = 2 "]));
     let skipped = |reason: &str| TxResult::Skipped(reason.into());
@@ -249,7 +249,7 @@ fn a_chain_may_begin_at_any_height() {
 }
 
 #[test]
-fn only_so_many_blocks_can_be_taken_back() {
+fn rollback_is_limited_by_undo_blocks_and_by_pruning() {
     let rig = Rig::default();
     let mut kv = started(&rig, Config { undo_blocks: 3, ..Config::default() });
     for height in 1..=10 {
@@ -302,7 +302,7 @@ fn a_block_over_the_undo_limit_executes_but_cannot_roll_back() {
 }
 
 #[test]
-fn a_state_taken_back_leaves_nothing_behind() {
+fn a_rollback_to_genesis_leaves_no_records_behind() {
     let (rig, mut kv) = kv();
     let tree = rig.entries(Family::KvTree);
     let many: Vec<String> = (0..200).map(|key| format!("k{key}=v")).collect();
@@ -319,7 +319,7 @@ fn a_state_taken_back_leaves_nothing_behind() {
 }
 
 #[test]
-fn final_heights_never_rise_above_what_is_executed_nor_fall() {
+fn set_final_never_lowers_the_height_or_exceeds_the_executed_one() {
     let (_, mut kv) = kv();
     run(&mut kv, &texts(1, &[]));
     run(&mut kv, &texts(2, &[]));
@@ -332,7 +332,7 @@ fn final_heights_never_rise_above_what_is_executed_nor_fall() {
 }
 
 #[test]
-fn the_filter_keeps_the_order_and_postpones_what_does_not_fit() {
+fn the_filter_keeps_the_order_and_postpones_txs_that_do_not_fit() {
     use FilterStatus::{Ok, Postpone, Remove};
     let (_, mut kv) = kv();
     let txs = [&b""[..], b"a=1", b"hello", b"a=12345", b"a=2", b"a=123456789"].map(tx).to_vec();
@@ -373,7 +373,7 @@ fn a_state_with_roots_of_the_other_kind_is_refused() {
 }
 
 #[test]
-fn a_block_costs_what_it_changes_and_not_what_is_there() {
+fn reads_per_block_depend_on_its_changes_not_on_the_state_size() {
     let (rig, mut kv) = kv();
     let many: Vec<Tx> = (0..20_000).map(|key| tx(format!("k{key}=v").as_bytes())).collect();
     run(&mut kv, &block(1, many));
@@ -390,7 +390,7 @@ fn a_block_costs_what_it_changes_and_not_what_is_there() {
 }
 
 #[test]
-fn nodes_read_together_from_rocksdb_give_the_root_of_the_map() {
+fn batched_node_reads_from_rocksdb_give_the_reference_root() {
     let directory = tempfile::tempdir().unwrap();
     let rocks: Arc<dyn Backend> = Arc::new(Rocks::open(directory.path()).unwrap());
     let mut map = BTreeMap::new();
@@ -430,7 +430,7 @@ fn a_damaged_tree_is_noticed() {
 }
 
 #[test]
-fn damage_below_a_running_app_is_written_over() {
+fn a_damaged_node_that_is_cached_is_overwritten_by_the_next_block() {
     let (rig, mut kv) = kv();
     run(&mut kv, &texts(1, &["a=1"]));
     let (key, _) = rig.entries(Family::KvTree).remove(0);
@@ -457,7 +457,7 @@ fn a_block_is_one_write_and_no_sync() {
 }
 
 #[test]
-fn rocksdb_and_its_twin_have_the_same_states() {
+fn rocksdb_and_the_memory_backend_reach_the_same_states() {
     let directory = tempfile::tempdir().unwrap();
     let rig = Rig::default();
     let config = Config { undo_blocks: 2, ..Config::default() };
@@ -481,7 +481,7 @@ fn rocksdb_and_its_twin_have_the_same_states() {
 }
 
 #[test]
-fn a_full_disk_changes_nothing_and_passes() {
+fn a_full_disk_leaves_the_state_unchanged_and_a_retry_succeeds() {
     let (rig, mut kv) = kv();
     rig.fail(Some(StoreError::Full("no room".into())));
     let next = texts(1, &["a=1"]);
@@ -491,9 +491,10 @@ fn a_full_disk_changes_nothing_and_passes() {
     assert_eq!(run(&mut kv, &next).height, Height(1));
 }
 
-/// After the failed write, the cache of upper levels still holds nodes of the failed block.
+/// After the failed write, the cache of the tree's upper levels still holds nodes of the failed block. The
+/// next block must not use them.
 #[test]
-fn a_block_whose_write_failed_leaves_nothing_in_the_next_root() {
+fn a_block_whose_write_failed_does_not_affect_the_next_root() {
     let ((rig, mut kv), (_, mut twin)) = (kv(), kv());
     for kv in [&mut kv, &mut twin] {
         run(kv, &texts(1, &["a=1", "b=1"]));
@@ -506,7 +507,7 @@ fn a_block_whose_write_failed_leaves_nothing_in_the_next_root() {
 }
 
 #[test]
-fn a_write_that_failed_but_is_there_is_noticed() {
+fn a_write_that_reported_failure_but_persisted_is_detected() {
     let (rig, mut kv) = kv();
     let fail = |effect| match effect {
         Effect::AfterWrite => EffectOutcome::Fail(StoreError::Io("timed out".into())),

@@ -165,8 +165,8 @@ const UPPER_LEVELS: usize = 4;
 
 /// Cache of the nodes in the upper levels, with their hashes.
 ///
-/// A stale node does not match the hash in its parent and is read from the store instead. Rollbacks and
-/// failed writes therefore need no explicit invalidation.
+/// A cached node is used only if it matches the hash in its parent. Otherwise the node is stale, and is read
+/// from the store. Rollbacks and failed writes therefore need no explicit invalidation.
 #[derive(Debug, Default)]
 pub(super) struct UpperCache(HashMap<Path, (Hash, Node)>);
 
@@ -183,8 +183,8 @@ impl UpperCache {
     }
 }
 
-/// Maximum number of changes whose nodes are prefetched together. Each change needs up to a kilobyte per
-/// level.
+/// Maximum number of changes whose nodes are prefetched together. This bounds memory use: the prefetched
+/// nodes take up to a kilobyte per change and tree level.
 const MAX_PREFETCH_CHANGES: usize = 1024;
 
 /// Decodes a stored node after checking it against the hash in its parent.

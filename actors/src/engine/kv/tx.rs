@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_assignment_says_why() {
+    fn a_malformed_transaction_is_refused_with_a_reason() {
         assert_eq!(read(b""), Err("empty"));
         assert_eq!(read(b"hello"), Err("not key=value"));
         assert_eq!(read(b"=x"), Err("empty key"));

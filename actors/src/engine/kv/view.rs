@@ -62,8 +62,8 @@ impl View {
         self.backend.get(Family::KvState, key)
     }
 
-    /// Lists entries in key order until either limit is reached. The listing is not atomic: it may reflect
-    /// part of a block that is executed concurrently.
+    /// Lists entries in key order until either limit is reached. The listing is not atomic: if a block is
+    /// executed meanwhile, the listing may show only some of that block's changes.
     ///
     /// # Errors
     ///

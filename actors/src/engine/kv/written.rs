@@ -1,5 +1,7 @@
-//! Cache of recently written values. It saves a store read when a block overwrites such a value and needs the
-//! old one for its undo record.
+//! Cache of recently written values.
+//!
+//! When a block overwrites a key, the block's undo record needs the key's old value. If that value is cached,
+//! it need not be read from the store.
 
 use baton_messages::types::Hash;
 use bytes::Bytes;
@@ -9,9 +11,9 @@ const MAX_BYTES: usize = 4 << 20;
 /// Memory overhead of an entry, in addition to its key and value.
 const ENTRY_BYTES: usize = 160;
 
-/// Cached values, tagged with the hash of the last executed block. A lookup must name that hash, so only the
-/// block's child can use the values. Rollbacks, snapshot imports and failed writes therefore need no explicit
-/// invalidation.
+/// Cached values, tagged with the hash of the last executed block. A lookup succeeds only if it passes the
+/// same hash, so the values are used only to execute a child of that block. Rollbacks, snapshot imports and
+/// failed writes therefore need no explicit invalidation.
 #[derive(Debug, Default)]
 pub(super) struct WriteCache {
     after: Option<Hash>,
