@@ -67,8 +67,8 @@ pub struct Links {
     pub offer: Recipient<Offer>,
     /// Receives reports about peers that sent invalid pieces.
     pub report: Recipient<ReportPeer>,
-    /// Receives the DA heights at which peers claim that blocks are posted. `None` if the node does not read
-    /// DA.
+    /// Receives the DA heights at which blocks were posted, according to peers. `None` if the node does not
+    /// read DA.
     pub hint: Option<Recipient<DaHint>>,
 }
 
@@ -108,7 +108,7 @@ enum Next {
 /// The state from which the next request is chosen.
 #[derive(Clone, Copy, Debug, Default)]
 struct Plan {
-    /// The highest height that peers are known to have.
+    /// The highest block height that peers are known to have.
     highest: Height,
     /// The height up to which all blocks have been requested.
     requested: Height,
@@ -145,8 +145,8 @@ impl Plan {
         self.highest = self.highest.max(height);
     }
 
-    /// Records the reply to a range request: `headers` headers arrived, the first `whole` of them with their
-    /// data.
+    /// Records the reply to a range request. `headers` is the number of headers received. `whole` is the
+    /// number of complete blocks (header and data) at the start of the range.
     ///
     /// The next range starts at the first incomplete block, because blocks after a gap cannot be stored.
     fn on_range_reply(&mut self, from: Height, headers: u64, whole: u64) {
@@ -165,8 +165,9 @@ impl Plan {
 enum Round {
     /// The highest known height of the chain.
     Heads(Height),
-    /// A range request returned `headers` headers, the first `whole` of them with their data. `seen` is the
-    /// highest header that the syncer has received from any source.
+    /// The reply to a range request. `headers` is the number of headers received, and `whole` is the number
+    /// of complete blocks at the start of the range. `seen` is the height of the highest header that the
+    /// syncer has received from any source.
     Received { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height },
 }
 
@@ -332,9 +333,9 @@ impl RoundTask {
                 Ok(Payload::Wire | Payload::Custom) => {
                     good.push(Candidate { piece: Piece::Checked(signed), origin });
                 }
-                // Pass these headers to the syncer as unchecked. The signature of a legacy header may also
-                // fit a second encoding (hazard H21). A header with a future timestamp may become valid
-                // later.
+                // Mark these headers as unchecked, so that the syncer checks them itself. The signature of a
+                // header in the legacy format may also be valid for a second encoding (hazard H21). A header
+                // with a future timestamp may become valid later.
                 Ok(Payload::Legacy) | Err(Invalid::FromTheFuture { .. }) => {
                     good.push(Candidate { piece: Piece::Header(signed), origin });
                 }
@@ -369,8 +370,8 @@ impl RoundTask {
         Ok((taken.judged, taken.highest))
     }
 
-    /// Sends the highest DA height that the peers reported to the DA retriever. The retriever's in-order read
-    /// covers the lower heights.
+    /// Sends the DA retriever a hint: the highest DA height that the peers reported for these blocks. Lower
+    /// DA heights need no hint, because the retriever reads them in order anyway.
     fn hint(&self, headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) {
         let Some(link) = &self.links.hint else { return };
         let hints = headers.iter().map(|given| given.item.da_height_hint);
@@ -385,7 +386,8 @@ const fn is_wrong(judged: &PieceStatus) -> bool {
     matches!(judged, PieceStatus::Invalid(_))
 }
 
-/// Returns the number of leading headers whose data was received or is empty.
+/// Counts the complete blocks at the start of `headers`. A block is complete if its data was received or if
+/// it is empty.
 fn whole(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
     let heights = data.iter().filter_map(|given| given.item.data.metadata.as_ref());
     let heights: BTreeSet<Height> = heights.map(|metadata| metadata.height).collect();
@@ -406,8 +408,9 @@ fn height_of(piece: &Piece) -> Option<Height> {
     }
 }
 
-/// Returns the number of leading blocks for which the syncer had room, or `u64::MAX` if it had room for all.
-/// The remaining blocks are requested again before any later ones.
+/// Counts the blocks from height `from` up to the first block for which the syncer had no room. Returns
+/// `u64::MAX` if the syncer had room for all blocks. The next range request starts at the first block that
+/// did not fit.
 fn taken(from: Height, heights: &[Option<Height>], judged: &[PieceStatus]) -> u64 {
     let ignored = heights.iter().zip(judged).filter(|(_, judged)| **judged == PieceStatus::Ignored);
     let first = ignored.filter_map(|(height, _)| *height).min();
@@ -449,7 +452,7 @@ mod tests {
     const FIRST: Height = Height(1);
 
     #[test]
-    fn ranges_follow_each_other_up_to_what_peers_have() {
+    fn consecutive_ranges_are_requested_up_to_the_peers_height() {
         let mut plan = Plan::default();
         assert_eq!(plan.next(Height(0), FIRST, 10, true), Next::Head);
         plan.highest = Height(25);
@@ -468,7 +471,8 @@ mod tests {
         assert_eq!(plan.next(Height(9), FIRST, 10, false), Next::Nothing, "all of it was asked for");
     }
 
-    /// A data reply of 64 MiB may hold only a few large blocks, while the header reply holds all 512.
+    /// A data reply is limited to 64 MiB, so it may cover only a few large blocks. The header reply for the
+    /// same range still covers all 512 blocks.
     #[test]
     fn where_data_end_early_the_next_range_begins() {
         let header = |height: u64, data_hash: &'static [u8]| {
@@ -505,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_get_in_is_asked_for_again() {
+    fn blocks_are_requested_again_when_the_tip_stalls() {
         let mut plan = Plan { highest: Height(20), ..Plan::default() };
         assert_eq!(plan.next(Height(5), FIRST, 100, false), Next::Range(Height(6), 15));
         plan.on_range_reply(Height(6), 15, 15);
@@ -522,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_that_nobody_has_is_forgotten() {
+    fn a_reported_height_is_forgotten_if_no_peer_serves_its_blocks() {
         let mut plan = Plan { highest: Height(1_000_000), ..Plan::default() };
         assert_eq!(plan.next(Height(5), FIRST, 10, false), Next::Range(Height(6), 10));
         plan.on_range_reply(Height(6), 0, 0);
@@ -538,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_of_the_chain_elsewhere_is_asked_for_too() {
+    fn heights_known_from_other_sources_are_requested_too() {
         let mut plan = Plan { highest: Height(6), ..Plan::default() };
         assert_eq!(plan.next(Height(5), FIRST, 10, false), Next::Range(Height(6), 1));
         plan.on_range_reply(Height(6), 1, 1);
@@ -549,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_that_begins_further_up_is_asked_for_from_there() {
+    fn requests_start_at_the_initial_height_of_the_chain() {
         let mut plan = Plan { highest: Height(8), ..Plan::default() };
         assert_eq!(plan.next(Height(0), Height(5), 10, false), Next::Range(Height(5), 4));
     }

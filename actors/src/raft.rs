@@ -1,8 +1,10 @@
 //! The Raft actor, which owns openraft, its store and its transport.
 //!
-//! The actor replicates the producers' proposals and notifies other actors of applied entries and leadership
-//! changes. Proposals are fenced: each carries the term of its grant, and openraft refuses it before the
-//! append if that term has ended. The state machine checks the term again when it applies the entry.
+//! The actor replicates the proposals of the producers (the actors that run only on the leader). It notifies
+//! other actors of applied entries and leadership changes.
+//!
+//! Each proposal carries the term of its grant. If that term has ended, openraft refuses the proposal and
+//! does not append it. The state machine checks the term again when it applies the entry.
 //!
 //! A storage error stops the openraft instance, but not the process. The actor then reopens the store with
 //! exponential backoff and starts a new instance (P8).
@@ -69,7 +71,8 @@ use opening::{open, released};
 
 pub(crate) type Openraft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// Raft settings. The node's configuration validates the relations between the durations.
+/// Raft settings. The node checks that the durations are consistent with each other when it validates its
+/// configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node's entry in the membership.
@@ -84,11 +87,11 @@ pub struct Config {
     pub election_timeout_max: Duration,
     /// Number of log entries between snapshots.
     pub snapshot_after: u64,
-    /// Number of log entries retained before the last snapshot.
+    /// Number of log entries that are retained even though the last snapshot covers them.
     pub keep_entries: u64,
     /// Maximum size of the retained log records, in bytes. Block bodies do not count and are not purged.
     pub keep_bytes: u64,
-    /// The way to form or join a cluster if this node has no membership.
+    /// How this node forms or joins a cluster if it has no membership.
     pub bootstrap: Bootstrap,
     /// Random cluster id, used only if this node forms a new cluster.
     pub fresh_cluster: Uuid,
@@ -116,8 +119,8 @@ pub struct Links {
     pub told: Recipient<ConditionReceived>,
     /// Notified of membership changes.
     pub members: Vec<Recipient<MembersChanged>>,
-    /// Recipients that keep a record of applied blocks, such as the journal. A busy recipient misses the
-    /// message, which leaves a gap in its record.
+    /// Recipients that keep a record of applied blocks, such as the journal. If a recipient's mailbox is
+    /// full, the message is dropped, which leaves a gap in that record.
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// Receives the transactions that other members forward to this leader.
     pub forwarded: Recipient<ForwardedTxs>,
@@ -127,9 +130,10 @@ pub struct Links {
     pub standing: Vec<Recipient<MembershipDenialChanged>>,
     /// Provides the current DA height. `None` on a witness.
     pub da_head: Option<Recipient<GetDaHead>>,
-    /// Receive the members' reports of their DA submissions.
+    /// Recipients of the members' reports about their DA submissions.
     pub da_reports: Vec<Recipient<DaReported>>,
-    /// Receives the blocks that the leader's engine built. `None` if the local engine does not use hints.
+    /// Receives hints: the blocks that the leader's engine built. `None` if the local engine does not use
+    /// hints.
     pub hints: Option<Recipient<HintShared>>,
     /// The engine state snapshots that this node serves to other members.
     pub snapshots: Option<Snapshots>,
@@ -155,8 +159,9 @@ pub struct Raft {
     store: Store,
     pub(crate) shared: Arc<ClusterState>,
     raft: Option<Openraft>,
-    /// Token that each instance's state machine holds until it is dropped. A state machine may still be
-    /// applying entries after its instance has shut down.
+    /// Token that shows whether a state machine is still alive: each state machine holds a clone. A state
+    /// machine may still be applying entries after its openraft instance has shut down, so the next instance
+    /// waits until that clone is dropped.
     machine: Arc<()>,
     /// The reason why no instance is running.
     trouble: Option<String>,
@@ -185,7 +190,7 @@ pub struct Raft {
     /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
-    /// Members with a status report from this node in flight.
+    /// Members that have not yet replied to this node's last status report.
     pub(crate) reports_in_flight: BTreeSet<MemberId>,
     /// State of the build hints sent to other members' engines.
     pub(crate) hints: crate::members::hints::Hints,
@@ -275,8 +280,8 @@ impl Raft {
         ctx.spawn(opening.into_actor(self).map(|raft, this, ctx| this.end_open(raft, ctx)));
     }
 
-    /// Returns a future that starts an instance on the open store, once the previous instance has released
-    /// it.
+    /// Returns a future that waits until the previous openraft instance has released the store, and then
+    /// starts a new instance.
     fn opening(&self) -> impl Future<Output = Result<Openraft, Error>> + use<> {
         let network = Network {
             transport: self.shared.transport.clone(),
@@ -337,8 +342,10 @@ impl Raft {
         self.begin_reopen(fatal.to_string(), ctx);
     }
 
-    /// Reopens the store if it has failed. openraft detects a failure only when it writes, and it writes
-    /// nothing while the node waits for a cluster.
+    /// Reopens the store if it has failed.
+    ///
+    /// This check is needed because openraft notices a store failure only when it writes. While the node
+    /// waits to join a cluster, openraft writes nothing.
     fn check_store(&mut self, ctx: &mut Context<Self>) {
         if self.raft.is_some()
             && let Some(trouble) = self.store.trouble()
@@ -367,7 +374,8 @@ impl Raft {
         self.links.health.do_send(RaftHealthChanged { trouble: Some(trouble.clone()) });
         self.trouble = Some(trouble);
         if let Some(trouble @ (StoreError::Corrupt(_) | StoreError::Newer(_))) = self.store.trouble() {
-            // Reopening would hide corruption, and cannot fix data written by a newer version.
+            // Do not reopen the store. Reopening would hide corruption, and it cannot fix data that a newer
+            // version wrote.
             let reason = match trouble {
                 StoreError::Corrupt(reason) => reason,
                 other => other.to_string(),

@@ -1,9 +1,11 @@
 //! The reaper moves transactions from the engine's own pool to the sequencer.
 //!
-//! It runs on the leader only. Transactions stay in the pool, so each round submits them again and the
-//! sequencer ignores duplicates. If the sequencer finds a transaction in the chain, the next round reports
-//! that to the pool. The pool can then drop the transaction while the replay window still recognises it as a
-//! duplicate.
+//! It runs on the leader only, in rounds. A submitted transaction also stays in the pool, so each round
+//! submits it again. The sequencer ignores these duplicates.
+//!
+//! When the sequencer finds that a transaction is already in the chain, the reaper reports this to the pool
+//! in the next round. The pool can then drop the transaction. This must happen before the transaction leaves
+//! the replay window, because the sequencer would no longer recognise it as a duplicate.
 
 use std::time::Duration;
 

@@ -69,8 +69,8 @@ impl RecordFile {
         }
         let mut bytes = if self.torn { b"\n".to_vec() } else { vec![] };
         bytes.extend_from_slice(lines);
-        // Assume a partial line until the write succeeds. A single write keeps lines from different processes
-        // apart.
+        // If the write fails, it may leave a partial line, so set `torn` until it has succeeded. Write all
+        // bytes at once, so that they do not interleave with the lines of other processes.
         self.torn = true;
         self.file.write_all(&bytes)?;
         self.torn = false;
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_has_grown_is_put_aside_and_the_oldest_goes() {
+    fn a_full_file_is_rotated_and_the_oldest_is_deleted() {
         let (_directory, path) = place();
         let mut file = RecordFile::open(&path, Rotation { max_bytes: 8, keep: 2 }).unwrap();
         for line in ["one\n", "two\n", "three\n", "four\n", "longer than it may be\n", "six\n"] {
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_new_file_the_old_one_grows_on_and_none_is_lost() {
+    fn no_line_is_lost_if_rotation_fails() {
         let (_directory, path) = place();
         let mut file = RecordFile::open(&path, Rotation { max_bytes: 8, keep: 2 }).unwrap();
         file.append(b"one\n").unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_was_cut_off_is_ended_before_the_next() {
+    fn a_partial_line_is_terminated_before_the_next_append() {
         let (_directory, path) = place();
         fs::write(&path, "whole\ncut o").unwrap();
         RecordFile::open(&path, Rotation::NEVER).unwrap().append(b"next\n").unwrap();
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tail_begins_with_a_line() {
+    fn the_tail_starts_at_a_line_boundary() {
         let (_directory, path) = place();
         assert_eq!(tail(&path, 10).unwrap(), b"");
         fs::write(&path, "first\nsecond\nthird\n").unwrap();

@@ -1,5 +1,7 @@
-//! Validation rules for a piece (a header or block data) before it is buffered, and for a block before it is
-//! stored.
+//! Validation rules for chain data that a node receives.
+//!
+//! A *piece* is a header or a block's data. Each piece is checked on its own before it is buffered. A
+//! complete block is checked against the tip before it is stored.
 
 use baton_messages::chain::{Data, Header, SignedHeader, State};
 use baton_messages::genesis::Genesis;
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_block_of_a_followed_chain_has_no_free_pass() {
+    fn the_first_block_is_checked_against_the_genesis() {
         let check = |header: &Header| next(&genesis(), &Tip::default(), &root(), header);
         assert_eq!(check(&first()), Ok(()));
         assert!(matches!(check(&Header { height: Height(4), ..first() }), Err(NotNext::Height { .. })));
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_block_stands_on_the_tip_and_may_have_its_time() {
+    fn a_later_block_must_extend_the_tip_and_may_share_its_timestamp() {
         let tip = Tip { height: Height(3), hash: Hash([7; 32]), time: Timestamp(100), ..Tip::default() };
         let good = Header { height: Height(4), last_header_hash: tip.hash.to_bytes(), ..first() };
         let check = |header: &Header| next(&genesis(), &tip, &root(), header);

@@ -3,8 +3,8 @@
 //! Transactions arrive from clients, the reaper and other members. They are written to disk before they count
 //! as accepted (P3). The executor reads batches without removing them: a transaction stays queued until a
 //! committed block contains it or the engine rejects it (hazard B3). The replay window detects duplicates of
-//! transactions in recent blocks. A follower forwards its queue to the leader, and again to each new leader
-//! (E23).
+//! transactions in recent blocks. A follower forwards its queue to the leader, and forwards it again whenever
+//! the leader changes (hazard E23).
 //!
 //! The sequencer *scans* committed blocks in order: it removes their transactions from the queue and adds
 //! them to the replay window. If a block's body is missing, the scan waits for it. The height of the last
@@ -49,7 +49,8 @@ use window::Window;
 /// Maximum number of blocks scanned before yielding to the other actors on the thread.
 const SCAN_STEP_BLOCKS: u64 = 256;
 
-/// Maximum transaction bytes scanned before yielding, because each block is decoded and hashed.
+/// Maximum transaction bytes scanned before yielding. Scanning takes time per byte, because each block is
+/// decoded and hashed.
 const SCAN_STEP_BYTES: usize = 4 << 20;
 
 /// Delay between two scan steps.
@@ -124,7 +125,8 @@ pub struct Sequencer {
     incoming_txs: usize,
     incoming_bytes: usize,
     appending: bool,
-    /// The value of `scanned` when the oldest submission that is now being written to disk arrived.
+    /// The value that `scanned` had when the oldest submission in the running disk append arrived. `None` if
+    /// no append is running.
     appending_since: Option<Height>,
     refusals: Refusals,
     idle: Vec<oneshot::Sender<()>>,
@@ -141,8 +143,8 @@ pub struct Sequencer {
     trouble: Option<String>,
     /// Problem reported by the disk monitor.
     disk_trouble: Option<String>,
-    /// Name of a member which reports that this node is no longer in the cluster. New transactions are then
-    /// rejected, because they could not be forwarded.
+    /// Name of a member that considers this node removed from the cluster. While this is set, new
+    /// transactions are rejected, because they could not be forwarded.
     stranger_to: Option<String>,
     /// Reply channels of pending shutdown requests. `Some` once shutdown has begun.
     leaving: Option<Vec<oneshot::Sender<()>>>,
@@ -194,11 +196,13 @@ impl Sequencer {
         }
     }
 
-    /// Loads the queue at startup and after the store is reopened. Returns whether it loaded.
+    /// Loads the queue from disk at startup and after the store is reopened. Returns `false` if no load was
+    /// needed.
     ///
-    /// After a reopen, the queue on disk may differ from the queue in memory: an append that reported failure
-    /// may have been stored, and a removal may have been lost. Without a reload, the extra transaction would
-    /// reappear at the next restart. By then, the replay window might no longer recognise it as a duplicate.
+    /// After a reopen, the queue on disk may differ from the queue in memory. An append that reported failure
+    /// may have been stored, and a removal may have been lost. In both cases the disk holds an extra
+    /// transaction. Without a reload, that transaction would reappear at the next restart. By then, the
+    /// replay window might no longer recognise it as a duplicate.
     ///
     /// Scanning restarts from the height stored with the queue, even if that height is below the replay
     /// window.
@@ -215,8 +219,8 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
-        // Start at the stored beginning of the replay window, if there is one. The window would evict earlier
-        // blocks anyway, and reading a thousand full blocks takes many seconds.
+        // If the store has recorded where the replay window begins, do not scan earlier blocks to rebuild the
+        // window. The window would evict them anyway, and reading a thousand full blocks takes many seconds.
         let begin = self.window_start().max(self.store.window_begin()?.unwrap_or_default().previous());
         self.scanned = match checked {
             Some(checked) if !queue.is_empty() => {
@@ -238,7 +242,8 @@ impl Sequencer {
         Ok(true)
     }
 
-    /// Returns the height just below a full-length replay window that ends at the tip.
+    /// Returns the height of the last block before the replay window, assuming that the window has its full
+    /// length and ends at the tip.
     fn window_start(&self) -> Height {
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);
         let window = if planted(Mutation::WindowFromTip) { 0 } else { window };
@@ -295,9 +300,9 @@ impl Sequencer {
             self.store.remove(&done);
             self.scanned = self.scanned.next();
         }
-        // The stored height promises that no transaction in the queue on disk is in a block up to that
-        // height. Do not store it during an append, because an appended transaction may be in a block that
-        // was just scanned.
+        // Storing `scanned` asserts that no transaction in the on-disk queue is in a block up to that height.
+        // This may not hold during an append, because a transaction being appended may be in a block that was
+        // just scanned. So store the height only while no append is running.
         if self.scanned > self.scanned_on_disk && !self.queue.is_empty() && !self.appending {
             self.store.note_checked(self.scanned);
             self.scanned_on_disk = self.scanned;
@@ -306,8 +311,10 @@ impl Sequencer {
         Ok(self.scanned < tip)
     }
 
-    /// Reloads the queue if the store was reopened. An append that failed may be on the disk, and must count towards the
-    /// queue's limits before another transaction is admitted (P9).
+    /// Reloads the queue if the store was reopened.
+    ///
+    /// An append that reported failure may still have reached the disk. Its transactions must count towards
+    /// the queue's limits before another transaction is admitted (P9).
     fn reload_if_reopened(&mut self, ctx: &mut Context<Self>) {
         if self.trouble.is_none() && self.generation != Some(self.store.generation()) {
             self.catch_up_or_report(ctx);
@@ -337,7 +344,7 @@ impl Sequencer {
 
     /// Runs periodic housekeeping that no message triggers.
     fn tick(&mut self, ctx: &mut Context<Self>) {
-        // No message announces the arrival of a missing body.
+        // The scan may be waiting for a block body. No message announces the body's arrival, so retry here.
         if self.trouble.is_some() || self.scanned < self.reader.tip().height {
             self.catch_up_or_report(ctx);
         }

@@ -1,8 +1,9 @@
 //! The signer actor, which signs committed headers and DA blobs with the sequencer key.
 //!
-//! The guard is durable before a header is signed (P2). After any crash, the same header gets the same
-//! signature, and no other header at that height can be signed. If the guard is missing, damaged or
-//! inconsistent with the chain, the signer refuses to sign and reports the reason.
+//! Before the signer signs a header, it records the header's height and hash in the guard file and syncs that
+//! file (P2). After any crash, the same header gets the same signature, and no other header at that height
+//! can be signed. If the guard is missing, damaged or inconsistent with the chain, the signer refuses to sign
+//! and reports the reason.
 //!
 //! Signing and syncing are blocking operations, so the signer runs on its own thread.
 
@@ -81,10 +82,11 @@ pub struct Signer {
     refusal: Option<String>,
     /// The last failure of the guard storage, the audit log or the key. It may be transient.
     trouble: Option<String>,
-    /// Whether the refusal may be temporary, because the guard or the store was behind or an I/O error
-    /// occurred.
+    /// Whether the refusal may be temporary. This is the case after an I/O error, if the guard was behind the
+    /// chain, or if the store was behind the guard.
     recoverable: bool,
-    /// Whether this process started with an empty chain and no guard, so this node has never signed before.
+    /// Whether this process started with an empty chain and no guard. If so, this node has never signed
+    /// before.
     is_new: bool,
     /// The chain progress used in the last guard check.
     progress: Progress,
@@ -199,8 +201,9 @@ impl Signer {
             return Err(SignError::Invalid(format!("the header of block {hash} has another hash")));
         }
         if self.refusal.is_some() && height > self.progress.last_block {
-            // The last guard check may have failed only because the store lagged its log after a crash. This
-            // block is committed, so the store has now reached its height. Check again with that height.
+            // After a crash, the store may not yet have applied all of its log. The last guard check may have
+            // failed for that reason alone. This block is committed, so the store has now reached the block's
+            // height. Repeat the check with that height.
             self.check(&Progress { last_block: height, ..self.progress })?;
         }
         let mut late = None;
@@ -245,9 +248,9 @@ impl Signer {
         let (height, hash) = (signed.header.height, signed.header.hash());
         self.expect_own_signature(signed)?;
         if self.refusal.is_some() && self.recoverable {
-            // Repeat the failed guard check, now that the chain is known to reach at least this header. Pass
-            // no `last_signed`: another member may have signed the header, so a guard below it need not be an
-            // old copy.
+            // The chain is now known to reach at least this header, so repeat the failed guard check. Pass no
+            // `last_signed`, because the check would treat a guard below that height as an outdated copy.
+            // Here a lower guard is legitimate: another member may have signed the header.
             let last_block = self.progress.last_block.max(height).max(last_block);
             self.check(&Progress { last_block, last_signed: None })?;
         }
@@ -260,8 +263,8 @@ impl Signer {
 
     /// Signs a header below the guarded height again. `child` is the signed header that follows it.
     ///
-    /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, and its
-    /// parent hash matches exactly one header.
+    /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, so it is
+    /// part of the chain. Its parent hash identifies the only header that can be signed here.
     fn sign_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Bytes, SignError> {
         let (height, hash) = (header.height, header.hash());
         self.expect_own(header)?;
@@ -352,9 +355,11 @@ impl Signer {
         Ok(signature)
     }
 
-    /// Verifies a signature as other nodes will. Also rejects the signature if its first half, the curve
-    /// point derived from the nonce, has small order. A signature with a faulty nonce would leak the private
-    /// key.
+    /// Verifies a signature as other nodes will, with one additional check.
+    ///
+    /// The first half of an Ed25519 signature is a curve point derived from the nonce. If that point has
+    /// small order, the nonce was faulty, and publishing the signature would leak the private key. Such a
+    /// signature is rejected.
     fn verifies(&self, payload: &[u8], signature: &[u8]) -> bool {
         signature.first_chunk().is_some_and(is_sound)
             && self.verifier.as_ref().is_some_and(|key| key.verify(payload, signature).is_ok())
@@ -384,8 +389,8 @@ impl Signer {
             self.last_refused = None;
             return answer;
         };
-        // This is expected on a new leader, whose DA submitter may request a signature before the executor
-        // has updated the guard.
+        // Do not report `NotFollowed` as a refusal, because it is expected on a new leader. The DA submitter
+        // there may request a signature before the executor has updated the guard.
         if matches!(reason, SignError::NotFollowed { .. }) {
             return answer;
         }

@@ -15,8 +15,8 @@ pub struct SnapshotPlan {
     pub store: Store,
     /// The signer of the chain's headers.
     pub signer: Signer,
-    /// Interval between snapshots, in blocks: one is taken at each multiple of this value. Zero means only on
-    /// request.
+    /// Interval between snapshots, in blocks. A snapshot is taken at each height that is a multiple of this
+    /// value. If it is zero, snapshots are taken only on request.
     pub every: u64,
 }
 

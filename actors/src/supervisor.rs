@@ -59,7 +59,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// Creates a producer. The supervisor calls `start` on its own thread for each grant.
+    /// Creates a producer. For each grant, the supervisor calls `start` on the supervisor's thread.
     pub fn new(name: &'static str, start: impl Fn(StartProducing) -> Child + 'static) -> Self {
         Self { name, start: Box::new(start) }
     }
@@ -74,13 +74,14 @@ impl fmt::Debug for Producer {
 /// Supervisor settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Interval between checks for terminated producers and between signer health checks.
+    /// Interval between checks of whether a producer has terminated and whether the signer is healthy.
     pub look_after: Duration,
     /// Raft's heartbeat interval and election timeouts.
     pub times: Times,
     /// Whether this node is a witness, which never produces blocks.
     pub witness: bool,
-    /// Height and hash of the last block of an imported chain. Production waits until this block is stored.
+    /// Height and hash of the last block of an imported chain that this cluster continues. Production waits
+    /// until this block is stored.
     pub begins_after: Option<(Height, Hash)>,
     /// RPC address advertised to the other members.
     pub rpc: String,
@@ -90,7 +91,7 @@ pub struct Config {
     pub settings: Hash,
     /// Maximum duration of one storage operation before the disk counts as stalled (hazard E3).
     pub disk_limit: Duration,
-    /// Maximum time without a block, while one is due, before the leader counts as stalled (hazard L3).
+    /// Maximum time that a due block may remain unproduced before the leader counts as stalled (hazard L3).
     pub stalled_after: Duration,
     /// Duration of a DA stall after which the leader polls the other members for their DA heights.
     pub da_limit: Duration,
@@ -98,7 +99,7 @@ pub struct Config {
     pub da_every: Duration,
     /// Timeout for preparing a hand-off, up to the transfer request to Raft.
     pub hand_over_within: Duration,
-    /// Timeout for a producer to finish its last block, and again for it to terminate.
+    /// Timeout for a producer to finish its last block. The same timeout then applies to its termination.
     pub stop_within: Duration,
     /// Timeout for replies from other actors.
     pub reply_within: Duration,
@@ -221,8 +222,12 @@ pub struct Supervisor {
     hand_overs: u64,
     /// Reply channel for the operator's hand-off request.
     hand_off_reply: Option<oneshot::Sender<Result<HandedOff, HandOffError>>>,
-    /// Progress of the last block before a hand-off. `Some(None)` while the producers work on the block.
-    /// `Some(Some(finished))` afterwards, where `finished` is true if they completed it in time.
+    /// Progress of the last block before a hand-off:
+    ///
+    /// - `None`: the producers have not been asked to finish.
+    /// - `Some(None)`: they are still working on the block.
+    /// - `Some(Some(finished))`: the wait is over, and `finished` is true if they completed the block in
+    ///   time.
     finishing: Option<Option<bool>>,
     /// Time since which this node has been leader without being eligible.
     unfit_since: Option<Moment>,
@@ -230,7 +235,7 @@ pub struct Supervisor {
     waits_for: Option<String>,
     /// Throttles the warning that no member can take over.
     obstacle_log: LogThrottle,
-    /// Throttles the log line that no member has a better DA layer.
+    /// Throttles the log line which reports that no other member has a better DA connection.
     da_log: LogThrottle,
     /// Decides when to log changes of this node's eligibility.
     eligibility_log: EligibilityLog,
@@ -240,12 +245,13 @@ pub struct Supervisor {
     pause: Option<String>,
     /// Whether a block is due, as reported by the executor.
     due: bool,
-    /// Name of a member which reports that this node is no longer in the cluster.
+    /// Name of a member that considers this node removed from the cluster.
     stranger_to: Option<String>,
     /// Term in which a quorum stopped acknowledging this leader.
     lapsed: Option<Term>,
     da_trouble: Option<String>,
-    /// Maximum transaction bytes per block that the DA layer accepts, if below the configured limit.
+    /// The DA layer's limit on transaction bytes per block. Set only if it is lower than the configured
+    /// limit.
     max_block_bytes: Option<usize>,
     last_seen: Option<(Term, Role)>,
     /// Term and leader of the last log line about leadership.
@@ -255,7 +261,7 @@ pub struct Supervisor {
     closing: bool,
 }
 
-/// The parts of the status report whose change triggers an immediate report.
+/// The parts of the status report that are urgent. When one of them changes, a report is sent immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct StatusSummary {
     eligible: bool,
@@ -265,7 +271,8 @@ struct StatusSummary {
     /// Whether the leader has stopped producing. The leader may then be waiting for this node to catch up, in
     /// order to hand off to it.
     leader_stopped: bool,
-    /// This node's last log index, set only if the leader has stopped producing and the tip is executed here.
+    /// This node's last log index. Set only if the leader has stopped producing and this node has executed
+    /// the tip. A leader that is handing off thus learns immediately that this node has caught up.
     caught_up_at: Option<LogIndex>,
 }
 
@@ -560,7 +567,8 @@ impl Supervisor {
         let (term, _) = self.plan.role();
         let position = self.position();
         // Report only log entries that survive a power loss. Other members remember the reported end of the
-        // log, and would take a shorter log later for a disk rollback.
+        // log. If the log were shorter after a power loss, they would conclude that this node's disk was
+        // rolled back.
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
         let mut reasons = self.plan.reasons();
         reasons.truncate(MAX_REASONS);
@@ -653,8 +661,9 @@ fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<T
         return Some(Takeover::Missing { after: height, tip });
     }
     match reader.hash(height) {
-        // The block is below the tip but has not been fetched yet. It will be verified through the parent
-        // hashes from the tip down. Missing bodies are reported separately.
+        // The block is below the tip but has not been fetched yet. This is no obstacle here: missing bodies
+        // are reported separately, and the block will be verified through the chain of parent hashes from the
+        // tip.
         Ok(None) => None,
         Ok(Some(stored)) => {
             (stored != hash).then_some(Takeover::Different { height, expected: hash, stored })
@@ -663,8 +672,8 @@ fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<T
     }
 }
 
-/// Ineligibility reason for a node that the other members do not count as a voter, or whose disk was rolled
-/// back.
+/// Ineligibility reason for a node that has no vote. Either the other members do not count it as a voter, or
+/// its disk was rolled back.
 pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
 
 #[doc(hidden)]

@@ -1,13 +1,18 @@
 //! The syncer keeps the engine in step with the stored chain.
 //!
 //! At startup it replays the blocks that the engine is missing, or rolls back an engine that is ahead. It
-//! then executes every applied block and finalizes included blocks. Before it executes a block, it compares
-//! the engine's state root with the root in that block's header (P5). On a leader, both the executor and the
-//! syncer request the execution of each block, and the engine replies to both.
+//! then executes every applied block, and finalizes the blocks that are included on DA. Before it executes a
+//! block, it compares the engine's state root with the root in that block's header (P5). On a leader, both
+//! the executor and the syncer request the execution of each block, and the engine replies to both.
 //!
 //! The inputs are `Applied` and `TermApplied`. The outputs are engine calls, `ExecutionFollowed` and
-//! `ExecutionTrouble`. Only one step runs at a time. A step locates the engine (finds its position on the
-//! stored chain), rechecks that position, executes a block, finalizes, or imports part of a snapshot.
+//! `ExecutionTrouble`. The syncer works in steps, one at a time. Each step does one of the following:
+//!
+//! - Locate the engine, that is, find its position on the stored chain.
+//! - Recheck that position.
+//! - Execute a block.
+//! - Finalize blocks.
+//! - Import part of a snapshot.
 //!
 //! A member that resumes from a snapshot lacks earlier block bodies. The syncer fetches them from other
 //! members (`backfill`). A witness has no engine, so backfill is its only task.
@@ -63,8 +68,8 @@ pub struct Config {
     pub log_every: u64,
     /// Settings for fetching missing block bodies.
     pub backfill: backfill::Config,
-    /// Whether the node has an engine. Without an engine, a witness only fetches block bodies and a light
-    /// node only stores headers.
+    /// Whether the node has an engine. Witnesses and light nodes have none: a witness only fetches block
+    /// bodies, and a light node only stores headers.
     pub executes: bool,
 }
 
@@ -101,7 +106,7 @@ crate::metrics! {
             pub final_height: Gauge => "da_inclusion_height", "Last height made final";
         }
         prefix "execution" {
-            /// Includes blocks that the executor requested first.
+            /// On a leader, this includes blocks whose execution the executor had already requested.
             pub executed: Counter => "blocks", "Blocks executed by the syncer";
             pub failures: Counter => "failures", "Failed attempts to execute a block";
         }
@@ -204,8 +209,8 @@ impl Error {
     }
 }
 
-/// Interval of the idle check, in multiples of `retry_after`. The engine's position is rechecked after one to
-/// two intervals without an engine call.
+/// Interval of the idle check, in multiples of `retry_after`. The check rereads the engine's position if the
+/// engine was not called since the previous check. This happens one to two intervals after the last call.
 const IDLE_CHECK_FACTOR: u32 = 4;
 /// Interval at which a full or light node reports and stores its sync progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -369,8 +374,8 @@ impl Syncer {
             Ok(Step::Rechecked) => {}
             Ok(Step::Snapshot(taken)) => {
                 let Some(position) = self.end_snapshot_step(taken, ctx) else {
-                    // The import is not complete. Do not clear a reported execution error yet, because only
-                    // the complete import removes its cause.
+                    // The import is not complete yet. Any reported execution error stays in effect, because
+                    // its cause is removed only when the import completes.
                     return if self.retry.is_none() {
                         self.begin_step(ctx)
                     };
@@ -481,8 +486,8 @@ impl Syncer {
             _ if is_news => warn!("execution paused: {error}"),
             _ => debug!("execution paused: {error}"),
         }
-        // The engine may have lost its last executions, so locate it again. A missing body is not an engine
-        // failure and leaves the position valid.
+        // The engine may have lost its most recently executed blocks, so discard its position and locate it
+        // again. `NoBody` is an exception: it is not an engine failure, so the position is still valid.
         if !integrity && !matches!(error, Error::NoBody { .. }) {
             self.position = None;
         }
@@ -548,7 +553,8 @@ impl Handler<TermApplied> for Syncer {
     fn handle(&mut self, _: TermApplied, ctx: &mut Context<Self>) {
         self.tip_is_known = true;
         if !self.in_trouble {
-            // If the store was reopened, an engine that keeps its state there may have lost executions.
+            // The store may have been reopened before this term. An engine that keeps its state in the store
+            // may then have lost executed blocks, so recheck its position.
             self.begin_recheck(ctx);
         }
     }
@@ -576,8 +582,8 @@ impl Engine {
         self.links.init_chain.send(init).timeout(self.reply_within).await??;
         let mut position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
         if let Some(writer) = &self.writer {
-            // A snapshot import records the snapshot's block in the store before it replaces the engine's
-            // state. Clear that record if the state was never replaced.
+            // A snapshot import first records the snapshot's block in the store, and then replaces the
+            // engine's state. If the import was interrupted between these two steps, clear that record.
             writer.settle_base(position.height).await?;
         }
         let base = self.reader.expected_base();
@@ -586,7 +592,9 @@ impl Engine {
             return Ok(Step::At(position));
         }
         loop {
-            // A new engine is just below the initial height, which can be far above zero.
+            // An engine that has executed nothing reports the height just below the initial height, which can
+            // be far above zero. Raise the tip to that height, so that such an engine does not count as
+            // ahead.
             let tip = self.reader.tip().height.max(genesis.initial_height.previous());
             if position.height > tip {
                 if !self.tip_is_known {
@@ -620,8 +628,8 @@ impl Engine {
         Ok(Step::At(position))
     }
 
-    /// Compares the engine's position with the last known one. Locates the engine again if it has fallen
-    /// back.
+    /// Compares the engine's position with the last known one. If the engine has lost blocks, locates it
+    /// again.
     async fn recheck(self, at: Height, root: StateRoot) -> Result<Step, Error> {
         let position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
         // The executor may have advanced the engine in the meantime.

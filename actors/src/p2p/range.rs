@@ -1,11 +1,11 @@
-//! Scheduler that fetches one long range from several peers in parallel.
+//! Scheduler that fetches one long range of items, such as headers, from several peers in parallel.
 //!
 //! The range is split into pieces, each small enough for one request. Pieces are assigned to the best peers,
 //! with a limit on the requests in flight. If a peer is slow, its piece is also requested from a second peer.
 //! If a peer fails or has nothing, other peers are tried, up to a limit.
 //!
-//! The result is the contiguous run of items from the first height. This module does no I/O: the actor sends
-//! the requests and validates the replies.
+//! The result starts at the first height of the range and ends before the first missing item. This module
+//! does no I/O: the p2p actor sends the requests and validates the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -176,7 +176,8 @@ impl<T> Range<T> {
         let full = self.bytes >= self.config.max_bytes;
         for (number, piece) in self.pieces.iter().enumerate() {
             if piece.ended {
-                // Items after a gap are useless.
+                // This piece was abandoned. The result ends at its first missing item, so later pieces are
+                // useless.
                 return None;
             }
             if piece.left == 0 {
@@ -194,8 +195,10 @@ impl<T> Range<T> {
         None
     }
 
-    /// Estimates whether all items up to this piece fit into `max_bytes`, based on the average item size.
-    /// Fetching a piece beyond that limit would use up the memory needed for earlier items.
+    /// Estimates from the average item size whether this piece's next item lies within the first `max_bytes`
+    /// of the range.
+    ///
+    /// A piece beyond that limit is not requested, because it would use up memory that earlier pieces need.
     fn may_fit(&self, piece: usize) -> bool {
         let items: usize = self.pieces.iter().map(|piece| piece.items.len()).sum();
         let before =
@@ -231,7 +234,7 @@ impl<T> Range<T> {
             piece.ended |= piece.left > 0 && piece.tried.len() >= tries;
             return;
         }
-        // Another peer may already have delivered the first items.
+        // Another peer may already have delivered the first items of this reply, so skip those.
         let known = usize::try_from(piece.from.0 - from.0).unwrap_or(usize::MAX);
         let fresh = items.len().saturating_sub(known) as u64;
         if fresh == 0 || fresh > piece.left {
@@ -289,7 +292,7 @@ impl<T> Range<T> {
         !in_flight && (self.pieces[gap].ended || self.bytes >= self.config.max_bytes)
     }
 
-    /// Returns the contiguous run of items from the first height.
+    /// Returns the items from the start of the range up to the first missing item.
     ///
     /// # Errors
     ///
@@ -384,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_answer_is_continued_where_it_ended() {
+    fn the_rest_of_a_short_reply_is_requested_next() {
         let mut run = Run::of(10);
         let first = run.ask(&["a"]);
         run.give(&first[0], 4);
@@ -398,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_peer_is_replaced_and_whoever_is_first_counts() {
+    fn a_slow_request_is_hedged_and_the_first_reply_wins() {
         let mut run = Run::of(10);
         let slow = run.ask(&["a", "b"]);
         run.now += Duration::from_secs(2);
@@ -412,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_is_taken_once() {
+    fn overlapping_replies_yield_each_item_once() {
         let mut run = Run::of(10);
         let slow = run.ask(&["a", "b"]);
         run.now += Duration::from_secs(2);
@@ -436,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_ends_and_the_piece_goes_to_somebody_else() {
+    fn a_peer_that_times_out_is_not_retried_for_the_piece() {
         let mut run = Run::of(10);
         run.ask(&["a"]);
         run.now += Duration::from_secs(8);
@@ -447,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_ends_the_answer_before_it() {
+    fn the_result_stops_at_the_first_gap() {
         let mut run = Run::of(30);
         let asked = run.ask(&["a", "b", "c"]);
         run.give(&asked[0], 10);
@@ -463,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_to_ask_and_nobody_who_has_it_are_told_apart() {
+    fn no_peers_and_not_found_are_different_errors() {
         let mut run = Run::of(10);
         assert_eq!(run.ask(&[]), []);
         assert!(run.is_over());
@@ -478,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_asked_for_when_the_bytes_are_used_up() {
+    fn requests_stop_at_the_byte_limit() {
         let mut run = Run::of(50);
         let asked = run.ask(&["a"]);
         assert_eq!(asked.len(), 3);
@@ -492,19 +495,20 @@ mod tests {
     }
 
     #[test]
-    fn large_items_are_asked_for_from_the_first_piece_on() {
+    fn with_large_items_only_the_earliest_pieces_are_requested() {
         let mut run = Run::of(50);
         let asked = run.ask(&["a"]);
         for question in &asked {
             let items = (question.from.0..question.from.0 + 2).map(Arc::new).collect();
             run.range.answered(question.id, items, 200);
         }
-        // The limit of 1000 bytes holds ten items, and six have arrived.
+        // Each item has 100 bytes, so only ten items fit into the limit of 1000 bytes. Therefore only the
+        // rest of the first piece is requested.
         assert_eq!(spread(&run.ask(&["a"])), [("a", 3, 8)]);
     }
 
     #[test]
-    fn whoever_is_busy_is_waited_for() {
+    fn the_fetch_waits_for_a_busy_peer() {
         let mut run = Run::of(30);
         assert_eq!(run.ask_with_room(&["a"], 1).len(), 1);
         assert_eq!(run.ask_with_room(&["a"], 0), []);
@@ -513,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn it_ends_in_time_with_what_there_is() {
+    fn a_timed_out_fetch_returns_the_items_received_so_far() {
         let mut run = Run::of(20);
         let asked = run.ask(&["a"]);
         run.give(&asked[0], 10);

@@ -1,10 +1,11 @@
 //! Transfer of engine state snapshots between peers, in chunks.
 //!
-//! The protocol is specific to Baton. ev-node peers do not support it and receive no further requests after
-//! the first failure.
+//! The protocol is specific to Baton, so ev-node peers do not support it. Once a request has failed for that
+//! reason, the peer receives no further requests.
 //!
-//! Serving is limited in concurrent reads and in bytes per second, which leaves disk and network capacity for
-//! block production, gossip and block requests. Above these limits, the reply is `Busy`.
+//! A serving node limits its concurrent disk reads and the bytes that it sends per second. This leaves disk
+//! and network capacity for block production, gossip and block requests. A request above these limits gets
+//! the reply `Busy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -147,7 +148,8 @@ impl Exchange {
         }
     }
 
-    /// Forgets that a peer lacks protocol support, because it may reconnect with a newer version.
+    /// Forgets that a disconnected peer lacks support for the protocol. The peer may be upgraded before it
+    /// reconnects.
     pub(super) fn disconnected(&mut self, peer: &PeerId) {
         self.unsupported.remove(peer);
     }
@@ -253,7 +255,8 @@ fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     }
 }
 
-/// Sends a request to one peer. The tasks `find` and `fetch` send this message to their own actor.
+/// Sends a request to one peer. The tasks `find` and `fetch` cannot borrow the actor's state, so they send it
+/// this message.
 #[derive(Message)]
 #[rtype(result = "Outcome")]
 struct AskPeer {
@@ -333,7 +336,7 @@ impl P2p {
             }
             Ok(_) => {}
         }
-        // The search may already have ended.
+        // The task that sent the request may already have ended, so ignore a send error.
         let _ = reply.send(outcome);
     }
 
@@ -511,7 +514,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_node_refuses_and_no_peer_takes_all_its_room() {
+    async fn serving_is_limited_per_peer_in_total_and_by_byte_rate() {
         let (mut exchange, now) = (exchange(), Instant::now());
         let [a, b, c] = ["a", "b", "c"].map(PeerId::from);
         for _ in 0..2 {

@@ -1,9 +1,11 @@
 //! Rules for how a node without a membership forms or joins a cluster. This module does no I/O.
 //!
 //! A node with listed peers never forms a cluster alone (hazard E4). If any listed peer belongs to a cluster,
-//! the node joins that cluster. A new cluster forms only if all listed peers reply, are empty and have the
-//! same peer list. The first node by name then forms it, and records every peer's storage id in the
-//! membership.
+//! the node joins that cluster.
+//!
+//! A new cluster forms only if all listed peers reply, none of them belongs to a cluster, and all have the
+//! same peer list. The node whose name sorts first then forms the cluster. It records every peer's storage id
+//! (the UUID of the peer's store) in the membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +23,7 @@ pub struct Peer {
     pub address: String,
 }
 
-/// The way to form or join a cluster. Ignored once the node has a membership.
+/// How a node forms or joins a cluster. Ignored once the node has a membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Bootstrap {
     /// Form a single-node cluster.
@@ -80,7 +82,8 @@ pub enum WaitReason {
     OtherCluster {
         /// The other node's address.
         address: String,
-        /// The other node's cluster id, or `none` if its store predates cluster ids.
+        /// The other node's cluster id, or `none` if its store was created before cluster ids were
+        /// introduced.
         cluster: String,
     },
     /// Some listed nodes do not reply. Contains each address with its error.
@@ -113,13 +116,14 @@ pub enum WaitReason {
     /// Two nodes have the same name.
     #[error("two nodes are called {0}")]
     SameName(String),
-    /// All listed addresses reply, but no node has these listed names.
+    /// Every listed address replied, but none of the replying nodes has one of these names from the peer
+    /// list.
     #[error("no listed address belongs to {0:?}: check names and addresses")]
     NotFound(Vec<String>),
     /// Two nodes have the same storage id.
     #[error("two nodes have the same storage: one is a copy")]
     Copy,
-    /// Another node is first by name and will form the cluster.
+    /// Another node will form the cluster, because its name sorts first.
     #[error("waiting for {0} to form the cluster")]
     First(String),
     /// A cluster exists, but has no leader to add this node.
@@ -182,7 +186,8 @@ fn form(bootstrap: &Bootstrap, peers: &[Peer], own: &Member, empty: &[(&String, 
             let waiting = WaitReason::OtherList { address, name: name.clone(), theirs, ours: names };
             return Step::Wait(waiting);
         }
-        // A leader has connected to this peer, so a cluster already exists.
+        // This peer has a cluster id but no membership yet. It got the id from a leader, so a cluster already
+        // exists.
         if let Some(cluster) = identity.cluster {
             return Step::Wait(WaitReason::Added { address, name: name.clone(), cluster });
         }
@@ -244,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_with_or_without_this_node_means_the_same() {
+    fn the_peer_list_may_include_or_omit_this_node() {
         for listed in [&["a", "b", "c"][..], &["b", "c"]] {
             assert_eq!(peers(listed).names("a"), ["a", "b", "c"]);
             assert_eq!(peers(listed).addresses(&member("a")), ["b:1", "c:1"]);
@@ -282,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copied_disk_forms_nothing() {
+    fn no_cluster_forms_if_two_nodes_share_a_storage_id() {
         let mut copy = empty("c").expect("is one");
         copy.member.storage = member("b").storage;
         assert_eq!(step("a", &[("b", empty("b")), ("c", Ok(copy))]), Step::Wait(WaitReason::Copy));

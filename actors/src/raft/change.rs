@@ -104,8 +104,8 @@ pub(crate) async fn carry_out(
     Ok(version)
 }
 
-/// Waits until this node's view reflects the change, so that the client can read the new membership after the
-/// reply. A timeout does not affect the change itself.
+/// Waits until this node's view reflects the change. A client that reads the membership after the reply then
+/// sees the new one. If the wait times out, the change is still in effect.
 async fn wait_until_visible(shared: &ClusterState, raft: &Openraft, version: LogIndex) {
     let shown = raft.wait(Some(shared.times.request_timeout));
     let shown = shown.metrics(|view| shared::version(view) >= version, "the change is shown");
@@ -167,8 +167,8 @@ fn situation(shared: &ClusterState, view: &View) -> Situation {
 
 /// Requests a member's count of accepted transactions. Returns `None` if the member is down.
 ///
-/// The request is sent even to a member that looks unreachable. A member that is reopening its store sends no
-/// status reports, but still replies to this request.
+/// The request is sent even if the member looks unreachable, because the member may only be reopening its
+/// store. During a reopen it sends no status reports, but it still replies to this request.
 async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
@@ -236,23 +236,24 @@ pub(crate) fn is_joint(view: &View) -> bool {
     view.membership_config.membership().get_joint_config().len() > 1
 }
 
-/// Returns whether the joint configuration replaces a voter other than this node. Only a replacement both
-/// removes and adds a voter.
+/// Returns whether the joint configuration replaces a voter other than this node. A replacement is the only
+/// kind of change that removes one voter and adds another.
 fn replaces_another(view: &View, own: MemberId) -> bool {
     let joint = view.membership_config.membership().get_joint_config();
     let (Some(before), Some(after)) = (joint.first(), joint.last()) else { return false };
     !before.is_subset(after) && !after.is_subset(before) && after.contains(&own)
 }
 
-/// Completes an interrupted membership change, after waiting for any running change. If no change was
+/// Waits for any running membership change to end, then completes an interrupted change. If no change was
 /// interrupted, updates this leader's own membership entry instead.
 ///
-/// A change of voters has two steps: it enters a joint configuration, then leaves it. The joint configuration
-/// remains if an earlier leader failed between the steps, or if this leader's lease expired before the second
-/// step. While it remains, it blocks all other changes and all hand-offs.
+/// A change of voters has two steps: the cluster enters a joint configuration, then leaves it. The change is
+/// interrupted if an earlier leader failed between the steps, or if this leader's lease expired before the
+/// second step. The cluster then stays in the joint configuration, which blocks all other changes and all
+/// hand-offs.
 ///
-/// A replaced voter leaves the cluster. Any other outgoing voter stays as a learner, because the interrupted
-/// change may have been a demotion.
+/// If the change was a replacement, the replaced voter leaves the cluster. Otherwise the change may have been
+/// a removal or a demotion, so the outgoing voter stays as a learner.
 pub(crate) async fn finish(shared: Arc<ClusterState>) {
     let _lock = shared.changing.lock().await;
     let Ok((raft, view)) = leading(&shared) else { return };
@@ -271,8 +272,8 @@ pub(crate) async fn finish(shared: Arc<ClusterState>) {
 
 /// Updates this leader's membership entry if its configured name or address has changed.
 ///
-/// A sole voter may have been started without an address at first. No node can join it until its entry has an
-/// address.
+/// For example, a single node may have been started without an address. Other nodes can join it only after an
+/// address has been added to its entry.
 async fn update_own_entry(shared: &ClusterState, raft: &Openraft, view: &View) {
     let (own, id) = (shared.own.clone(), shared.id());
     let known = view.membership_config.membership().get_node(&id);

@@ -1,7 +1,9 @@
 //! Combines a commit index update and the next log entries into one append request.
 //!
-//! openraft sends each new commit index immediately, in an empty request if there is no new entry. At high
-//! block rates the next entry arrives within a millisecond and would have to wait behind that request.
+//! openraft sends each new commit index immediately. If there is no new entry, it sends a request without
+//! entries. At high block rates, the next entry arrives within a millisecond and would have to wait for that
+//! request to finish. This module therefore delays the update briefly, so that it can be sent together with
+//! the entry.
 
 use std::time::Duration;
 
@@ -51,7 +53,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_waits_for_an_entry_but_not_for_long() {
+    async fn a_commit_update_waits_briefly_for_a_new_entry() {
         let (log, last) = watch::channel(7);
         let mut requests = gathered(stream::iter([3, 7, 7, 8, 8]).map(request), last);
         let began = Instant::now();

@@ -1,9 +1,11 @@
 //! Extends the election timeouts while elections keep failing.
 //!
 //! A vote counts only after both the candidate and the voter have synced it to disk. If syncing takes longer
-//! than the election timeout, every election times out and the cluster never gets a leader. Block production,
-//! in contrast, only slows down on such disks. The timeouts therefore double after a series of leaderless
-//! terms, and return to the configured values after a stable period (hazard S6).
+//! than the election timeout, every election times out and the cluster never gets a leader. Yet a leader
+//! could still produce blocks on such disks, only more slowly.
+//!
+//! The timeouts therefore double after a series of leaderless terms. They return to the configured values
+//! after a stable period (hazard S6).
 
 use std::time::Duration;
 
@@ -29,7 +31,8 @@ pub(crate) struct ElectionBackoff {
     /// The configured minimum and maximum election timeouts.
     set: (Duration, Duration),
     factor: u32,
-    /// The last term that had a leader or in which the factor changed.
+    /// The term from which leaderless terms are counted. It is reset whenever there is a leader or the factor
+    /// changes.
     since: Option<Term>,
     /// The current leader, and the time when it was first observed.
     led: Option<(MemberId, Instant)>,
@@ -43,8 +46,8 @@ impl ElectionBackoff {
 
     /// Updates the state and returns the new factor if it changed. Called once per heartbeat interval.
     ///
-    /// `rank` is this node's position among the voters. It staggers the voters' return to the configured
-    /// timeouts.
+    /// `rank` is this node's position among the voters. A voter with a higher rank waits longer before it
+    /// returns to the configured timeouts, so the voters do not all switch at once.
     fn update(
         &mut self,
         now: Instant,
@@ -142,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_keeps_its_time_outs() {
+    fn a_leader_keeps_its_extended_election_timeouts() {
         let mut backoff = ElectionBackoff::new(Duration::from_millis(150), Duration::from_millis(250));
         let mut update = updater(&mut backoff, Instant::now());
         assert_eq!(update(0, 1, None, Role::Follower), None);

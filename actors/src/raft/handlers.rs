@@ -1,4 +1,5 @@
-//! Handlers for the cluster requests of the supervisor, the sequencer, the syncer and operators.
+//! Handlers for the requests that the Raft actor receives from the supervisor, the sequencer, the syncer and
+//! operators.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -64,8 +65,8 @@ impl Handler<Heartbeats> for Raft {
             debug!(enabled = message.enabled, "switched heartbeats");
         }
         self.heartbeats = message.enabled;
-        // `check_lease` pauses or resumes the sending of log entries as well. Like heartbeats, log entries
-        // reset the followers' election timers.
+        // Log entries reset the followers' election timers just as heartbeats do. They must therefore be
+        // paused and resumed together with heartbeats, which `check_lease` does.
         self.check_lease();
         if let Some(raft) = &self.raft {
             raft.runtime_config().heartbeat(message.enabled);
@@ -116,8 +117,8 @@ async fn forward(shared: &ClusterState, message: ForwardTxs) -> Result<Vec<Recei
     if hint.id == shared.id() {
         return no_leader("this node is the leader".to_owned());
     }
-    // The sequencer addressed this batch to an earlier leader. The new leader has not received the preceding
-    // batches, so this batch would overtake them (B7).
+    // The sequencer addressed this batch to an earlier leader, so do not send it. The new leader has not
+    // received the preceding batches, and this batch would overtake them (hazard B7).
     if hint.id != meant {
         return no_leader(format!("{} is the leader now", hint.name));
     }
@@ -153,9 +154,9 @@ async fn fetch(shared: &Arc<ClusterState>, message: FetchBlocks) -> Result<Vec<F
     for member in sources(shared, &message) {
         let name = member.name.clone();
         let request = Request::Fetch { from, hash, max_bytes, down_to };
-        // A reply contains at least one block, which may be very large. But with a timeout sized for the
-        // largest possible block, a lost reply would be detected late. The timeout therefore starts short,
-        // and grows with failed attempts and with the largest block fetched so far.
+        // A reply contains at least one block, which may be very large. A timeout long enough for the largest
+        // possible block would detect a lost reply late. The timeout therefore starts short. It grows with
+        // each failed attempt, and with the size of the largest block fetched so far.
         let known = shared.largest_fetched.load(Ordering::Relaxed).saturating_mul(2);
         let expected = (1_usize << 20).max(known).saturating_mul(4usize.saturating_pow(attempt));
         let within = shared.times.request_timeout + transfer_time(expected.min(MAX_BLOCK_BYTES));
@@ -189,7 +190,8 @@ fn sources(shared: &ClusterState, message: &FetchBlocks) -> Vec<Member> {
                 condition.first_body <= message.from && condition.tip >= message.from
             });
             let age = report.map(|(_, age)| *age);
-            // An `age` of `None` sorts first, but `!has` already ranks members without a report last.
+            // A member without a report has an `age` of `None`, which would sort first. Such a member is
+            // still not preferred, because `!has` is compared before `age`.
             ((!has, leader == Some(*id), age), member.clone())
         })
         .collect();

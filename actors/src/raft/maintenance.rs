@@ -1,8 +1,12 @@
 //! Periodic maintenance in the Raft actor, and the status reports sent to other members.
 //!
-//! A timer that fires every heartbeat interval drives the maintenance. It updates the metrics, purges the
-//! log, activates a newer log entry version once all voters support it, completes interrupted membership
-//! changes, and notifies the leader if this node's address has changed.
+//! A timer drives the maintenance and fires every heartbeat interval. The tasks are:
+//!
+//! - Update the metrics.
+//! - Purge the log.
+//! - Activate a newer format version of log entries once all voters support it.
+//! - Complete interrupted membership changes.
+//! - Notify the leader if this node's address has changed.
 //!
 //! A status report (`Condition`) describes this node's health and progress. The replies to it reveal whether
 //! the other members still accept this node as a member.
@@ -48,8 +52,8 @@ pub(crate) struct Maintenance {
     announcing: bool,
     /// Whether any member has accepted a status report from this node since it started.
     is_accepted: bool,
-    /// Members that reject this node's disk as rolled back or copied, with the reason and the time of the
-    /// reply.
+    /// Members that reject this node because its disk was rolled back or copied. Each entry has the member's
+    /// reason and the time of its reply.
     reverted: BTreeMap<MemberId, (String, Instant)>,
     /// Whether a task is completing an interrupted membership change.
     finishing: bool,
@@ -163,7 +167,8 @@ impl Raft {
         }
     }
 
-    /// On the leader, activates a newer log entry version once every voter can apply it (A25).
+    /// On the leader, activates a newer format version of log entries once every voter can apply it (hazard
+    /// A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
         let term = Term(view.current_term);
         if view.state != ServerState::Leader
@@ -197,12 +202,12 @@ impl Raft {
         }));
     }
 
-    /// Requests an address update from the leader if this node's address differs from its membership entry
-    /// (hazard S17). A leader updates its own entry directly.
+    /// Asks the leader to update this node's address if it differs from the one in the membership (hazard
+    /// S17). A leader updates its own entry directly.
     ///
-    /// The update is sent as a join request, which would also re-add a node that was removed while it was
-    /// down. The node therefore waits until another member has accepted one of its status reports, which
-    /// shows that it is still a member.
+    /// The update is sent as a join request. If this node was removed while it was down, a join request would
+    /// add it again. The node therefore first waits until another member has accepted one of its status
+    /// reports, which proves that it was not removed.
     fn begin_announcing(&mut self, view: &View, ctx: &mut Context<Self>) {
         let is_member = self.maintenance.is_accepted && self.notified_denial.stranger_to.is_none();
         if view.state == ServerState::Leader
@@ -291,7 +296,8 @@ impl Raft {
     fn notify_denial(&mut self, leads: bool) {
         let led_by = self.shared.last_leader_contact();
         let by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
-        // A node that has lost acknowledged entries is treated as a non-member until it has caught up.
+        // A member may also reject this node because its disk has lost acknowledged entries. Treat that like
+        // a rejection as a non-member, until this node has caught up.
         let max_age = self.config.election_timeout_max * ROLLBACK_REPORT_TIMEOUTS;
         let is_recent = |(_, received_at): &&(String, Instant)| received_at.elapsed() < max_age;
         let by = by.or(self.maintenance.reverted.values().find(is_recent).map(|(reason, _)| reason.as_str()));
@@ -307,8 +313,8 @@ impl Raft {
     }
 }
 
-/// Validity of a member's report that this node's disk was rolled back, in maximum election timeouts. A
-/// running member repeats the report every heartbeat interval.
+/// How long this node honours a member's report that this node's disk was rolled back. The unit is the
+/// maximum election timeout. A running member repeats the report every heartbeat interval.
 const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
 
 /// Returns whether a member rejected the request because this node's disk was rolled back or copied.
@@ -327,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_common_once_every_voter_has_said_so() {
+    fn the_common_version_needs_a_report_from_every_voter() {
         assert_eq!(common_version([Some(2), Some(3)].into_iter()), Some(2));
         assert_eq!(common_version([Some(2), None].into_iter()), None);
         assert_eq!(common_version(std::iter::empty()), None);

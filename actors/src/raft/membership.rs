@@ -1,7 +1,8 @@
 //! Validates membership change requests and translates them for openraft.
 //!
-//! Only one change runs at a time, as a compare-and-set on the membership's log entry (I12). Voters change
-//! through one joint configuration. A change that could lose the quorum is refused, even with `--force`.
+//! Only one change runs at a time. A change is a compare-and-set: it applies only if the membership has not
+//! changed since it was validated (hazard I12). Each change of voters passes through one joint configuration.
+//! A change that could lose the quorum is refused, even with `--force`.
 
 mod checks;
 mod refusal;
@@ -37,7 +38,8 @@ pub struct Situation {
     pub conditions: BTreeMap<MemberId, Condition>,
     /// The height from which the leader has every block body up to its tip.
     pub first_body: Height,
-    /// The queue length just reported by the member to be removed. `None` if that member is down.
+    /// The queue length of the member to be removed, as that member has just reported it. `None` if that
+    /// member is down.
     pub holds: Option<QueueLength>,
 }
 
@@ -46,7 +48,7 @@ pub struct Situation {
 pub enum QueueLength {
     /// The reported count.
     Known(u64),
-    /// The member is running but reported no count, for this reason.
+    /// The member is running but reported no count. Contains the reason.
     Unknown(String),
 }
 
@@ -215,8 +217,9 @@ impl Situation {
     }
 
     fn remove(&self, name: &str, force: bool) -> Result<Option<Change>, Refusal> {
-        // Succeed if the name is unknown: the request may be a retry, sent because the reply to a successful
-        // removal was lost. The CLI command itself detects a name that never belonged to a member.
+        // Succeed if the name is unknown. The member may already have been removed, and this request may be a
+        // retry after a lost reply. A name that never belonged to a member is detected by the CLI command
+        // instead.
         let Ok(id) = self.id(name) else { return Ok(None) };
         self.check_queue_empty(name, force)?;
         // Even a learner can be the leader, if it was elected while its removal was in progress.

@@ -78,7 +78,8 @@ crate::metrics! {
             pub forwarded_here: Counter
                 => "txs_forwarded_here", "Transactions accepted from other members while leading";
             pub blocks_served: Counter => "blocks_served", "Blocks served to other members";
-            /// Also counts status reports that were dropped because the receiving actor was busy.
+            /// Besides the case in the help text, this counts status reports that were dropped because the
+            /// receiving actor was busy.
             pub conditions_dropped: Counter
                 => "conditions_dropped", "State reports dropped because the previous one was still in flight";
             pub commit: Histogram = latency() => "commit" in Seconds,

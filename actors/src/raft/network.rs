@@ -1,7 +1,8 @@
 //! openraft's network interface, implemented on the cluster transport.
 //!
-//! Heartbeats, votes and leadership transfers use the urgent class. Log entries and snapshots each use a
-//! separate class, so a heartbeat never waits behind a block (hazard S15).
+//! The transport has several traffic classes, each with its own connection. Heartbeats, votes and leadership
+//! transfers use the urgent class. Log entries use a second class and snapshots a third, so a heartbeat never
+//! waits behind a block (hazard S15).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -40,8 +41,8 @@ type SnapshotData = <StateMachine as RaftStateMachine<TypeConfig>>::SnapshotData
 
 /// Liveness signal of this node's actors.
 ///
-/// openraft runs on its own threads. Without this signal it would keep sending heartbeats for a leader whose
-/// actors hang, and no other member would be elected (hazard E3).
+/// openraft runs on its own threads, so it keeps running when the actors hang. Without this signal, a hung
+/// leader would keep sending heartbeats, and no other member would be elected (hazard E3).
 #[derive(Debug)]
 pub(crate) struct Pulse {
     created_at: Instant,
@@ -143,10 +144,11 @@ pub use self::MemberClient as Line;
 /// Initial and maximum number of entries per request, equal to openraft's batch size.
 const MAX_BATCH: usize = MAX_ENTRIES as usize;
 
-/// Returns the entry limit for the next request: smaller after a timeout, larger after a full batch succeeds.
+/// Returns the entry limit for the next request. The limit shrinks after a timeout, and grows after a full
+/// batch succeeds.
 ///
-/// A batch that timed out would time out again at the same size, so a member on a slow link would never catch
-/// up.
+/// Without shrinking, a batch that timed out would time out on every retry, and a member on a slow link would
+/// never catch up.
 fn next_batch_limit<T>(batch_limit: usize, sent: usize, appended: &Result<T, CallError>) -> usize {
     match appended {
         Err(CallError::TimedOut(_)) if sent > 1 => sent / 2,
@@ -175,7 +177,8 @@ impl MemberClient {
         self.send(class, request, within).await
     }
 
-    /// Sends a request, and returns the member's boot number and its reply.
+    /// Sends a request. Returns the member's boot number, which rises with each of its restarts, and its
+    /// reply.
     async fn send(&self, class: Class, request: Bytes, within: Duration) -> Result<(u64, Answer), CallError> {
         let Network { transport, metrics, .. } = &*self.network;
         let limit = transport.limit(class);
@@ -205,7 +208,8 @@ impl MemberClient {
             CallError::TimedOut(timeout) => {
                 RPCError::Timeout(Timeout { action, id: self.network.own, target: self.target(), timeout })
             }
-            // openraft backs off only after `Unreachable`. With another error it would retry in a tight loop.
+            // Report all these errors as `Unreachable`, because openraft backs off only after that error.
+            // After any other error it would retry in a tight loop.
             CallError::Unreachable(_)
             | CallError::Refused(_)
             | CallError::Denied(_)
@@ -213,8 +217,8 @@ impl MemberClient {
         }
     }
 
-    /// Rejects a vote with an implausibly high term. openraft would adopt any newer vote that it finds in a
-    /// reply.
+    /// Rejects a vote with an implausibly high term. Without this check, openraft would adopt that term from
+    /// the reply.
     fn plausible(&self, vote: VoteRecord) -> Result<VoteRecord, CallError> {
         let term = self.network.store.log().vote().map_or(0, |vote| vote.leader_id.term);
         validate::vote(&vote, term).map_err(|fault| CallError::Denied(fault.to_string()))?;
@@ -238,9 +242,9 @@ impl MemberClient {
         call: Call,
         option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        // `may_vote` below discards a vote if an earlier boot of the member may already have voted in this
-        // term. Pre-votes skip that check, because a pre-vote reply promises nothing and carries the old
-        // term.
+        // The member may already have voted in this term before it restarted. `may_vote` below discards its
+        // vote in that case. Pre-votes skip that check, because a pre-vote reply promises nothing and carries
+        // the old term.
         let is_vote = matches!(call, Call::Vote(_));
         self.is_alive().map_err(|error| self.failed(RPCTypes::Vote, error))?;
         match self.call(Class::Urgent, call, option.hard_ttl()).await {
@@ -257,8 +261,8 @@ impl MemberClient {
         }
     }
 
-    /// Encodes as many entries as the entry limit and the frame size allow. Returns the encoded request and,
-    /// if entries were left out, the last entry included.
+    /// Encodes as many entries as the entry limit and the frame size allow, and returns the encoded request.
+    /// If some entries did not fit, also returns the last entry that did.
     fn fitting(&self, mut append: Append) -> Result<(Bytes, Option<wire::Record>), CallError> {
         let Some(cluster) = self.network.store.cluster() else {
             return Err(CallError::Unreachable("this node belongs to no cluster yet".to_owned()));
@@ -302,8 +306,9 @@ impl MemberClient {
         let (request, last_sent) = self.fitting(append)?;
         let within = match self.append {
             Class::Urgent => option.hard_ttl(),
-            // openraft's append timeout is one heartbeat interval, which may be too short for a block and its
-            // fsync. A longer timeout does not delay heartbeats, which use a separate connection.
+            // openraft's append timeout is one heartbeat interval, which may be too short to transfer and
+            // sync a block. Use a longer timeout. This does not delay heartbeats, because they use a separate
+            // connection.
             Class::Append | Class::Bulk => {
                 self.network.append_within.max(option.soft_ttl()) + transfer_time(request.len())
             }

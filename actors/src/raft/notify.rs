@@ -140,7 +140,7 @@ impl Raft {
             Some((known, since)) if known == term => (term, since),
             Some(_) | None => (term, now),
         });
-        // Before the first acknowledgement, measure from the start of this node's leadership.
+        // If no quorum has acknowledged this leader yet, use the time since it became leader.
         let last_ack = self.leads_since.filter(|_| !sole).map(|(_, since)| age.unwrap_or(now - since));
         let appends_paused = !self.heartbeats || last_ack.is_some_and(|age| should_pause(age, longest));
         if self.appends_paused.swap(appends_paused, Ordering::Relaxed) != appends_paused {
@@ -169,14 +169,14 @@ impl Raft {
 ///
 /// In a one-way partition, the leader receives no replies, but the followers still receive its heartbeats.
 /// They would never elect a new leader (hazard S9). A leader without a quorum therefore alternates between
-/// pausing and sending, in phases of equal length.
+/// pausing and sending. Each pause is followed by a sending phase of the same length.
 ///
-/// Followers wait up to two maximum election timeouts before they start an election, and the first pause is
-/// longer than that. The phases then double, because the followers may have extended their timeouts (see
+/// Followers wait up to two maximum election timeouts before they start an election, so the first pause lasts
+/// three. Later pauses double in length, because the followers may have extended their timeouts (see
 /// `election_backoff`).
 ///
 /// openraft's `quorum_loss_probe_interval` is not enough, because it pauses only heartbeats. Retried log
-/// entries also reset the followers' election timers.
+/// entries would still reset the followers' election timers.
 fn should_pause(since_ack: Duration, longest: Duration) -> bool {
     let Some(mut since) = since_ack.checked_sub(longest) else { return false };
     for phase in (0..MAX_DOUBLINGS).map(|phase| longest * 3 * 2u32.pow(phase)) {
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_without_a_quorum_is_silent_and_speaks_in_turns() {
+    fn a_leader_without_a_quorum_alternately_pauses_and_sends() {
         let longest = Duration::from_millis(100);
         let at = |millis| should_pause(Duration::from_millis(millis), longest);
         assert!(!at(0) && !at(99), "its lease holds");

@@ -16,8 +16,8 @@ use super::{Bootstrap, Config, Error, Openraft};
 use crate::members::joining;
 use crate::members::shared::ClusterState;
 
-/// Waits until the previous instance's state machine has been dropped. It may still be applying entries,
-/// which a second state machine would apply again.
+/// Waits until the previous instance's state machine has been dropped. That state machine may still be
+/// applying entries, and a new one would apply the same entries a second time.
 pub(crate) async fn released(machine: &Arc<()>) {
     // Once the state machine has dropped its reference, only two remain: the caller's and the actor's.
     while Arc::strong_count(machine) > 2 {
@@ -41,8 +41,8 @@ pub(crate) async fn open(
     let settings = settings(&config).map_err(|error| Error::Start(error.to_string()))?;
     let log = shared.store.log();
     let state_machine = shared.store.state_machine(Box::new(move |event| {
-        // Capture the `machine` token in this closure, which the state machine owns. `released` then sees
-        // when the state machine is dropped.
+        // The state machine owns this closure. Capturing the `machine` token here ties the token to the state
+        // machine's lifetime, so `released` can detect when the state machine is dropped.
         let _alive = &machine;
         for link in &applied {
             link.do_send(Applied { tip: event.tip });
@@ -56,10 +56,12 @@ pub(crate) async fn open(
     let start = |error: Fatal<TypeConfig>| Error::Start(error.to_string());
     let raft = Openraft::new(id, settings, network, log, state_machine).await.map_err(start)?;
     let initialised = raft.is_initialized().await.map_err(start)?;
-    // A store that predates cluster ids has a membership but no cluster id, and gets an id below. A node that
-    // has only voted also has no cluster id, but no membership either. It receives both from its leader.
+    // A store that was created before cluster ids were introduced has a membership but no cluster id. It gets
+    // an id below. The missing id alone does not identify such a store: a new node that has only voted has no
+    // id either. That node also has no membership, and receives both from its leader.
     let legacy = shared.reader().is_sole_voter() && shared.store.cluster().is_none();
-    // A node that was already added to a cluster waits for its leader. `joining` reports the wait.
+    // If a leader has already added this node to a cluster, the node must wait for that leader instead of
+    // forming its own cluster. `joining` reports that the node is waiting.
     let given = shared.store.was_given().map_err(|error| Error::Start(error.to_string()))?;
     if legacy || (!initialised && !given && config.bootstrap == Bootstrap::Sole) {
         joining::initialise(&shared, &raft, config.fresh_cluster, [(id, config.member)].into())
@@ -87,7 +89,8 @@ fn settings(config: &Config) -> Result<Arc<openraft::Config>, openraft::ConfigEr
         // A restarted leader must win a new election, because the cluster may have changed while it was down.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // A leader transfers leadership before it is removed.
+        // Baton transfers leadership before it removes a leader, so openraft never needs to make a leader
+        // step down.
         removed_leader_step_down: StepDownPolicy::Never,
         ..openraft::Config::default()
     };

@@ -1,4 +1,5 @@
-//! Appends proposals to the log. Only one block is in flight at a time, fenced by the term of its grant.
+//! Appends proposals to the log. Only one block is in flight at a time. A proposal is refused if the term of
+//! its grant has ended.
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::{BlockEntry, Command, Verdict};
@@ -130,8 +131,8 @@ impl Handler<Record> for Raft {
     }
 }
 
-/// Converts openraft's error for a proposal without a verdict. The match has no wildcard, so every variant is
-/// handled explicitly.
+/// Converts the error that openraft returns for a failed proposal. The match has no wildcard, so every
+/// variant is handled explicitly.
 fn propose_error(raft: &Openraft, error: ClientWriteError<TypeConfig>) -> ProposeError {
     let term = Term(raft.metrics().borrow_watched().current_term);
     match error {

@@ -46,7 +46,7 @@ impl QuorumLog {
 
     fn event(&mut self, last_ack: Option<Duration>, lease: Duration) -> Option<QuorumEvent> {
         let now = match last_ack {
-            // Leadership changes are logged elsewhere.
+            // This node is not the leader. Log nothing, because leadership changes are logged elsewhere.
             None => {
                 self.0 = None;
                 return None;

@@ -4,15 +4,15 @@
 //! is the fastest way for a member to catch up. Entries that a responsive member still needs are therefore
 //! retained, up to a limit.
 //!
-//! Nothing is purged until a majority of voters has the bodies of the blocks in the log. Blocks that only a
-//! minority stores thus stay available from the log.
+//! Nothing is purged until a majority of voters has the bodies of all blocks in the log. This ensures that a
+//! block which only a minority has stored can still be replicated from the log.
 
 use baton_messages::types::Height;
 
 /// Log retention limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Number of entries to retain before the last snapshot.
+    /// Number of entries to retain even though the last snapshot covers them.
     pub entries: u64,
     /// Maximum size of the retained records in bytes, excluding block bodies. Takes precedence over
     /// `entries`.
@@ -51,11 +51,12 @@ pub struct Situation {
 }
 
 /// Maximum number of entries retained for a slow member, as a multiple of `Limits::entries`. A member that
-/// lags further receives a snapshot, so that it cannot make the other members' logs grow without bound.
+/// lags further receives a snapshot instead. Without this limit, a slow member could make the other members'
+/// logs grow without bound.
 const SLOW_MEMBER_FACTOR: u64 = 8;
 
-/// Maximum number of entries per purge. Purging reads each entry, which takes about ten microseconds and
-/// blocks Raft.
+/// Maximum number of entries per purge. A purge reads each entry, at about ten microseconds per entry, and
+/// Raft is blocked in the meantime.
 const MAX_PURGE_ENTRIES: u64 = 4096;
 
 /// Returns the index up to which to purge the log, or `None` if no purge is due.
@@ -87,8 +88,8 @@ fn is_complete_on_a_majority(now: &Situation) -> bool {
     good > all / 2
 }
 
-/// Number of blocks that a voter may lag the tip and still count as having all block bodies. The blocks that
-/// it lacks are at the end of the log, far from the purged entries.
+/// Number of blocks that a voter may lag the tip and still count as having all block bodies. Such a lag is
+/// harmless: the missing blocks are at the end of the log, far from the entries that are purged.
 const MAX_TIP_LAG: u64 = 64;
 
 #[cfg(test)]
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_log_goes_in_turns() {
+    fn a_long_log_is_purged_in_bounded_steps() {
         let mut now = situation(vec![voter(100_000)]);
         (now.last, now.snapshot, now.newest_within) = (100_000, 100_000, 100_000);
         now.purged = 10;
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_behind_the_snapshot_are_kept() {
+    fn the_configured_number_of_entries_before_the_snapshot_is_kept() {
         assert_eq!(purge_to(&LIMITS, &situation(vec![voter(1000)])), Some(850));
     }
 
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_that_answers_still_needs_stays() {
+    fn entries_that_a_responsive_member_needs_are_retained() {
         let learner = Holder { voter: false, last_log: Some(400), first_body: Height(1), tip: Height(400) };
         let mut now = situation(vec![voter(1000), voter(1000), voter(1000), learner]);
         assert_eq!(purge_to(&LIMITS, &now), Some(400));
@@ -157,15 +158,15 @@ mod tests {
         assert_eq!(purge_to(&LIMITS, &situation(vec![voter(1000), behind, hollow])), None);
     }
 
-    /// A member can report any value as its tip.
+    /// A member can report any value as its tip, so arithmetic on that value must not overflow.
     #[test]
-    fn a_tip_at_the_end_of_the_numbers_is_no_overflow() {
+    fn a_reported_tip_of_u64_max_does_not_overflow() {
         let odd = Holder { tip: Height(u64::MAX), ..voter(1000) };
         assert_eq!(purge_to(&LIMITS, &situation(vec![voter(1000), odd, voter(1000)])), Some(850));
     }
 
     #[test]
-    fn small_steps_wait() {
+    fn small_purges_are_skipped() {
         let mut now = situation(vec![voter(1000)]);
         now.purged = 840;
         assert_eq!(purge_to(&LIMITS, &now), None);

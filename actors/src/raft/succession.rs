@@ -1,9 +1,9 @@
 //! Starts an election immediately after the leader's process ends.
 //!
-//! When a process ends, the operating system closes its connections, so the other members notice at once. A
-//! voter whose connections to the leader were all closed grants votes without waiting for the leader's lease
-//! to expire. Winning requires a quorum of such voters, so a single broken link has no effect. A false alarm
-//! costs one election.
+//! When a process ends, the operating system closes its connections, so the other members notice at once.
+//! Once all of a voter's connections to the leader are closed, that voter grants votes without waiting for
+//! the leader's lease to expire. A candidate needs a quorum of such voters, so a single broken link has no
+//! effect. If the leader was in fact still running, the only cost is one unnecessary election.
 //!
 //! A machine that vanishes closes no connections. In that case, or if the early election fails, the normal
 //! election timeouts apply.
@@ -25,11 +25,14 @@ use crate::members::shared::{ClusterState, View};
 use crate::members::transport::{Class, Gone};
 use crate::members::wire::{Answer, Ballot, Call, RaftCall, Request};
 
-/// Delay between one voter's start of an early election and the next voter's. It avoids split votes.
+/// Delay between the early elections of successive voters. The voters start one after another to avoid split
+/// votes.
 const STAGGER: Duration = Duration::from_millis(10);
-/// Time allowed for a vote to be synced by the candidate and the voter, before another election may start.
+/// Time to wait after starting an election, before trying again. It lets the candidate and the voters sync
+/// their votes to disk.
 const VOTE_WAIT: Duration = Duration::from_millis(20);
-/// Delay between pre-vote attempts. Other voters may notice the leader's exit slightly later.
+/// Delay between pre-vote attempts. A retry can succeed because other voters may notice the leader's exit
+/// slightly later than this node.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
 
 /// A member's process ended: the remote side closed all of its connections to this node.
@@ -51,8 +54,8 @@ pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
 
 /// Returns whether this voter grants a pre-vote.
 ///
-/// openraft refuses pre-votes while the leader's lease lasts. This function overrides openraft's `answer` if
-/// the lease was the only reason for the refusal and the leader's process has ended.
+/// openraft refuses pre-votes while the leader's lease lasts. If the leader's process has ended, this
+/// function ignores the lease: it grants a pre-vote that openraft's `answer` refuses for that reason alone.
 pub(crate) fn grants(
     ballot: &Ballot,
     answer: &VoteResponse<TypeConfig>,
@@ -147,7 +150,8 @@ impl Succession {
     async fn wins_pre_vote(&self, view: &View, highest: &mut u64) -> bool {
         let own = self.shared.id();
         let vote = VoteRecord { term: *highest + 1, voted_for: own, committed: false };
-        // Send a pre-vote to this node's own openraft instance, because the reply contains the last log id.
+        // The ballot needs this node's last log id. Obtain it by sending a pre-vote to the local openraft
+        // instance, whose reply contains that id.
         let pending = self.raft.pre_vote(VoteRequest::new(vote.into(), None)).await;
         let (Ok(here), Some(cluster)) = (pending, self.shared.store.cluster()) else { return false };
         let ballot = Ballot { vote, last: here.last_log_id.map(Into::into), transfer: false };
@@ -207,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_grants_once_its_leader_is_gone() {
+    fn a_voter_grants_pre_votes_once_the_leaders_process_has_ended() {
         let gone = |id: MemberId| id == LEADER;
         assert!(!grants(&ballot(4, 10), &refused(), |_| false), "its lease counts");
         assert!(!grants(&ballot(4, 10), &refused(), |id| id == MemberId(3)), "another member is gone");

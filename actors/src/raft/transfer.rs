@@ -133,7 +133,8 @@ impl Raft {
         self.notify_no_leader();
         let store = self.store.clone();
         // Sync the store before the restart (hazard B13). The next instance assumes that the existing log is
-        // durable. If a leader resends entries of that log, the instance acknowledges them as durable.
+        // durable: if a leader resends entries that are already in the log, it acknowledges them without a
+        // sync.
         let ended = async move {
             drop(raft.shutdown().await);
             store.sync().await
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_leader_of_that_term_hands_over() {
+    fn only_the_leader_of_the_requested_term_transfers_leadership() {
         assert_eq!(
             check(&leading(&[1, 2, 3], 10), OWN, Term(2), OTHER),
             Err(TransferError::NotLeader(Term(2)))
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_never_answered_a_heartbeat_does_not_answer() {
+    fn a_member_without_a_heartbeat_reply_is_not_responsive() {
         assert!(!is_responsive(&leading(&[1, 2, 3], 10), OTHER, Duration::from_secs(1)));
     }
 }

@@ -1,11 +1,12 @@
 //! Checks that the Raft calls of other members follow the protocol.
 //!
 //! A damaged or incompatible member must not stop the other members (P9). openraft does not validate its
-//! input:
+//! input, so an invalid call could do the following harm:
 //!
-//! - A failed assertion in openraft ends the process.
-//! - It detects a gap in the log only in debug builds.
-//! - It stores a term near `u64::MAX`, which overflows at the next election and again after every restart.
+//! - It could fail an assertion in openraft, which ends the process.
+//! - It could leave a gap in the log, which openraft detects only in debug builds.
+//! - It could make openraft store a term near `u64::MAX`. That term would overflow at the next election, and
+//!   again after every restart.
 
 use baton_storage::{LogIdRecord, VoteRecord};
 
@@ -35,7 +36,8 @@ pub enum Fault {
         /// The term of this node.
         known: u64,
     },
-    /// A candidate's vote is marked as committed.
+    /// A candidate's vote is marked as committed. In openraft, a vote is committed only once a quorum has
+    /// granted it.
     #[error("a candidate's vote cannot be committed yet")]
     Elected,
     /// The sender acts as leader, but its vote is not committed.
@@ -107,12 +109,12 @@ pub fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Checks that the leader with this vote can send a snapshot that ends at `covered`.
+/// Checks that a snapshot which ends at the log entry `covered` is plausible for the leader that sent `vote`.
 ///
 /// # Errors
 ///
-/// Returns an error if `covered` is newer than the leader's term, has an implausible index, or conflicts with
-/// a committed entry.
+/// Returns an error if `covered` has a higher term than the leader, has an implausible index, or conflicts
+/// with a committed entry.
 pub fn snapshot(vote: &VoteRecord, covered: Option<LogIdRecord>, known: &Known) -> Result<(), Fault> {
     position("the end of the snapshot", covered, vote.term)?;
     let (Some(covered), Some(committed)) = (covered, known.committed) else { return Ok(()) };
@@ -206,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_leader_sends_is_taken() {
+    fn valid_calls_are_accepted() {
         assert_eq!(call(&append(Some(id(2, 10)), &[id(2, 11), id(3, 12)]), &KNOWN), Ok(()));
         assert_eq!(call(&append(None, &[id(0, 0), id(1, 1)]), &KNOWN), Ok(()), "from the beginning");
         assert_eq!(call(&append(None, &[]), &KNOWN), Ok(()), "a heartbeat");
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_without_a_hole_in_rising_terms_up_to_the_leaders() {
+    fn entries_with_gaps_or_falling_or_future_terms_are_refused() {
         let gap = |found, expected| Fault::Gap { found, expected };
         assert_eq!(refused(&append(Some(id(2, 10)), &[id(3, 12)])), gap(12, 11));
         assert_eq!(refused(&append(Some(id(2, 10)), &[id(3, 11), id(3, 13)])), gap(13, 12));
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn candidates_ask_and_leaders_are_elected() {
+    fn calls_that_contradict_the_senders_vote_are_refused() {
         let ballot = Ballot { vote: elected(4), last: None, transfer: false };
         assert_eq!(refused(&Call::Vote(ballot)), Fault::Elected);
         let ballot = Ballot { vote: asked(4), last: Some(id(5, 1)), transfer: false };
@@ -266,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_of_its_leaders_past_and_of_ours() {
+    fn a_snapshot_must_fit_the_leaders_term_and_the_committed_log() {
         assert_eq!(snapshot(&elected(3), Some(id(3, 50)), &KNOWN), Ok(()));
         assert_eq!(snapshot(&elected(3), Some(id(2, 9)), &KNOWN), Ok(()), "an old one: openraft ignores it");
         assert_eq!(snapshot(&elected(3), None, &KNOWN), Ok(()));

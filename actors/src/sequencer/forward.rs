@@ -2,10 +2,11 @@
 //!
 //! The queue is sent in order, one batch at a time. A failed batch is retried before later ones, which
 //! preserves the order (hazard B7). Forwarded transactions stay queued until they are committed, and each new
-//! leader receives all of them again (E23, B6).
+//! leader receives all of them again (hazards E23 and B6).
 //!
-//! Every few seconds, one batch that the leader has already accepted is resent. The receipts reveal
-//! transactions that the engine has permanently rejected, and the leader regains any that it has lost.
+//! Every few seconds, the follower resends one batch that the leader has already accepted. This has two
+//! purposes. The leader's receipts show which transactions its engine has permanently rejected. And if the
+//! leader has lost a transaction, it receives it again.
 
 use std::time::Duration;
 
@@ -63,7 +64,8 @@ pub enum Next {
 pub struct Batch {
     /// The forwarder's generation when the batch was created.
     generation: u64,
-    /// The only valid recipient. Another leader may not have received the preceding transactions (B7).
+    /// The leader for which the batch was created. The batch must not go to another leader, which may not
+    /// have received the preceding transactions (hazard B7).
     pub leader: MemberId,
     /// Sequence number of the last transaction.
     last: u64,
@@ -87,10 +89,11 @@ pub struct Forwarder {
     resend_from: u64,
     /// Time of the next resend.
     resend_at: Option<Instant>,
-    /// Sequence number below which transactions are sent individually, to isolate one that the leader
-    /// refused.
+    /// Transactions below this sequence number are sent one at a time, to find the one that made the leader
+    /// refuse a batch.
     one_by_one: u64,
-    /// Number of times that the batch size is currently halved because the leader's queue was full.
+    /// The batch limits are divided by `2^halved`. The value rises each time the leader's queue is full, and
+    /// falls with each accepted batch.
     halved: u32,
     in_flight: bool,
     failures: u32,
@@ -166,7 +169,8 @@ impl Forwarder {
         let has_taken = queue.first_order().is_some_and(|first| first < self.taken);
         if has_taken && self.resend_at.is_some_and(|at| at <= now) {
             let batch = self.batch(leader, queue, self.resend_from, self.taken);
-            // After the last transaction that the leader has accepted, resend from the front of the queue.
+            // Resends cycle through the transactions that the leader has accepted. If the cursor
+            // `resend_from` has passed them all, wrap around to the front of the queue.
             if let Some(batch) = batch.or_else(|| self.batch(leader, queue, 0, self.taken)) {
                 self.in_flight = true;
                 return Next::Send(Batch { repeated: true, ..batch });
@@ -213,8 +217,8 @@ impl Forwarder {
         }
         self.in_flight = false;
         if matches!(error, ForwardError::Full) {
-            // The leader accepts only whole batches, and its own clients compete for freed space. A smaller
-            // batch is more likely to fit.
+            // Halve the batch, so that it is more likely to fit. The leader accepts only whole batches, and
+            // its own clients compete for any space that becomes free.
             self.halved = (self.halved + 1).min(MAX_HALVINGS);
         }
         match error {
@@ -302,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn one_batch_is_on_its_way_and_the_next_begins_behind_it() {
+    fn batches_are_sent_in_order_one_at_a_time() {
         let (queue, mut forwarder, now) = (queue(&["a", "b", "c"]), forwarder(2), Instant::now());
         let first = sent(forwarder.next(now, &queue));
         assert_eq!(texts(&first), ["a", "b"]);
@@ -364,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn forwarded_txs_are_resent_in_order_and_never_before_new_ones() {
+    fn forwarded_txs_are_resent_periodically_in_a_cycle() {
         let (queue, mut forwarder, mut now) = (queue(&["a", "b", "c"]), forwarder(2), Instant::now());
         for _ in 0..2 {
             let batch = sent(forwarder.next(now, &queue));
@@ -407,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_that_was_read_again_is_sent_again() {
+    fn a_reloaded_queue_is_forwarded_again() {
         let (queue, mut forwarder, now) = (queue(&["a"]), forwarder(1), Instant::now());
         let batch = sent(forwarder.next(now, &queue));
         forwarder.start_over();
@@ -416,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn every_failure_has_a_word() {
+    fn every_forwarding_error_has_a_metric_label() {
         let too_old = ForwardError::TooOld { checked: Height(1), window: Height(9) };
         let errors = [away(), ForwardError::Full, too_old, ForwardError::Refused(String::new())];
         assert_eq!(errors.each_ref().map(cause), ["no_leader", "full", "too_old", "refused"]);

@@ -48,7 +48,8 @@ impl Handler<ForwardedTxs> for Sequencer {
     type Result = ResponseFuture<Result<Vec<Receipt>, ForwardError>>;
 
     /// Accepts transactions from another member. The Raft actor has already checked that this node leads. If
-    /// it has lost leadership since, it forwards the transactions to the new leader.
+    /// the node has lost leadership since that check, the sequencer forwards the transactions to the new
+    /// leader.
     fn handle(&mut self, message: ForwardedTxs, ctx: &mut Context<Self>) -> Self::Result {
         let ForwardedTxs { from, txs, checked } = message;
         self.reload_if_reopened(ctx);
@@ -134,8 +135,8 @@ impl Handler<LeadershipChanged> for Sequencer {
 impl Handler<MembershipDenialChanged> for Sequencer {
     type Result = ();
 
-    /// Rejects new transactions after removal from the cluster. Queued ones are kept and retried, because the
-    /// node may be added again.
+    /// Rejects new transactions once this node has been removed from the cluster. The sequencer keeps its
+    /// queued transactions and keeps trying to forward them, because the node may be added again.
     fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             Some(_) => {
@@ -241,8 +242,8 @@ impl Handler<BlockExecuted> for Sequencer {
 impl Handler<ExecutionFollowed> for Sequencer {
     type Result = ();
 
-    /// Replies to clients that wait for a block which was executed before a restart. No `BlockExecuted`
-    /// arrives for such a block.
+    /// Replies to clients whose transaction is in a block that was executed before this node restarted. No
+    /// `BlockExecuted` arrives for such a block, so these clients would otherwise keep waiting.
     fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
         self.waiters.followed(message.height);
         self.review_leaving();
@@ -339,8 +340,8 @@ impl Actor for Sequencer {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // The number of pending messages is bounded elsewhere: by the queue's limits, by the RPC connection
-        // limit, and because each block causes only one notification.
+        // The number of pending messages is bounded elsewhere. The queue's limits and the RPC connection
+        // limit bound the requests, and each block causes only one notification.
         ctx.set_mailbox_capacity(1024);
         self.catch_up_or_report(ctx);
         debug!(txs = self.queue.len(), height = self.scanned.0, "loaded the queue and the replay window");

@@ -29,7 +29,8 @@ pub(super) struct Submission {
     txs: Vec<(Hash, Tx)>,
     /// For each post, its number of transactions or the reason why it was refused.
     posts: Vec<Result<usize, SubmitError>>,
-    /// Transactions found in the chain on arrival. The replay window may evict them before the reply is sent.
+    /// Transactions that were already in the chain when the posts arrived. Their positions are saved here,
+    /// because the replay window may evict them before the reply is sent.
     found: Found,
     /// Height of the last block that the sequencer had scanned when the posts arrived.
     checked: Height,
@@ -138,8 +139,8 @@ impl Sequencer {
         Ok(())
     }
 
-    /// Runs the cheap checks, which do not need the hash of every transaction. They refuse a flood of
-    /// requests at little cost.
+    /// Runs the cheap checks, which do not need the hash of every transaction. Running them first keeps the
+    /// cost of refusing a flood of requests low.
     fn check(&self, txs: &[Tx], since: Option<Height>) -> Result<(), SubmitError> {
         for tx in txs {
             if tx.0.is_empty() {
@@ -149,9 +150,11 @@ impl Sequencer {
                 return Err(SubmitError::TooLarge { bytes: tx.0.len(), limit: self.config.max_tx_bytes });
             }
         }
-        // Known transactions need no queue space, but their post still counts towards `max_waiting`.
+        // A transaction that is already queued or in the replay window needs no queue space. Its post still
+        // counts towards `max_waiting`.
         let is_new = |tx: &Tx| !self.is_known(&tx.hash());
-        // `TooOld` takes precedence over `QueueFull`, which would invite the client to retry.
+        // If the post is too old, do not report `QueueFull`, because that error would invite the client to
+        // retry. `examine` reports `TooOld` instead.
         let is_too_old = since.is_some_and(|since| self.is_too_old(since));
         let has_no_room = || !is_too_old && !self.has_room(1, 0) && txs.iter().any(is_new);
         match self.incoming_posts >= self.config.max_waiting || has_no_room() {
@@ -186,8 +189,8 @@ impl Sequencer {
         Ok(())
     }
 
-    /// Returns whether blocks after `since` have left the replay window, so that a duplicate could go
-    /// undetected.
+    /// Returns whether any block above height `since` has already left the replay window. A duplicate in such
+    /// a block would go undetected.
     fn is_too_old(&self, since: Height) -> bool {
         since < self.window_begins().previous()
     }
@@ -223,8 +226,8 @@ impl Sequencer {
         since.map_or(Height(u64::MAX), |since| Height(since.0.saturating_add(window)))
     }
 
-    /// Returns the chain position of a submitted transaction. The window is searched again only if new blocks
-    /// were scanned.
+    /// Returns the chain position of a submitted transaction, if it is in a block. The replay window was
+    /// searched when the submission arrived, so it is searched again only if blocks were scanned since then.
     fn place_of(&self, submission: &Submission, hash: &Hash) -> Option<Place> {
         let since = || if self.scanned > submission.checked { self.window.place(hash) } else { None };
         submission.found.get(hash).copied().or_else(since)
@@ -292,7 +295,7 @@ impl Sequencer {
         let has_new_blocks = submissions.first().is_some_and(|first| self.scanned > first.checked);
         self.metrics.accepted.inc_by(txs.len() as u64);
         for (order, (hash, tx)) in orders.iter().zip(txs) {
-            // A block may have included the transaction during the append.
+            // The transaction may have been committed in a block while it was being written to disk.
             let is_in_chain = has_new_blocks && self.window.place(&hash).is_some();
             // A reload of the queue may already have inserted this same entry.
             let is_new = !is_in_chain

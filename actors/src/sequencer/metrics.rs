@@ -20,7 +20,7 @@ crate::metrics! {
             pub bytes: Gauge => "bytes", "Bytes of transactions waiting for a block";
             pub oldest: Gauge => "oldest_seconds", "Age of the oldest waiting transaction";
             pub waiting: Gauge => "waiting", "Requests waiting for the outcome of a transaction";
-            /// Below the configured length when the window's transaction limit applies.
+            /// Lower than the configured window length if the window has reached its transaction limit.
             pub window_blocks: Gauge => "window_blocks", "Blocks in the replay window";
             pub accepted: Counter => "accepted", "Transactions accepted";
             pub duplicates: Counter

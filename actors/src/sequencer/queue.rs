@@ -17,7 +17,8 @@ use entries::{Entries, Queued};
 
 /// A hash table entry: a transaction's sequence number and a keyed digest of its hash.
 ///
-/// Entries are small because lookups are random accesses, whose speed depends on the table size.
+/// The entry omits the full hash to keep the table small. Lookups are random memory accesses, so they are
+/// faster in a smaller table.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     tag: u64,
@@ -135,7 +136,8 @@ impl Queue {
     ///
     /// Returns the hashes of all its transactions, and the sequence numbers of those that were queued.
     pub fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
-        // Blocks mostly keep the queue's order, and comparing bytes is cheaper than hashing them again.
+        // A block mostly has its transactions in queue order. If a transaction equals the next queued one,
+        // reuse the stored hash, because comparing bytes is cheaper than hashing them.
         let mut queued = self.by_order.from(0).map(|(_, queued)| queued).peekable();
         let hash =
             move |tx: &Tx| queued.next_if(|next| next.tx == *tx).map_or_else(|| tx.hash(), |next| next.hash);
@@ -157,8 +159,8 @@ impl Queue {
 
     /// Returns the candidates for the next block, in arrival order.
     ///
-    /// Held transactions get up to a quarter of the space, plus any space that the other transactions leave.
-    /// They are offered round-robin, so none of them starves.
+    /// Up to a quarter of the space is reserved for held transactions. They also get any space that the other
+    /// transactions leave unused. Held transactions are selected round-robin, so none of them starves.
     pub fn next(&mut self, max_bytes: usize) -> Vec<Tx> {
         if self.held.is_empty() {
             return self.first(max_bytes);
@@ -202,7 +204,8 @@ impl Queue {
             .collect()
     }
 
-    /// Returns the transactions with sequence numbers in `from..below`, and the last number returned.
+    /// Returns transactions with sequence numbers in `from..below`, together with the sequence number of the
+    /// last one returned.
     ///
     /// The result is limited by count and size, but has at least one transaction. Returns `None` if the range
     /// is empty.
@@ -242,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn shows_in_order_of_arrival_and_takes_nothing() {
+    fn a_batch_is_in_arrival_order_and_stays_queued() {
         let queue = queue(&["a=1", "b=2"]);
         assert_eq!(queue.first(100), [tx("a=1"), tx("b=2")]);
         assert_eq!(queue.first(100), [tx("a=1"), tx("b=2")]);
@@ -297,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_counts_as_in_the_encoding_of_a_block() {
+    fn encoded_len_equals_a_transactions_size_in_a_block() {
         for length in [1, 127, 128, 16_383, 16_384, 300_000] {
             let tx = Tx(Bytes::from(vec![7; length]));
             let data = baton_messages::chain::Data { metadata: None, txs: vec![tx.clone()] };
@@ -306,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_transaction_waits_once() {
+    fn a_duplicate_is_not_queued_twice() {
         let mut queue = queue(&["a=1"]);
         assert!(!queue.insert(9, tx("a=1").hash(), tx("a=1"), Instant::now()));
         assert_eq!(queue.remove(&tx("a=1").hash()), Some(0));
@@ -316,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_leaves_the_queue_in_any_order() {
+    fn committed_transactions_are_removed_in_any_order() {
         let [a, b, c, d, other] = ["a", "b", "c", "d", "e"].map(|text| Tx(text.into()));
         let mut queue = Queue::default();
         for (order, tx) in (0..).zip([&a, &b, &c, &d]) {

@@ -24,11 +24,11 @@ struct Refusal {
 }
 
 impl Refusals {
-    /// Creates a cache with room for two full queues of `queue` transactions.
+    /// Creates a cache with room for twice the queue's capacity, which is `queue` transactions.
     ///
-    /// A follower learns of a rejection when it resends the transaction to the leader. It resends its queue
-    /// in a cycle, so the rejection must stay cached for a whole cycle. Otherwise the follower would never
-    /// drop the transaction.
+    /// A follower learns of a rejection only when it resends the transaction to the leader. The follower
+    /// resends its queue in a cycle, so the leader must keep the rejection cached for a whole cycle.
+    /// Otherwise the follower would never drop the transaction.
     #[must_use]
     pub fn new(queue: usize) -> Self {
         let capacity = NonZeroUsize::new(queue.saturating_mul(2))
@@ -49,10 +49,11 @@ impl Refusals {
         self.by_hash.get(hash).map(|refusal| refusal.reason.clone())
     }
 
-    /// Returns the rejection reason for a forwarded transaction, but only once.
+    /// Returns the rejection reason for a forwarded transaction. Later calls for the same rejection return
+    /// `None`.
     ///
-    /// If the transaction is forwarded again, either a client has resubmitted it or the first reply was lost.
-    /// In both cases, the engine evaluates the transaction again.
+    /// A transaction is forwarded again after its rejection if a client has resubmitted it or if the first
+    /// reply was lost. In both cases, `None` lets the engine evaluate the transaction again.
     pub fn tell(&mut self, hash: &Hash) -> Option<String> {
         let refusal = self.by_hash.get_mut(hash)?;
         (!std::mem::replace(&mut refusal.reported, true)).then(|| refusal.reason.clone())
@@ -69,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_told_once_and_remembered() {
+    fn a_rejection_is_reported_once_but_stays_cached() {
         let mut refusals = Refusals::new(0);
         let hash = Hash::of(b"tx");
         assert_eq!(refusals.tell(&hash), None);
@@ -82,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_are_bounded_and_cut_between_characters() {
+    fn long_reasons_are_truncated_at_a_character_boundary() {
         let mut refusals = Refusals::new(0);
         refusals.insert(Hash::of(b"tx"), &"ä".repeat(150).replacen('ä', "a", 1));
         let reason = refusals.reason(&Hash::of(b"tx")).expect("remembered");

@@ -1,9 +1,11 @@
 //! Graceful shutdown of the sequencer.
 //!
-//! Leadership has already been handed off at this point. The new leader normally receives this node's queue
-//! within milliseconds and includes it in its next block, so the sequencer keeps running briefly while work
-//! is pending. Each waiting client gets either its result or a shutdown error. Transactions that are not
-//! forwarded in time stay on disk and are forwarded after the restart (P3).
+//! By the time the sequencer shuts down, this node has already handed off leadership. The new leader normally
+//! receives this node's queue within milliseconds and includes the transactions in its next block. The
+//! sequencer therefore keeps running briefly while work is pending.
+//!
+//! Each waiting client gets either its result or a shutdown error. Transactions that are not forwarded in
+//! time stay on disk and are forwarded after the restart (P3).
 
 use std::time::Duration;
 

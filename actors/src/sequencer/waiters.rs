@@ -10,7 +10,8 @@ use tokio::sync::oneshot;
 
 type Reply = oneshot::Sender<Result<Outcome, AwaitError>>;
 
-/// Maximum number of blocks whose results are cached for late requests.
+/// Maximum number of blocks whose results are cached. The cache serves requests that arrive after their block
+/// was executed.
 const MAX_CACHED_BLOCKS: usize = 64;
 /// Maximum number of cached transaction results. The newest block's results are always kept.
 const MAX_CACHED_TXS: usize = 200_000;
@@ -78,7 +79,7 @@ impl Waiters {
         }
     }
 
-    /// Records that all blocks up to `height` are executed, without their results.
+    /// Records that all blocks up to `height` are executed. Used when their results are not available.
     pub fn followed(&mut self, height: Height) {
         self.executed(height, Results::default());
     }
@@ -89,7 +90,8 @@ impl Waiters {
         height <= self.executed
     }
 
-    /// Caches an executed block's results, and replies to all requests up to that height.
+    /// Caches an executed block's results, and replies to all requests that wait for this block or an earlier
+    /// one.
     pub fn executed(&mut self, height: Height, results: Results) {
         self.executed = self.executed.max(height);
         if !results.is_empty() {
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_execution_gets_the_result() {
+    fn a_request_that_waits_for_execution_gets_the_result() {
         let mut waiters = Waiters::default();
         let (reply, mut outcome) = oneshot::channel();
         waiters.wait_for_commit(Hash::of(b"tx"), Level::Executed, reply);
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_after_the_fact_is_answered_at_once() {
+    fn a_request_for_an_executed_block_gets_an_immediate_reply() {
         let mut waiters = Waiters::default();
         waiters.executed(Height(3), results());
         let (reply, mut outcome) = oneshot::channel();
@@ -180,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_executed_before_a_restart_is_executed() {
+    fn requests_for_blocks_executed_before_a_restart_get_a_reply() {
         let mut waiters = Waiters::default();
         let (early, mut outcome) = oneshot::channel();
         waiters.wait_for_execution(place(3), early);
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn results_are_kept_of_so_many_blocks_and_transactions() {
+    fn the_result_cache_is_limited_in_blocks_and_transactions() {
         let mut waiters = Waiters::default();
         (1..=100).for_each(|height| waiters.executed(Height(height), results()));
         assert_eq!(waiters.results.len(), MAX_CACHED_BLOCKS);
@@ -206,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_answered_when_the_node_stops() {
+    fn all_pending_requests_fail_at_shutdown() {
         let mut waiters = Waiters::default();
         let (commit, mut committed) = oneshot::channel();
         waiters.wait_for_commit(Hash::of(b"tx"), Level::Committed, commit);
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn who_gave_up_is_forgotten() {
+    fn abandoned_requests_are_removed() {
         let mut waiters = Waiters::default();
         let (reply, outcome) = oneshot::channel();
         waiters.wait_for_commit(Hash::of(b"tx"), Level::Committed, reply);

@@ -1,6 +1,7 @@
 //! The replay window: an index of the transactions in recent blocks, used to detect duplicates (P3).
 //!
-//! The window depends only on the chain, so every member builds the same window before it leads.
+//! The window depends only on the chain, so all members build the same window. A follower therefore already
+//! has the window when it becomes leader.
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
@@ -10,8 +11,8 @@ use baton_messages::types::{Hash, Height, Place};
 use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 
-/// Maximum number of transactions in the window, at about 60 bytes each. With full blocks, this limit
-/// shortens the window.
+/// Maximum number of transactions in the window. Each takes about 60 bytes of memory. If blocks are full,
+/// this limit is reached first, and the window holds fewer blocks than configured.
 pub const MAX_TXS: usize = 1_000_000;
 
 /// A block in the window, with its transaction hashes.
@@ -24,10 +25,12 @@ struct WindowBlock {
 
 /// A hash table entry: the position of a transaction in the window.
 ///
-/// It omits the full hash, because lookups are random accesses whose speed depends on the table size.
+/// The entry omits the full hash to keep the table small. Lookups are random memory accesses, so they are
+/// faster in a smaller table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Slot {
-    /// A keyed digest of the transaction hash, which lets the table grow without reading the blocks.
+    /// A keyed digest of the transaction hash. When the table grows, it rehashes its entries from this tag
+    /// and does not have to read the blocks.
     tag: u32,
     /// The low 32 bits of the height.
     height: u32,
@@ -44,8 +47,8 @@ impl Slot {
     }
 }
 
-/// Builds a hash for the table by repeating `tag` in both halves of a `u64`. The table uses both the high and
-/// the low bits of a hash.
+/// Builds a hash for the table by repeating `tag` in both halves of a `u64`. Both halves must be filled,
+/// because the table uses the high bits of a hash as well as the low bits.
 const fn spread(tag: u32) -> u64 {
     (tag as u64) << 32 | tag as u64
 }
@@ -56,11 +59,12 @@ pub struct Window {
     max_blocks: usize,
     max_txs: usize,
     remembered: VecDeque<WindowBlock>,
-    /// Keyed, so that senders cannot choose colliding transactions.
+    /// A keyed hasher, so that senders cannot choose transactions that collide in the table.
     hasher: DefaultHashBuilder,
     /// First position of each transaction.
     places: HashTable<Slot>,
-    /// Last position of each transaction that occurs more than once, which forced inclusion allows.
+    /// Last position of each transaction that occurs more than once. Forced inclusion can put a transaction
+    /// into the chain more than once.
     repeated: HashMap<Hash, Slot>,
 }
 
@@ -174,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_window_is_so_many_blocks_long() {
+    fn the_window_evicts_blocks_beyond_its_length() {
         let mut window = Window::new(2, 100);
         for height in 1..=3 {
             push(&mut window, &block(height, &[u8::try_from(height).expect("small")]));
@@ -184,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_twice_is_remembered_until_the_last_one_leaves() {
+    fn a_repeated_tx_stays_until_its_last_occurrence_is_evicted() {
         let mut window = Window::new(2, 100);
         push(&mut window, &block(1, &[1, 1]));
         push(&mut window, &block(2, &[1]));
@@ -196,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn full_blocks_make_it_shorter() {
+    fn the_transaction_limit_shortens_the_window() {
         let mut window = Window::new(10, 3);
         push(&mut window, &block(7, &[1, 2]));
         push(&mut window, &block(8, &[3, 4]));
@@ -205,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_tags_are_not_equal_transactions() {
+    fn transactions_with_colliding_tags_are_distinguished() {
         let (mut window, mut by_tag) = (Window::new(1, 100), HashMap::new());
         let mut hashes = (0_u64..).map(|number| Hash::of(&number.to_le_bytes()));
         let (one, other) =
@@ -221,7 +225,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn it_finds_exactly_what_the_last_blocks_hold(
+        fn the_window_finds_exactly_the_transactions_of_recent_blocks(
             blocks in proptest::collection::vec(proptest::collection::vec(0..12_u8, 0..6), 1..20),
         ) {
             // Start just below the point where the 32-bit height wraps.

@@ -1,9 +1,11 @@
 //! Decides whether the owner and permissions of a secret file are acceptable, and suggests a fix if not.
 //!
-//! Normally the file belongs to this user and has mode 0600. Some platforms require other permissions:
+//! Normally the file belongs to the user that runs the node, and has mode 0600. systemd and Kubernetes impose
+//! other permissions, which must be accepted too:
 //!
 //! - systemd provides credentials as root:root with mode 0440.
-//! - Kubernetes gives the `fsGroup` access to every file of a volume on each mount.
+//! - Each time Kubernetes mounts a volume, it makes all files in it accessible to the group in the pod's
+//!   `fsGroup` setting.
 //! - Kubernetes mounts Secrets as files owned by root.
 
 use std::fs::{File, Metadata, Permissions};
@@ -75,7 +77,8 @@ impl Process {
 pub enum Verdict {
     /// The file is safe to read.
     Private,
-    /// This user owns the file, but its group has access. Remove that access, then read the file.
+    /// This user owns the file, but the file's group also has access. The caller should remove the group's
+    /// access, then read the file.
     Narrow,
     /// Other users can read or write the file.
     Open,
@@ -89,7 +92,8 @@ pub fn judge(file: &Facts, process: &Process) -> Verdict {
     let Facts { mode, owner, group, .. } = *file;
     let is_own = owner == process.user;
     let is_member = process.groups.contains(&group);
-    // Root can read any file, so its group membership does not show that the file was shared with it.
+    // If this process is in the file's group, the file was presumably shared with it on purpose. That
+    // reasoning does not apply to root, which can read any file anyway.
     let is_shared_with_us = is_member && process.user != 0;
     if is_mounted_secret(file) {
         return Verdict::Private;
@@ -101,8 +105,8 @@ pub fn judge(file: &Facts, process: &Process) -> Verdict {
         // Root is an acceptable owner, because root can read the secret anyway.
         return if is_own || owner == 0 { Verdict::Private } else { Verdict::Foreign };
     }
-    // systemd grants access to a credential with an ACL entry, which appears as read permission for the root
-    // group.
+    // systemd grants a service access to a credential through an ACL entry. In the file's mode, that entry
+    // appears as read permission for the root group.
     let is_credential = owner == 0 && group == 0 && mode & 0o037 == 0;
     match (is_own, owner) {
         (true, _) if is_member => Verdict::Narrow,
@@ -158,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_owner_may_use_a_file_on_a_usual_machine() {
+    fn an_ordinary_file_must_be_private_to_this_user_or_root() {
         let user = process(1000, &[1000, 27]);
         for (mode, owner, group, verdict) in [
             (0o600, 1000, 1000, Verdict::Private),
@@ -185,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_credential_that_root_hands_over_is_private() {
+    fn a_systemd_credential_counts_as_private() {
         let user = process(1000, &[1000]);
         assert_eq!(judge(&file(0o440, 0, 0), &user), Verdict::Private);
         for (mode, group) in [(0o460, 0), (0o444, 0), (0o440, 5)] {
@@ -194,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_a_volume_with_an_fs_group_are_used_and_narrowed() {
+    fn files_on_an_fs_group_volume_are_accepted_or_made_private() {
         let pod = process(1000, &[1000, 2000]);
         assert_eq!(judge(&file(0o660, 1000, 2000), &pod), Verdict::Narrow, "written by this pod before");
         assert_eq!(judge(&file(0o660, 1000, 1000), &pod), Verdict::Narrow, "runAsGroup is the fsGroup");
@@ -226,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_advised_that_this_user_cannot_do() {
+    fn the_suggested_fix_depends_on_the_owner_and_the_mount() {
         let user = process(1000, &[1000]);
         assert_eq!(remedy(Path::new("/k"), &file(0o644, 1000, 1000), &user), "run: chmod 600 '/k'");
         let of_root = remedy(Path::new("/k"), &file(0o644, 0, 0), &user);

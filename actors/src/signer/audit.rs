@@ -1,11 +1,11 @@
 //! The signer's audit log of signed headers, refusals and key operations, with one JSON object per line.
 //!
-//! Across the logs of all runs and members, at most one header is signed per height (hazard I1). Each line is
-//! written before its signature is released. A line survives a process crash, but only the guard is
-//! guaranteed to survive a power loss.
+//! The logs of all runs and members, taken together, must show at most one signed header per height (hazard
+//! I1). Each line is written before the signer hands out the signature. A line survives a process crash, but
+//! may be lost in a power failure. Only the guard is guaranteed to survive that.
 //!
-//! The file is rotated when it grows large. An operator may also move it between runs, or copy and truncate
-//! it at any time.
+//! The file is rotated when it grows large. An operator may also move the file while the node is stopped, or
+//! copy and truncate it at any time.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -65,7 +65,7 @@ pub enum Event {
     },
     /// The guard was created for a chain without blocks.
     GuardCreated {
-        /// The height below the first block.
+        /// The initial guarded height, which is one below the height of the first block.
         height: Height,
     },
     /// An operator set the guard.
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_several_runs_come_back_in_order() {
+    fn lines_from_several_runs_are_read_in_order() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("audit.jsonl");
         assert_eq!(read(&path), Ok((vec![], 0)));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_was_cut_off_spoils_no_other() {
+    fn a_truncated_line_does_not_corrupt_other_lines() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("audit.jsonl");
         FileAudit::open(&path).unwrap().record(&line(1)).unwrap();

@@ -84,9 +84,11 @@ pub enum Overwrite {
 
 /// Reads a secret file after checking its permissions. The returned buffer is zeroed on drop.
 ///
-/// Symbolic links are followed, and the checks apply to the opened file. If this user owns the file and its
-/// group has access, the group's access is removed. Kubernetes adds such access on every mount of a volume
-/// with an `fsGroup`.
+/// Symbolic links are followed, and the checks apply to the opened file.
+///
+/// If this user owns the file and the file's group has access, this function removes the group's access
+/// instead of failing. The reason is that Kubernetes adds such access whenever it mounts a volume with an
+/// `fsGroup`.
 ///
 /// # Errors
 ///
@@ -158,8 +160,9 @@ fn check_private(path: &Path, file: &File) -> Result<(), FileError> {
     match access::judge(&facts, &process) {
         Verdict::Private => Ok(()),
         Verdict::Narrow => {
-            // Continue even if the mode cannot be changed. In that case the platform has imposed the mode,
-            // and this process belongs to the file's group.
+            // Continue even if the mode cannot be changed. The mode is then imposed by the environment, such
+            // as a Kubernetes volume. The group's access is acceptable, because this process is itself a
+            // member of that group.
             let done = access::narrow(file, &facts);
             info!(path = %path.display(), mode = format!("{:04o}", facts.mode), done, "removing the group's access to a secret");
             Ok(())
@@ -279,9 +282,10 @@ mod tests {
         assert_eq!(*read_private(&path, 10).unwrap(), b"abc");
     }
 
-    /// On every mount, the kubelet gives the `fsGroup` access to all files of a volume.
+    /// Each time Kubernetes mounts a volume, it makes all files in it accessible to the pod's `fsGroup`. Such
+    /// a file must be accepted and made private again.
     #[test]
-    fn an_own_file_is_read_and_closed_to_its_group() {
+    fn reading_an_owned_file_removes_its_groups_access() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("secret");
         for (widened, closed) in [(0o660, 0o600), (0o640, 0o600), (0o2770, 0o700), (0o440, 0o400)] {
@@ -294,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_the_same_whatever_editor_saved_it() {
+    fn text_with_a_byte_order_mark_is_converted_to_plain_utf8() {
         let utf16 =
             |unit: fn(u16) -> [u8; 2]| "\u{feff}ä=1\r\n".encode_utf16().flat_map(unit).collect::<Vec<u8>>();
         for saved in
@@ -306,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_stay_stays() {
+    fn an_existing_file_is_replaced_only_on_request() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("secret");
         write_private(&path, b"old", Overwrite::Refuse).unwrap();
@@ -318,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_long_and_wrong_files_are_named() {
+    fn missing_files_oversized_files_and_directories_have_distinct_errors() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("secret");
         assert!(matches!(read_private(&path, 10), Err(FileError::Missing { .. })));

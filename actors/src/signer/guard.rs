@@ -1,7 +1,7 @@
 //! The double-sign guard, which decides whether a header may be signed (P2, hazards I1, A14, A15).
 //!
-//! The guard holds the last header that the key was authorised to sign, and is durable before that signature
-//! exists. This module only makes decisions. The signer actor writes the guard and signs.
+//! The guard records the last header that the key was authorised to sign. The record is synced to disk before
+//! the header is signed. This module only makes the decisions. The signer actor writes the guard and signs.
 
 use std::fmt;
 
@@ -26,7 +26,8 @@ pub trait GuardStore: Send + 'static {
     /// Returns an error if the storage cannot be read.
     fn read(&mut self) -> Result<Slots, GuardIo>;
 
-    /// Overwrites slot 0 or 1. The write is durable only after `sync`, and an earlier crash may tear it.
+    /// Overwrites slot 0 or 1. The write is durable only after `sync`. A crash before the sync may leave the
+    /// slot partly written.
     ///
     /// # Errors
     ///
@@ -57,8 +58,10 @@ pub trait GuardStore: Send + 'static {
 pub struct Progress {
     /// The highest block in this node's log or store, or zero if there is none.
     pub last_block: Height,
-    /// The highest block that this node must have signed itself. For a sole voter, this is the last signed
-    /// block in the log. With other voters, it is `None`.
+    /// The highest block that this node is known to have signed itself.
+    ///
+    /// A sole voter made every signature in the log, so this is the last signed block in the log. If there
+    /// are other voters, any of them may have signed, so this is `None`.
     pub last_signed: Option<(Height, Hash)>,
 }
 
@@ -85,7 +88,7 @@ pub enum Refusal {
         /// The node's chain.
         chain: Named,
     },
-    /// The log contains signatures of this node above the guarded height.
+    /// The log contains signatures that this node made above the guarded height, so the guard is outdated.
     #[error(
         "the guard is at height {guarded}, but this node has signed up to height {signed}: \
          the guard is an old copy; {RESOLVE}"
@@ -289,8 +292,8 @@ impl Guard {
         Decision::Guard(Box::new(self.next(height, hash, grant.term, None)))
     }
 
-    /// Returns the record that advances the guard to an already signed header, or `None` if the guard has
-    /// reached that height. The caller must have verified the signature.
+    /// Returns the record that advances the guard to an already signed header. Returns `None` if the guard is
+    /// already at or above that height. The caller must have verified the signature.
     ///
     /// # Errors
     ///
@@ -317,9 +320,9 @@ impl Guard {
 
     /// Caches the signature of the guarded header, so that a repeated request returns the same bytes.
     ///
-    /// The signature is not written to disk. That would add an unsynced write, and a crash during the next
-    /// guard write could then leave both slots torn. Signing is deterministic, so the key can produce the
-    /// signature again.
+    /// The signature is not written to disk, because that would add an unsynced write to one slot. A crash
+    /// during the next guard write, which goes to the other slot, could then damage both slots. Losing the
+    /// cached signature is harmless: signing is deterministic, so the key can produce it again.
     pub fn signed(&mut self, signature: Bytes) {
         self.record.signature = Some(signature);
     }

@@ -15,8 +15,8 @@ use super::slot::{SLOT_BYTES, Slots};
 pub struct FileGuard {
     path: PathBuf,
     file: Option<File>,
-    // Locked while the guard is open. The lock is on a separate file, because recreating the guard replaces
-    // the guard file.
+    // Lock file, held while the guard is open. The guard file itself is not locked, because recreating the
+    // guard replaces that file, which would lose the lock.
     lock: File,
 }
 
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_there_after_opening_again() {
+    fn written_records_survive_a_reopen() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("config/guard");
         let mut guard = FileGuard::open(&path).unwrap();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_process_is_kept_out() {
+    fn a_locked_guard_cannot_be_opened_again() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("guard");
         let first = FileGuard::open(&path).unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_size_is_damage() {
+    fn a_guard_file_of_the_wrong_size_counts_as_damaged() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("guard");
         let mut guard = FileGuard::open(&path).unwrap();

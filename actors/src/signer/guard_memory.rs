@@ -175,7 +175,8 @@ impl GuardStore for MemoryGuard {
     }
 
     fn create(&mut self, slot: &[u8]) -> Result<(), GuardIo> {
-        // A new file is renamed into place only when it is complete, so creation cannot tear.
+        // The real guard file is renamed into place only when it is complete. An interrupted creation
+        // therefore leaves no partial write, and the first closure does nothing.
         self.begin(|_| (), |disk| disk.slots = Some([slot.to_vec(), vec![0; SLOT_BYTES]]))?;
         self.end()
     }

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pair_whose_halves_differ_is_no_key() {
+    fn a_pair_whose_public_key_does_not_match_its_seed_is_rejected() {
         let key = FileKey::from_seed(&[7; 32]);
         let mut pair = *key.to_pair();
         assert_eq!(FileKey::from_pair(&pair).unwrap().public(), key.public());

@@ -3,8 +3,8 @@
 //! Argon2id derives an encryption key from the passphrase. AES-256-GCM encrypts the 64-byte key pair, which
 //! is the seed followed by the public key.
 //!
-//! The optional `kdf` field selects weaker Argon2id parameters. It is meant for tests, and ev-node cannot
-//! open such a file.
+//! The optional `kdf` field selects weaker Argon2id parameters and is meant for tests. ev-node cannot open a
+//! file that has this field.
 
 use std::fmt;
 use std::io::Read;
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_made_elsewhere_from_the_specification_opens() {
+    fn an_independently_generated_key_file_can_be_read() {
         let file = Fixture::new(EVNODE_FILE);
         let opened = read(&file.path(), &passphrase()).unwrap();
         assert_eq!(opened.to_pair(), key().to_pair());
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fast_file_says_so_and_opens() {
+    fn weak_kdf_parameters_are_stored_in_the_file_and_used_to_read_it() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("signer.json");
         write(&path, &key(), &passphrase(), Kdf::INSECURE, Overwrite::Refuse, &mut random()).unwrap();
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_passphrase_has_an_end() {
+    fn an_oversized_passphrase_is_rejected() {
         assert!(Passphrase::from_reader(&b"correct horse\n"[..]).is_ok());
         assert!(matches!(Passphrase::from_reader(std::io::repeat(b'a')), Err(KeyFileError::LongPassphrase)));
     }
@@ -424,9 +424,10 @@ mod tests {
         assert!(read(&quoted, &passphrase()).is_err(), "quotes may be meant");
     }
 
-    /// ev-node treats a byte-order mark in the passphrase file as part of the passphrase.
+    /// ev-node treats a byte-order mark in the passphrase file as part of the passphrase. A key file that was
+    /// encrypted in this way must still open.
     #[test]
-    fn a_key_that_was_sealed_with_a_byte_order_mark_opens() {
+    fn a_key_whose_passphrase_includes_a_byte_order_mark_can_be_read() {
         let typed = "\u{feff}correct horse".as_bytes();
         let (salt, nonce) = (vec![1; 16], vec![2; 12]);
         let derived = Kdf::INSECURE.derive(typed, &salt).unwrap();
@@ -443,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_salt_says_how_to_convert_it() {
+    fn a_file_without_salt_is_refused_with_conversion_advice() {
         let without = edited(|json| {
             json.as_object_mut().unwrap().remove("salt");
         });
@@ -453,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_files_are_named_and_never_panic() {
+    fn damaged_files_cause_an_error_and_no_panic() {
         let damages: [(&str, serde_json::Value); 6] = [
             ("nonce", "AAAA".into()),
             ("pub_key", "AAAA".into()),
@@ -477,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn no_changed_byte_of_a_file_goes_unnoticed() {
+    fn changing_any_byte_of_a_key_file_is_detected() {
         let sealed = seal(&key(), &passphrase(), Kdf::INSECURE, vec![1; 16], vec![2; 12]).unwrap();
         for flip in 0..sealed.len() {
             let mut bytes = sealed.clone();
@@ -488,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn a_public_key_that_is_not_the_private_keys_is_damage() {
+    fn a_mismatched_public_key_counts_as_damage() {
         use base64::Engine;
         let other = base64::engine::general_purpose::STANDARD.encode(FileKey::from_seed(&[9; 32]).public());
         let file = edited(|json| json["pub_key"] = other.into());
@@ -497,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_cannot_ask_for_all_memory() {
+    fn an_excessive_kdf_memory_parameter_is_rejected() {
         let greedy = Kdf { time: 1, memory_kib: u32::MAX, lanes: 1 };
         let file = edited(|json| json["kdf"] = serde_json::to_value(greedy).unwrap());
         let refused = read(&file.path(), &passphrase()).unwrap_err();

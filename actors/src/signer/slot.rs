@@ -1,8 +1,9 @@
-//! On-disk format of the guard: two slots, of which the newest valid one is current.
+//! On-disk format of the guard. It has two slots, and the newest valid slot is the current one.
 //!
-//! Each write goes to the slot that is not current, so a crash can tear only that slot. A header is signed
-//! only after its write has completed, so nothing was signed for a torn write. If one slot is damaged, the
-//! other is therefore safe to use. If both are damaged, manual intervention is required.
+//! Each write goes to the slot that is not current. A crash can therefore *tear* (partly write) only that
+//! slot. A header is signed only after its write has completed, so the header of a torn write was never
+//! signed. This makes it safe to use the intact slot if the other is damaged. If both are damaged, manual
+//! intervention is required.
 
 use baton_messages::types::{Hash, Height, Term};
 use bytes::Bytes;
@@ -167,7 +168,7 @@ pub enum Verdict {
     Rules {
         /// The newest intact record.
         record: Box<Record>,
-        /// The damage to the other slot. `None` if that slot is intact or was never written.
+        /// Description of the damage to the other slot. `None` if that slot is intact or was never written.
         torn: Option<&'static str>,
     },
     /// A newer version of Baton wrote the guard.
@@ -248,7 +249,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_slot_stay_what_they_are() {
+    fn the_slot_encoding_is_stable() {
         let mut record = record(5, 8);
         record.signature = Some(Bytes::from_static(&[0xab; 64]));
         let bytes = record.encode();
@@ -261,13 +262,13 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_newer_slot_rules() {
+    fn the_newer_slot_is_current() {
         assert_eq!(rules(&present([record(6, 9).encode(), record(5, 8).encode()])), record(6, 9));
         assert_eq!(rules(&present([record(6, 9).encode(), record(7, 10).encode()])), record(7, 10));
     }
 
     #[test]
-    fn slots_that_contradict_each_other_are_damage() {
+    fn contradictory_slots_count_as_a_damaged_guard() {
         let mut sibling = record(7, 9);
         sibling.hash = Hash::of(b"another");
         let mut other_chain = record(7, 10);
@@ -283,7 +284,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn two_torn_empty_or_short_slots_are_damage() {
+    fn two_unreadable_slots_count_as_a_damaged_guard() {
         for slot in [vec![], vec![0; SLOT_BYTES], vec![7; SLOT_BYTES], record(6, 9).encode()[..4000].to_vec()]
         {
             let verdict = judge(&present([slot.clone(), slot]));
@@ -292,7 +293,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_slot_of_a_newer_version_is_not_overruled_by_an_older_one() {
+    fn a_newer_format_version_is_reported_even_if_the_other_slot_is_valid() {
         let mut newer = record(7, 10).encode();
         newer[VERSION_AT] = 2;
         let sum = checksum(&newer);
@@ -302,7 +303,7 @@ pub(super) mod tests {
 
     proptest! {
         #[test]
-        fn a_slot_torn_anywhere_leaves_the_rule_to_the_other(cut in 0..SLOT_BYTES, zeroed: bool) {
+        fn after_a_torn_write_the_other_slot_stays_current(cut in 0..SLOT_BYTES, zeroed: bool) {
             let (older, ruling) = (record(5, 8), record(6, 9));
             // Simulate a torn write to slot 1. Only the first `cut` bytes are new, and the rest is either the
             // old record or zero.
@@ -310,19 +311,20 @@ pub(super) mod tests {
             let mut torn = if zeroed { vec![0; SLOT_BYTES] } else { older.encode() };
             torn[..cut].copy_from_slice(&next[..cut]);
             let seen = rules(&present([ruling.encode(), torn.clone()]));
-            // A slot ends in zero padding, so a write that is cut within the padding is complete.
+            // A slot ends in zero padding. If the cut falls within that padding, the new record is complete
+            // and becomes current.
             prop_assert_eq!(seen, if torn == next { record(7, 10) } else { ruling });
         }
 
         #[test]
-        fn no_changed_byte_goes_unnoticed(at in 0..SLOT_BYTES, flip in 1..=255_u8) {
+        fn changing_any_byte_of_a_slot_is_detected(at in 0..SLOT_BYTES, flip in 1..=255_u8) {
             let mut changed = record(7, 10).encode();
             changed[at] ^= flip;
             prop_assert_eq!(rules(&present([record(6, 9).encode(), changed])), record(6, 9));
         }
 
         #[test]
-        fn arbitrary_bytes_never_rule_and_never_panic(
+        fn arbitrary_bytes_count_as_damaged_and_cause_no_panic(
             first in proptest::collection::vec(any::<u8>(), 0..=SLOT_BYTES),
             second in proptest::collection::vec(any::<u8>(), 0..=SLOT_BYTES),
         ) {

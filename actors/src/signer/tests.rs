@@ -133,7 +133,7 @@ impl Bench {
 }
 
 #[test]
-fn the_signer_can_move_to_an_arbiter_of_its_own() {
+fn the_signer_can_be_sent_to_another_thread() {
     const fn assert_send<T: Send>() {}
     assert_send::<Signer>();
 }
@@ -270,7 +270,7 @@ fn a_damaged_guard_needs_an_operator_even_without_a_chain() {
 }
 
 #[test]
-fn an_older_guard_than_the_log_needs_an_operator() {
+fn a_guard_older_than_the_log_needs_an_operator() {
     let (bench, chain) = (Bench::default(), blocks(5));
     bench.sign(&chain[..2]);
     let old = bench.guard.slots();
@@ -282,7 +282,7 @@ fn an_older_guard_than_the_log_needs_an_operator() {
 }
 
 #[test]
-fn what_no_replay_makes_right_is_told_apart_from_what_may_heal() {
+fn a_contradiction_and_a_recoverable_refusal_are_different_errors() {
     let (bench, chain) = (Bench::default(), blocks(2));
     bench.sign(&chain);
     let check = |last_block, last_signed| {
@@ -317,7 +317,7 @@ fn the_signer_refuses_while_its_guard_is_ahead_of_the_store() {
 }
 
 #[test]
-fn a_guard_behind_by_the_unsigned_tail_is_a_normal_restart() {
+fn unsigned_blocks_above_the_guard_are_signed_after_a_restart() {
     let (bench, chain) = (Bench::default(), blocks(5));
     bench.sign(&chain[..3]);
     let last_signed = Some((Height(2), chain[1].hash()));
@@ -369,7 +369,7 @@ fn only_headers_of_this_chain_and_key_are_signed() {
 }
 
 #[test]
-fn an_envelope_is_signed_only_around_an_own_guarded_header() {
+fn an_envelope_is_signed_only_for_a_guarded_header_signed_by_this_key() {
     let (bench, chain) = (Bench::default(), blocks(3));
     let signatures = bench.sign(&chain[..2]);
     let mut signer = bench.at(3);
@@ -392,7 +392,7 @@ fn an_envelope_is_signed_only_around_an_own_guarded_header() {
 }
 
 #[test]
-fn a_header_is_signed_again_only_if_a_signed_child_names_it() {
+fn a_header_is_signed_again_only_if_a_signed_child_references_it() {
     let (bench, chain) = (Bench::default(), blocks(4));
     let signatures = bench.sign(&chain[..3]);
     let mut signer = bench.at(4);
@@ -505,10 +505,12 @@ fn signing_resumes_when_the_log_catches_up_with_the_guard() {
     assert_eq!(signer.view().refusal, None);
 }
 
-/// Regression test for simulation seed 51097. A leader signed the last block and failed before the signature
-/// reached the log. Its store was wiped, and it caught up again. Only this node could then produce the next
-/// block. However, its guard was above the last signature in the log, so the signer treated the guard as
-/// ahead of the chain and refused forever.
+/// Regression test for simulation seed 51097.
+///
+/// A leader signed the last block and failed before the signature reached the log. Its store was then wiped,
+/// and it caught up again. No other node could produce the next block. But this node's guard was above the
+/// last signature in the log, so the signer considered the guard to be ahead of the chain and refused
+/// forever. The guard must be compared with the last block instead.
 #[test]
 fn l1_a_guard_at_the_tip_is_not_ahead_without_a_log_signature() {
     let (bench, chain) = (Bench::default(), blocks(5));
@@ -570,7 +572,7 @@ impl Key for Failing {
 }
 
 #[test]
-fn a_signature_that_cannot_be_recorded_does_not_leave() {
+fn a_signature_is_withheld_if_the_audit_log_write_fails() {
     let (bench, chain, audit) = (Bench::default(), blocks(1), Failing::default());
     let parts = Parts { audit: Box::new(audit.clone()), ..bench.parts(key()) };
     let mut signer = Signer::open(Bench::config(), parts, &NO_BLOCKS);
@@ -583,7 +585,7 @@ fn a_signature_that_cannot_be_recorded_does_not_leave() {
 }
 
 #[test]
-fn a_signature_that_does_not_verify_does_not_leave() {
+fn a_signature_that_does_not_verify_is_withheld() {
     let (bench, chain, failing) = (Bench::default(), blocks(1), Failing::default());
     let mut signer = Signer::open(Bench::config(), bench.parts(failing.clone()), &NO_BLOCKS);
     failing.fail(true);
@@ -604,7 +606,7 @@ where
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_actor_signs_refuses_and_keeps_the_record() {
+async fn the_actor_writes_signatures_and_refusals_to_the_audit_log() {
     let (bench, chain) = (Bench::default(), blocks(3));
     let recorded = bench.audit.clone();
     LocalSet::new()
@@ -646,10 +648,12 @@ async fn the_actor_signs_refuses_and_keeps_the_record() {
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// Requests a signature. `ahead` is relative to the guarded height, `term` is relative to the last term,
-    /// and `sibling` selects a block at that height.
+    /// Requests a signature. `ahead` is the header's height relative to the guarded height. `term` is the
+    /// grant's term relative to the previous request's. `sibling` selects one of several different blocks at
+    /// that height.
     Ask { ahead: i64, sibling: u8, term: i64 },
-    /// Cuts the power at step `effect` of the next guard write. A torn write stores `tear` bytes.
+    /// Cuts the power during the next guard write. `effect` is the index of the `MemoryGuard` step at which
+    /// the power is cut. If the write is torn, `tear` bytes reach the disk.
     CutPower { effect: usize, tear: usize },
     /// Restarts the signer, discarding all state that is not on disk.
     Restart,

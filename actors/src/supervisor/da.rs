@@ -4,9 +4,13 @@
 //! The stall watchdog does not detect a DA outage, because no block is due while production waits for DA.
 //!
 //! When a DA stall exceeds a limit, the leader polls the members for their DA heights. It hands off to a
-//! member whose DA layer responds while its own does not, or whose DA layer is well ahead. If the outage
-//! affects all members, the leader stays (hazards L3, S5). DA health does not affect eligibility, so the
-//! leader keeps its grant throughout.
+//! member in either of two cases:
+//!
+//! - The member's DA layer responds, and the leader's does not.
+//! - The member's DA layer is well ahead of the leader's.
+//!
+//! If the outage affects all members, the leader stays (hazards L3, S5). DA health does not affect
+//! eligibility, so the leader keeps its grant throughout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,8 +25,8 @@ use super::Supervisor;
 use super::handoff::Why;
 use super::peers::{Moment, Unfit};
 
-/// Number of DA blocks by which healthy DA nodes may differ. They follow the same network but are not polled
-/// at the same instant.
+/// Number of DA blocks by which the heights of healthy DA nodes may differ. The nodes follow the same
+/// network, but their heights can differ because they are not polled at the same instant.
 const DA_HEIGHT_TOLERANCE: u64 = 10;
 
 /// Measures the duration of a DA stall and schedules polls of the other members.
@@ -179,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_da_layer_that_answers_now_and_then_is_no_trouble() {
+    fn short_da_stalls_trigger_no_poll() {
         let mut watch = watch();
         for now in 0..100 {
             assert!(!watch.look(at(now * 1_000), now % 9 != 0), "S6");
@@ -188,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_da_delay_that_ended_before_the_replies_is_no_trouble() {
+    fn a_da_stall_that_ends_during_a_poll_resets_the_timer() {
         let mut watch = watch();
         watch.look(at(0), true);
         assert!(watch.look(at(10_000), true));
@@ -200,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_da_layer_is_better_that_answers_or_is_well_ahead() {
+    fn another_da_layer_is_better_if_it_alone_responds_or_is_well_ahead() {
         let height = |height| Some(DaHeight(height));
         assert!(check_better_da(None, height(1)).is_ok());
         assert!(

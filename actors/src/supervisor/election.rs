@@ -44,14 +44,16 @@ pub struct Gate {
     /// Time of the last leader activity, or zero if there has been none since startup.
     led_at: Moment,
     last_forced_at: Option<Moment>,
-    /// Number of forced elections since a leader was last elected.
+    /// Number of forced elections since a leader was last elected. An election is *forced* if this node
+    /// starts it despite being ineligible.
     forced_elections: u32,
 }
 
 /// Maximum number of times that the delay between forced elections doubles.
 ///
-/// A vote counts only after two disk syncs, which can take longer than an election timeout. Without backoff,
-/// each new attempt would then abort the previous one forever (hazard S6).
+/// A vote counts only after both the candidate and the voter have synced it to disk. On slow disks, this
+/// takes longer than an election timeout. Without the doubling, each forced election would abort the previous
+/// one, and none would ever finish (hazard S6).
 const MAX_BACKOFF_DOUBLINGS: u32 = 4;
 
 impl Gate {
@@ -78,9 +80,9 @@ impl Gate {
 
     /// Records activity of the current leader.
     ///
-    /// Call this only if Raft also receives that member's messages as leader. A status report from the member
-    /// is not enough, because the member may have restarted and lost its leadership. openraft would still
-    /// name it as the leader, based on the stored vote.
+    /// Call this only if Raft is also receiving leader messages from that member. A status report alone is
+    /// not enough, because the member may have restarted and lost its leadership. In that case openraft still
+    /// names it as the leader, based on the stored vote.
     pub fn on_leader_activity(&mut self, leader: MemberId, now: Moment) {
         if self.leader == Some(leader) {
             self.led_at = self.led_at.max(now);
@@ -159,8 +161,8 @@ impl Gate {
 
     /// Returns the time without a leader after which this node forces an election.
     ///
-    /// The delay is two election rounds plus an offset per voter, so that two caretaker candidates do not
-    /// split the vote.
+    /// The delay is two election rounds plus an offset that differs per voter. The offset keeps two
+    /// ineligible voters from starting at the same time and splitting the vote.
     fn leaderless_timeout(&self, view: &View<'_>) -> Duration {
         let Times { heartbeat, election_min, election_max } = self.times;
         (election_min + election_max) * 2 + heartbeat * 2 * view.peers.rank()
@@ -193,13 +195,13 @@ mod tests {
     }
 
     #[test]
-    fn who_may_produce_may_stand() {
+    fn an_eligible_node_may_be_a_candidate() {
         let peers = cluster(3);
         assert_eq!(gate().look(&View { eligible: true, ..view(&peers, 0) }), [OPEN]);
     }
 
     #[test]
-    fn who_may_not_produce_leaves_it_to_one_who_may_and_can_win() {
+    fn an_ineligible_node_defers_to_an_eligible_voter_that_can_win() {
         let (mut gate, mut peers) = (gate(), cluster(3));
         assert_eq!(gate.look(&view(&peers, 0)), [SHUT]);
         peers.on_status(fit(2, 10), at(290));
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn it_does_not_stand_beside_a_leader_that_is_heard() {
+    fn an_ineligible_node_is_no_candidate_while_a_leader_is_active() {
         let (mut gate, mut peers) = (gate(), cluster(3));
         gate.leader_changed(Some(MemberId(2)), at(0));
         for now in (0..2_000).step_by(30) {
@@ -270,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn two_caretakers_do_not_stand_at_once() {
+    fn forced_elections_are_staggered_by_voter_rank() {
         let mut peers = cluster(3);
         let voters = (1..=3).map(member).collect();
         peers.changed(MembersChanged { own: MemberId(3), voters, ..MembersChanged::default() });
@@ -280,13 +282,13 @@ mod tests {
     }
 
     #[test]
-    fn a_sole_voter_always_may() {
+    fn a_sole_voter_may_be_a_candidate_even_if_ineligible() {
         let peers = cluster(1);
         assert_eq!(gate().look(&view(&peers, 0)), [OPEN]);
     }
 
     #[test]
-    fn who_is_shutting_down_never_stands() {
+    fn a_node_that_is_shutting_down_is_never_a_candidate() {
         let (mut gate, peers) = (gate(), cluster(3));
         assert_eq!(gate.look(&View { closing: true, eligible: true, ..view(&peers, 0) }), [SHUT]);
         assert_eq!(gate.look(&View { closing: true, ..view(&peers, 9_000) }), []);
@@ -295,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_and_a_node_without_a_cluster_never_stand() {
+    fn a_learner_or_a_node_without_a_cluster_never_starts_an_election() {
         let mut gate = gate();
         assert_eq!(gate.look(&view(&Peers::default(), 9_000)), []);
         let mut peers = cluster(1);
@@ -306,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_raft_that_was_started_again_is_told_again() {
+    fn the_campaign_setting_is_resent_after_raft_restarts() {
         let (mut gate, peers) = (gate(), cluster(3));
         let eligible = View { eligible: true, ..view(&peers, 0) };
         assert_eq!(gate.look(&eligible), [OPEN]);

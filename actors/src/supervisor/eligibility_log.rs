@@ -1,8 +1,8 @@
 //! Decides when to log changes of this node's eligibility.
 //!
-//! A starting node is ineligible for a few milliseconds, and a joining member alternates between causes while
-//! it fetches blocks. Metrics and status show every change. The log shows only persistent causes, each of
-//! them once.
+//! Logging every change would be noisy. A starting node is ineligible for only a few milliseconds, and a
+//! joining member's cause of ineligibility keeps changing while it fetches blocks. The log therefore shows
+//! only persistent causes, each of them once. Metrics and status show every change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,8 @@ const MIN_LOGGED_DURATION: Duration = Duration::from_secs(3);
 pub enum EligibilityChange {
     /// The node is ineligible.
     Unfit {
-        /// Whether all causes resolve without an operator, as catching up or a rolling settings change does.
+        /// Whether all causes will resolve without an operator. Examples are catching up and a rolling
+        /// settings change.
         by_itself: bool,
     },
     /// The node is eligible again after it was logged as ineligible.
@@ -87,7 +88,7 @@ mod tests {
     const ENGINE_AWAY: Option<EligibilityChange> = Some(EligibilityChange::Unfit { by_itself: false });
 
     #[test]
-    fn a_start_logs_nothing() {
+    fn brief_ineligibility_at_startup_is_not_logged() {
         let mut log = EligibilityLog::default();
         assert_eq!(log.look(at(0), [Part::Execution].into_iter()), None);
         assert_eq!(log.look(at(2_999), [Part::Execution].into_iter()), None);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_that_lasts_is_logged_once_and_its_end_too() {
+    fn a_persistent_cause_and_its_end_are_each_logged_once() {
         let mut log = EligibilityLog::default();
         let mut news = vec![];
         for now in (0..9_000).step_by(30) {

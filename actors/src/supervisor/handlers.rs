@@ -72,7 +72,7 @@ impl Supervisor {
         if self.failover.is_none() {
             self.failover = info_span!("failover", term = tracing::field::Empty);
         }
-        // Label the span only with the term of a successful election.
+        // Record the term in the span only once an election has produced a leader.
         if message.leader.is_some() {
             self.failover.record("term", message.term.0);
         }
@@ -178,8 +178,8 @@ impl Handler<ExecutionTrouble> for Supervisor {
 impl Handler<LeaseChanged> for Supervisor {
     type Result = ();
 
-    /// Keeps the grant when the lease lapses. Raft rejects proposals before appending them, so the executor
-    /// only pauses.
+    /// Records whether the leader's lease has lapsed. The leader keeps its grant: without a lease, Raft
+    /// rejects proposals before it appends them, so the executor simply pauses.
     fn handle(&mut self, message: LeaseChanged, _: &mut Context<Self>) {
         self.lapsed = (!message.held).then_some(message.term);
         self.check_again();
@@ -257,7 +257,7 @@ impl Handler<MembersChanged> for Supervisor {
         };
         let (voters, learners) = (names(&message.voters), names(&message.learners));
         match message.joint {
-            // The joint configuration is temporary.
+            // A joint configuration is temporary, so log it at debug level only.
             true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
             false => info!(version = message.version.0, voters, learners, "membership"),
         }
@@ -311,7 +311,8 @@ impl Handler<HandOff> for Supervisor {
             // `NotLeader` and `InProgress` take precedence over an unknown target.
             Err(error) => return ready(Err(self.may_hand_over().err().unwrap_or(error))),
         };
-        // The target already leads. The request is probably a retry after a lost reply.
+        // The target is this node, which already leads. The request is probably a retry after a lost reply,
+        // so report success.
         if let (Some(own), Ok(term)) = (to.filter(|to| self.peers.own() == Some(*to)), self.may_hand_over()) {
             let name = message.to.unwrap_or_else(|| own.to_string());
             return ready(Ok(HandedOff { to: name, term }));
@@ -351,8 +352,8 @@ impl Handler<MembershipDenialChanged> for Supervisor {
     fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             _ if self.closing => {}
-            // Normally `by` is only the name of the rejecting member. After a disk rollback, it also contains
-            // the reason.
+            // Normally `by` is only the name of the rejecting member. If this node's disk was rolled back,
+            // `by` has the form `name: reason`.
             Some(by) if by.contains(": ") => warn!("{NOT_A_VOTER}: stop it. {by}"),
             Some(by) => warn!(according_to = by, "removed from the cluster: stop this node"),
             None => info!("this node is a member of the cluster again"),

@@ -16,8 +16,8 @@ use baton_messages::types::{MemberId, Term};
 
 use super::peers::{Moment, Position, Times, Unfit};
 
-/// Maximum lag of the target, in log entries, at which the producers are stopped. The target can fetch these
-/// entries while the last block executes.
+/// The producers are stopped only once the target lags by at most this many log entries. The target can fetch
+/// the remaining entries while the last block executes.
 const MAX_TARGET_LAG: u64 = 64;
 
 /// Reason for a hand-off.
@@ -63,7 +63,7 @@ pub enum Abort {
     /// The deadline passed during the described step.
     #[error("timed out {0}")]
     TimedOut(String),
-    /// The producers stopped before their last block was decided.
+    /// The producers stopped before the outcome of their last block was known.
     #[error("the last block was not committed in time")]
     Undecided,
     /// Raft rejected the transfer without starting it.
@@ -132,7 +132,8 @@ pub struct HandOver {
 }
 
 impl HandOver {
-    /// Starts a hand-off that aborts unless it requests the transfer before `within` has elapsed.
+    /// Starts a hand-off. The hand-off aborts if it has not requested the transfer after the duration
+    /// `within`.
     #[must_use]
     pub fn new(
         to: (MemberId, String),
@@ -199,7 +200,8 @@ impl HandOver {
         }
         match self.step {
             Step::CatchingUp | Step::Matching if !is_nearly_caught_up(&view.position, target) => vec![],
-            // This also covers producers that started after the hand-off began.
+            // Stop the producers before the transfer. They can be running even in `Matching`, if they started
+            // after the hand-off began.
             Step::CatchingUp | Step::Matching if view.producing => {
                 (self.step, self.tried) = (Step::Closing, true);
                 vec![Action::Close]
@@ -219,7 +221,7 @@ impl HandOver {
             return abort(&Abort::Undecided);
         }
         self.step = Step::Matching;
-        // Production has stopped, so shorten the deadline.
+        // The chain produces no blocks from now until the hand-off ends, so shorten the deadline.
         self.deadline = self.deadline.min(now + self.times.election_max * 2);
         vec![]
     }
@@ -251,8 +253,8 @@ impl HandOver {
         let failed = |reason: String| vec![Action::End(Err(HandOffError::Failed(reason)))];
         match answer {
             Some(Ok((term, leader))) => vec![Action::End(Ok(HandedOff { to: name(leader), term }))],
-            // An entry was appended after the target's last report, or its acknowledgement is still in
-            // flight. Retry shortly.
+            // The target is behind. Either an entry was appended after its last report, or the target's
+            // acknowledgement is still in flight. Retry shortly.
             Some(Err(TransferError::Behind { .. })) => {
                 self.step = Step::Matching;
                 self.retry_at = now + self.rest();
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn production_goes_on_until_the_target_is_nearly_level() {
+    fn production_continues_until_the_target_has_nearly_caught_up() {
         let mut hand_over = hand_over(Why::Operator);
         assert_eq!(hand_over.look(&view(0, &fit(2, 30))), []);
         assert!(!hand_over.was_tried());
@@ -333,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_came_in_between_is_waited_for() {
+    fn the_transfer_is_retried_once_the_target_has_a_late_entry() {
         let mut hand_over = closed();
         let target = fit(2, 100);
         let stopped = View { producing: false, ..view(20, &target) };
@@ -360,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn it_does_not_wait_for_ever() {
+    fn a_hand_off_aborts_at_its_deadline() {
         let mut hand_over = hand_over(Why::Operator);
         assert_eq!(hand_over.look(&view(4_999, &fit(2, 0))), []);
         let waits = hand_over.waits_for();
@@ -387,14 +389,14 @@ mod tests {
     }
 
     #[test]
-    fn losing_leadership_before_the_transfer_ends_it() {
+    fn losing_leadership_before_the_transfer_aborts_the_hand_off() {
         let target = fit(2, 100);
         let lost = View { leads: Some(Term(2)), ..view(0, &target) };
         assert_eq!(hand_over(Why::Operator).look(&lost), abort(&Abort::NotLeading(TERM)));
     }
 
     #[test]
-    fn what_raft_answers_decides_whether_anything_was_done() {
+    fn a_refused_transfer_aborts_and_an_uncertain_transfer_fails() {
         let ask = |answer| {
             let (mut hand_over, target) = (closed(), fit(2, 100));
             assert_eq!(hand_over.look(&View { producing: false, ..view(20, &target) }), [TRANSFER]);
@@ -421,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn producers_that_start_while_it_waits_are_stopped_first() {
+    fn producers_started_during_a_hand_off_stop_before_the_transfer() {
         let mut hand_over = hand_over(Why::Unfit);
         let behind = fit(2, 99);
         assert_eq!(hand_over.look(&View { producing: false, ..view(0, &behind) }), []);

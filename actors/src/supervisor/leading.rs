@@ -111,8 +111,9 @@ impl Supervisor {
 
     /// Returns whether a member with different settings is an acceptable hand-off target as a last resort.
     ///
-    /// It is acceptable at shutdown, because that member would be elected anyway. It is also acceptable if
-    /// this leader produces no blocks, because keeping leadership would halt the chain.
+    /// At shutdown it is acceptable, because that member would be elected anyway once this node has stopped.
+    /// It is also acceptable if this leader produces no blocks, because keeping leadership would halt the
+    /// chain.
     fn takes_other_settings(&self, why: Why) -> bool {
         match why {
             Why::Shutdown => true,
@@ -211,7 +212,8 @@ impl Supervisor {
         let cluster = &self.links.cluster;
         debug!(term = term.0, to = %self.peers.name(to), "asking raft to transfer leadership");
         self.plan.give_away(term);
-        // Raft's own transfer timeout is two maximum election timeouts.
+        // This timeout must be longer than Raft's own timeout for the transfer, which is two maximum election
+        // timeouts.
         let within = self.config.times.election_max * 4 + self.config.reply_within;
         let transfer = cluster.transfer.send(TransferLeadership { term, to }).timeout(within);
         ctx.spawn(transfer.into_actor(self).map(|answer, this, ctx| this.end_transfer(answer, ctx)));
@@ -247,8 +249,8 @@ impl Supervisor {
         let by = ByOutcome { why: hand_over.why.name(), outcome };
         self.metrics.hand_overs.get_or_create(&by).inc();
         if end.is_err() {
-            // Avoid the target for a while. The cooldown is short if the hand-off ended while it was still
-            // waiting for the target to catch up.
+            // Avoid this target for a while. Use a short cooldown if the hand-off never got past waiting for
+            // the target to catch up.
             let turns = if hand_over.was_tried() { ABDICATION_PAUSE } else { 1 };
             self.peers.failed(hand_over.to, self.now() + self.config.times.election_max * turns);
         }
@@ -292,7 +294,8 @@ impl Supervisor {
             return self.review_silence(true);
         }
         let since = *self.unfit_since.get_or_insert(now);
-        // Give the engine a short time to report its height.
+        // If execution is the only problem, the engine may just not have reported its height yet. Wait
+        // briefly before handing off.
         let is_starting = self.plan.parts().all(|part| part == Part::Execution);
         let patience = if is_starting { self.config.times.election_max } else { Default::default() };
         if self.hand_over.is_some() || now.saturating_sub(since) < patience {
@@ -324,7 +327,7 @@ impl Supervisor {
         let is_blocked = obstacle.is_some();
         match &obstacle {
             None => self.obstacle_log.is_over(),
-            // Other members may still be starting.
+            // Do not warn yet, because other members may still be starting.
             Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
             Some(reason) if self.obstacle_log.should_log(reason) => {
                 warn!("this leader cannot produce blocks, and no other member can take over: {reason}");

@@ -35,7 +35,8 @@ impl Default for Times {
 /// The end of this node's log and chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// Term and index of the last log entry, in the order that Raft compares them for votes.
+    /// Term and index of the last log entry. The term comes first, so tuples compare as logs do in a Raft
+    /// election.
     pub last_log: (Term, LogIndex),
     /// The last applied block.
     pub tip: Height,
@@ -120,7 +121,8 @@ impl Peers {
         cooling.retain(|id, _| is_member(id));
     }
 
-    /// Stores a member's status report, unless it is from an earlier boot than the stored one.
+    /// Stores a member's status report. The report is ignored if it was sent before the member's last known
+    /// restart.
     pub fn on_status(&mut self, condition: Condition, now: Moment) {
         let id = condition.member;
         let is_member = self.voters.contains_key(&id) || self.learners.contains_key(&id);
@@ -131,8 +133,8 @@ impl Peers {
         if before.is_some_and(|report| report.condition.boot > condition.boot) {
             return;
         }
-        // Forget grants from the member's earlier boots. Otherwise a restarted leader would look like one
-        // that has stopped producing for a hand-off.
+        // Forget any grant that the member held before it restarted. Otherwise a restarted leader would look
+        // as if it had stopped producing for a hand-off.
         let before = before.filter(|report| report.condition.boot == condition.boot);
         let granted_in = match condition.producing {
             true => Some(condition.term),
@@ -221,7 +223,8 @@ impl Peers {
         self.voters.keys().filter(|id| **id != self.own).filter_map(move |id| self.recent(*id, now, within))
     }
 
-    /// Returns whether some voter is reachable while a non-witness voter is not.
+    /// Returns whether this node can reach at least one other voter, but cannot reach some voter that is not
+    /// a witness.
     ///
     /// This may be a partial partition, in which the other voters can still reach the missing one.
     #[must_use]
@@ -340,8 +343,11 @@ impl Peers {
 
     /// Selects the best hand-off target (hazard S5).
     ///
-    /// Voters without a recently failed hand-off are preferred, and among them those that are caught up. Ties
-    /// are broken round-robin.
+    /// The criteria, in order of priority, are:
+    ///
+    /// 1. No hand-off to the voter has failed recently.
+    /// 2. The voter is caught up.
+    /// 3. The voter is next in round-robin order.
     ///
     /// # Errors
     ///
@@ -450,8 +456,8 @@ pub(super) mod tests {
         peers
     }
 
-    /// Returns the report of an eligible member in term 1 whose log end, tip and executed height equal
-    /// `index`.
+    /// Returns the report of an eligible member in term 1. Its last log index, its tip and its executed
+    /// height are all `index`.
     pub fn fit(id: u64, index: u64) -> Condition {
         Condition {
             member: MemberId(id),
@@ -480,7 +486,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_level_voter_is_better_than_one_that_is_behind() {
+    fn a_caught_up_voter_is_preferred_to_a_lagging_one() {
         let mut peers = cluster(3);
         peers.on_status(fit(2, 9), at(0));
         peers.on_status(fit(3, 10), at(0));
@@ -496,7 +502,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn nobody_fit_is_said_with_every_reason() {
+    fn without_a_target_the_error_lists_each_voters_reason() {
         let mut peers = cluster(4);
         peers.on_status(unfit(2, 10, "engine: away"), at(0));
         peers.on_status(Condition { closing: true, ..fit(3, 10) }, at(0));
@@ -506,7 +512,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_was_told_grows_old() {
+    fn a_member_with_a_stale_report_counts_as_unreachable() {
         let mut peers = cluster(2);
         peers.on_status(fit(2, 10), at(0));
         assert_eq!(best(&peers, 150), Ok(MemberId(2)));
@@ -514,7 +520,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_target_that_failed_is_passed_over_while_there_is_another() {
+    fn a_recently_failed_target_is_chosen_only_as_a_last_resort() {
         let mut peers = cluster(3);
         peers.on_status(fit(2, 10), at(0));
         peers.on_status(fit(3, 10), at(0));
@@ -527,7 +533,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn equals_take_turns() {
+    fn equally_good_targets_are_chosen_round_robin() {
         let mut peers = cluster(3);
         peers.on_status(fit(2, 10), at(0));
         peers.on_status(fit(3, 10), at(0));
@@ -559,7 +565,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_earlier_life_a_stranger_and_a_witness_are_never_chosen() {
+    fn earlier_boots_non_members_and_witnesses_are_never_targets() {
         let mut peers = cluster(2);
         peers.on_status(Condition { boot: 2, closing: true, ..fit(2, 10) }, at(0));
         peers.on_status(Condition { boot: 1, ..fit(2, 10) }, at(1));
@@ -579,7 +585,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_witness_has_no_settings_that_others_differ_from() {
+    fn a_witness_does_not_compare_settings_when_choosing_a_target() {
         let mut peers = cluster(3);
         peers.on_status(Condition { config: Hash::of(b"one"), ..fit(2, 9) }, at(0));
         peers.on_status(Condition { config: Hash::of(b"another"), ..fit(3, 10) }, at(0));
@@ -614,7 +620,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_sole_voter_is_never_spared_and_a_learner_always() {
+    fn a_sole_voter_may_not_stop_but_a_learner_may() {
         assert_eq!(spare(&cluster(1), 0), Err(StopRefused::NoQuorum { left: 0, voters: 1, quorum: 1 }));
         let mut peers = cluster(1);
         let (voters, learners) = (vec![member(2)], vec![member(1)]);
@@ -623,7 +629,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn who_differs_in_settings_only_comes_after_everybody_else() {
+    fn a_voter_that_differs_only_in_settings_is_a_fallback_target() {
         let mut peers = cluster(3);
         let other =
             |id, index| Condition { config: Hash::of(b"new"), ..unfit(id, index, "settings: differ") };
@@ -636,7 +642,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn who_leaves_the_membership_is_forgotten() {
+    fn a_removed_members_report_is_discarded() {
         let mut peers = cluster(3);
         peers.on_status(fit(3, 10), at(0));
         let voters = (1..=2).map(member).collect();

@@ -29,9 +29,9 @@ pub enum Part {
     Bodies,
     /// The last block of the imported chain that this cluster continues.
     Takeover,
-    /// The key or the guard, for failures that require manual intervention.
+    /// A failure of the key or the guard that requires manual intervention.
     Signer,
-    /// The guard, for refusals that may clear while the node produces.
+    /// A refusal by the guard that may clear by itself while the node produces blocks.
     Guard,
     /// Timely production of blocks that are due.
     Progress,
@@ -82,7 +82,7 @@ impl Part {
 
     /// Returns whether a problem with this component ends a grant.
     ///
-    /// With any other problem, the leader keeps producing until it can hand off to a healthier member.
+    /// If it does not, the leader keeps producing until it can hand off to a healthier member.
     const fn ends_grant(self) -> bool {
         !matches!(self, Self::Guard | Self::Progress | Self::Settings | Self::Vote)
     }
@@ -90,8 +90,8 @@ impl Part {
 
 /// Returns whether an ineligibility reason is only advisory.
 ///
-/// Differing settings are advisory, because they are normal during a rolling settings change. Such a member
-/// is not preferred as leader, but can still take over (hazard D11).
+/// Differing settings are advisory, because they are normal during a rolling settings change. A member with
+/// differing settings is not preferred as leader, but can still take over (hazard D11).
 #[must_use]
 pub fn is_advisory(reason: &str) -> bool {
     reason.split(':').next() == Some(Part::Settings.name())
@@ -151,8 +151,8 @@ pub enum Action {
     StopProducers(Halt),
 }
 
-/// Maximum number of unexecuted blocks. Beyond this, the node is ineligible until execution has fully caught
-/// up.
+/// Maximum number of unexecuted blocks. A node with a larger backlog becomes ineligible, and stays so until
+/// it has executed all blocks.
 const BACKLOG_TO_STOP: u64 = 2;
 
 /// The current grant and the state that determines it.
@@ -167,8 +167,8 @@ pub struct Plan {
     troubles: BTreeMap<Part, String>,
     /// Reason for the operator's pause, if any.
     ///
-    /// A pause neither makes the node ineligible nor ends the grant, because committed blocks must still
-    /// reach DA (P7).
+    /// A pause does not make the node ineligible and does not end the grant. The producers must keep running,
+    /// because committed blocks must still reach DA (P7).
     pause: Option<String>,
     grant: Option<Grant>,
     /// Whether the previous grant's producers are still stopping. No grant is issued until they have
@@ -230,7 +230,8 @@ impl Plan {
         self.pause.as_deref()
     }
 
-    /// Returns the unhealthy components. Unlike the reason texts, these stay constant while a problem lasts.
+    /// Returns the unhealthy components. The result stays constant while the same problems last. In contrast,
+    /// the texts that `reasons` returns may change during that time.
     pub fn parts(&self) -> impl Iterator<Item = Part> + '_ {
         let waits =
             (self.executed.is_none() || self.lagging) && !self.troubles.contains_key(&Part::Execution);
@@ -353,10 +354,11 @@ impl Plan {
         self.grant = None;
     }
 
-    /// Records a single executed block. On the leader, this can arrive before the syncer's report.
+    /// Records that one block was executed. On the leader, this notification can arrive before the syncer
+    /// reports the same height.
     ///
-    /// The block is ignored until the syncer has verified that the engine is on the chain and has reported a
-    /// first height.
+    /// The notification is ignored until the syncer has reported a first height. Before that, the syncer has
+    /// not yet verified that the engine's state matches the chain.
     pub fn block_executed(&mut self, height: Height) -> Vec<Action> {
         match self.executed {
             Some(executed) if executed < height => self.executed_to(height),
@@ -486,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_an_older_term_does_not_count() {
+    fn applying_an_entry_of_an_older_term_gives_no_grant() {
         let mut plan = Plan::new();
         plan.leadership_changed(Term(2), Role::Leader);
         plan.executed_to(Height(0));
@@ -505,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_stops_production_and_its_end_starts_it_again() {
+    fn production_stops_on_a_health_problem_and_resumes_on_recovery() {
         let parts = [Part::Raft, Part::Engine, Part::Execution, Part::Disk, Part::Signer];
         for part in parts.into_iter().chain([Part::Storage, Part::Bodies, Part::Takeover, Part::Witness]) {
             let mut plan = leading(1, 5);
@@ -519,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operators_pause_ends_no_grant_and_makes_nobody_unfit() {
+    fn an_operators_pause_affects_neither_grant_nor_eligibility() {
         let mut plan = leading(1, 5);
         let paused = Halt::Paused("a look".to_owned());
         plan.pause_changed(Some("a look".to_owned()));
@@ -536,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn a_paused_leader_in_trouble_says_what_its_grant_waits_for() {
+    fn a_health_problem_is_reported_in_preference_to_a_pause() {
         let mut plan = leading(1, 5);
         plan.pause_changed(Some("a look".to_owned()));
         let actions = plan.health_changed(Part::Engine, Some("away".to_owned()));
@@ -580,7 +582,7 @@ mod tests {
     }
 
     #[test]
-    fn troubles_that_only_a_new_leader_solves_do_not_stop_producing() {
+    fn guard_progress_and_settings_problems_do_not_end_the_grant() {
         for part in [Part::Guard, Part::Progress, Part::Settings] {
             let mut plan = leading(1, 5);
             assert_eq!(plan.health_changed(part, Some("not well".to_owned())), []);
@@ -590,7 +592,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_catches_up_reports_how_far_it_is() {
+    fn a_lagging_member_reports_its_executed_height_and_tip() {
         let mut plan = leading(1, 5);
         plan.applied(Height(90));
         plan.executed_to(Height(40));
@@ -604,7 +606,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_missing_blocks_changes_without_a_decision() {
+    fn describe_only_updates_the_text_of_an_existing_problem() {
         let mut plan = leading(1, 5);
         plan.describe(Part::Bodies, "fetching old blocks: 7 left");
         assert_eq!(plan.reasons(), [""; 0], "a description makes no trouble");
@@ -626,7 +628,7 @@ mod tests {
     }
 
     #[test]
-    fn leadership_that_may_have_been_given_away_is_never_used_again() {
+    fn no_grant_is_issued_in_a_term_after_a_possible_transfer() {
         let mut plan = leading(1, 5);
         plan.hand_over("two".to_owned());
         plan.producers_ended();
@@ -639,7 +641,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_starts_beside_producers_that_are_still_stopping() {
+    fn no_grant_is_issued_until_the_previous_producers_have_stopped() {
         let mut plan = leading(1, 5);
         plan.producers_stopping();
         assert_eq!(plan.applied(Height(5)), []);

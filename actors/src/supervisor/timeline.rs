@@ -42,7 +42,8 @@ pub enum Stage {
     Elected,
     /// From the election until the grant. Only the new leader measures this stage.
     Granted,
-    /// From the grant until the first block. Other members measure from the election.
+    /// From the grant until the first block. Members other than the new leader get no grant, so they measure
+    /// from the election.
     FirstBlock,
 }
 
@@ -171,9 +172,11 @@ impl Timeline {
         Some(ended)
     }
 
-    /// Ends a failover that has elected a leader but produces no block because an operator paused production.
+    /// Ends the failover without waiting for a first block, provided that a leader has been elected. Returns
+    /// whether a failover was ended.
     ///
-    /// Otherwise the pause would count as failover time. Returns whether a failover was ended.
+    /// Called while an operator has paused production. No block is produced during the pause, so waiting for
+    /// one would count the pause as failover time.
     pub fn expects_no_block(&mut self) -> bool {
         let ended = self.elected && self.since.is_some();
         if ended {
@@ -223,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_sees_it_too() {
+    fn a_follower_also_measures_the_failover() {
         let mut timeline = led_by_one();
         timeline.sign(at(100));
         let won = timeline.leadership_changed(at(120), Term(2), Role::Follower, TWO, Cause::HandOff);
@@ -233,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hand_off_to_one_that_fails_at_once_is_a_failure() {
+    fn a_hand_off_whose_target_fails_counts_as_a_lost_leader() {
         let mut timeline = led_by_one();
         timeline.leadership_changed(at(100), Term(2), Role::Follower, None, Cause::HandOff);
         timeline.leadership_changed(at(400), Term(3), Role::Follower, ONE, Cause::Lost);
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_leader_is_a_start_and_the_same_news_is_none() {
+    fn the_first_leader_has_cause_start_and_repeats_are_ignored() {
         let mut timeline = Timeline::default();
         let first = timeline.leadership_changed(at(5), Term(1), Role::Leader, ONE, Cause::Lost);
         assert!(first.iter().all(|ended| ended.cause == Cause::Start));
@@ -262,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_block_after_an_operator_pause_is_no_slow_failover() {
+    fn an_operator_pause_does_not_count_as_failover_time() {
         let mut timeline = led_by_one();
         timeline.leadership_changed(at(400), Term(2), Role::Candidate, None, Cause::Lost);
         assert!(!timeline.expects_no_block(), "nobody is elected yet: that is still measured");
@@ -276,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_of_an_older_term_is_not_the_first_of_the_new_one() {
+    fn a_block_of_an_older_term_does_not_complete_the_failover() {
         let mut timeline = led_by_one();
         timeline.leadership_changed(at(400), Term(2), Role::Leader, TWO, Cause::Lost);
         assert_eq!(timeline.applied(at(401), Term(1)), None, "A7: it was on its way");

@@ -72,10 +72,10 @@ impl StorageWatch {
         Some(None)
     }
 
-    /// Ends the stall as soon as the disk responds, without waiting for it to stay responsive.
+    /// Ends the stall as soon as the disk responds, without the usual recovery period.
     ///
-    /// Used when no other member can take over. Waiting would then only halt the chain, possibly forever if
-    /// clients keep a slow disk busy.
+    /// Used when no other member can take over, because the recovery period would then only halt the chain.
+    /// If clients keep a slow disk busy, that period might never end.
     pub fn answers(&mut self, busy_for: Option<Duration>) -> Change {
         let passed = self.in_trouble && busy_for.unwrap_or_default() <= self.limit;
         passed.then(|| {
@@ -115,7 +115,8 @@ impl StallWatch {
         let grew = std::mem::replace(&mut self.tip, tip) < tip;
         if !due {
             self.due_since = None;
-            // Keep reporting the stall for a while, so that this node is not chosen again immediately.
+            // Keep reporting the stall for a while, so that this node is not immediately chosen as leader
+            // again.
             let released = *self.released.get_or_insert(now);
             return self.passed(now.saturating_sub(released) >= self.hold);
         }
@@ -156,8 +157,9 @@ impl Abdication {
 
     /// Returns whether a hand-off is allowed now.
     ///
-    /// The limit applies when the target may have the same problem (S6). A target whose status report shows
-    /// that it is healthier is always allowed.
+    /// The rate limit applies when the target may have the same problem as this node (hazard S6).
+    /// `strictly_better` means that the target's status report shows it to be healthier. A hand-off is then
+    /// always allowed.
     #[must_use]
     pub fn may(&self, now: Moment, strictly_better: bool) -> bool {
         strictly_better || self.last.is_none_or(|last| now.saturating_sub(last) >= self.pause)
@@ -169,8 +171,8 @@ impl Abdication {
     }
 }
 
-/// Initial wait before a leader pauses heartbeats because of an unreachable voter, as a multiple of the pause
-/// duration.
+/// How long a voter must be unreachable before the leader first pauses heartbeats for that reason. The unit
+/// is the duration of one pause.
 const PROBE_WAIT_FACTOR: u32 = 4;
 /// Maximum number of times that this wait doubles.
 const MAX_PROBE_DOUBLINGS: u32 = 5;
@@ -196,14 +198,14 @@ pub struct Scene {
 
 /// Decides when a leader pauses its heartbeats so that the other voters elect a new leader.
 ///
-/// Replication stops during the pause. But the other voters may need an entry from this leader before they
-/// can elect a new one, such as the entry that ends a joint configuration. If no leader is elected,
-/// heartbeats therefore resume for as long as the pause lasted.
+/// Replication also stops during the pause. This can prevent the election, because the other voters may first
+/// need an entry from this leader, such as the entry that ends a joint configuration. If no leader is
+/// elected, heartbeats therefore resume for as long as the pause lasted.
 ///
-/// A leader that produces no blocks also pauses occasionally if it cannot reach a non-witness voter. That
-/// voter may be healthy and able to win an election: for example, two sites may have lost their link while
-/// both still reach a witness. The voter may also be dead, so the wait between these pauses doubles until a
-/// block is produced (hazard S5).
+/// A leader that produces no blocks also pauses occasionally if it cannot reach a voter that is not a
+/// witness. That voter may be healthy and able to win an election. For example, two sites may have lost their
+/// link while both still reach a witness. But the voter may also be dead, in which case the pauses are
+/// useless. The wait between them therefore doubles each time, until a block is produced (hazard S5).
 #[derive(Debug)]
 pub struct HeartbeatPause {
     longest: Duration,
@@ -270,8 +272,9 @@ impl HeartbeatPause {
 
 /// Returns whether the other voters can elect a better leader without this node's vote.
 ///
-/// This requires a quorum of reachable voters with responsive disks. If this node's disk hangs, any of them
-/// is better. Otherwise one of them must be eligible apart from its settings.
+/// This requires a quorum of reachable voters with responsive disks, and one of them must be a better leader.
+/// If this node's disk hangs, any of them counts as better. Otherwise a voter counts as better only if it is
+/// eligible, ignoring differences in settings.
 #[must_use]
 pub fn others_can_elect(peers: &Peers, now: Moment, times: Times, own_disk_hangs: bool) -> bool {
     let able: Vec<_> = peers
@@ -305,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn work_after_work_is_not_a_disk_that_hangs() {
+    fn back_to_back_short_operations_are_not_a_disk_stall() {
         let mut watch = StorageWatch::new(MS(500));
         for now in 0..1_000 {
             assert_eq!(watch.look(at(now * 30), Some(MS(now % 500))), None, "S6");
@@ -317,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn due_blocks_that_do_not_come_are_reported_and_a_block_ends_it() {
+    fn an_overdue_block_is_a_stall_until_a_block_is_produced() {
         let mut watch = stall_watch();
         assert_eq!(watch.look(at(0), true, Height(5)), None);
         assert_eq!(watch.look(at(999), true, Height(5)), None);
@@ -327,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_transactions_or_da_is_not_stalled() {
+    fn waiting_for_transactions_or_da_is_not_a_stall() {
         let mut watch = stall_watch();
         for now in 0..100 {
             let due = now % 10 == 0;
@@ -336,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn who_could_make_no_block_is_not_chosen_again_at_once() {
+    fn a_stall_is_still_reported_for_a_while_after_the_grant_ends() {
         let mut watch = stall_watch();
         watch.look(at(0), true, Height(5));
         assert!(watch.look(at(1_000), true, Height(5)).is_some());
@@ -347,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn abdications_for_lack_of_progress_are_rare() {
+    fn hand_offs_for_stalled_production_are_rate_limited() {
         let mut abdication = Abdication::new(Times::default());
         assert!(abdication.may(at(0), false));
         abdication.begun(at(0));
@@ -383,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whom_nobody_succeeds_speaks_and_is_silent_in_turns() {
+    fn heartbeats_alternately_pause_and_resume_until_a_new_leader_appears() {
         let mut silence = HeartbeatPause::new(Times::default());
         let mut said = |now| silence.look(at(now), HANGS);
         assert_eq!(
@@ -393,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_in_vain_that_misses_a_voter_is_silent_now_and_then() {
+    fn an_unreachable_voter_causes_heartbeat_pauses_with_backoff() {
         let misses = Scene { hangs: false, others_can: false, misses_somebody: true, ..HANGS };
         let mut silence = HeartbeatPause::new(Times::default());
         let mut said = |now| silence.look(at(now), misses);
@@ -422,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn others_can_elect_with_a_quorum_of_disks_that_answer() {
+    fn electing_another_leader_needs_a_quorum_with_responsive_disks() {
         let (mut peers, times) = (cluster(3), Times::default());
         let can = |peers: &Peers, hangs| others_can_elect(peers, at(100), times, hangs);
         peers.on_status(fit(2, 9), at(100));

@@ -42,7 +42,8 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             max_bytes: 1 << 20,
-            // Long enough for the largest block at 4 MiB/s, plus one or two unresponsive members.
+            // Long enough to time out on one or two unresponsive members and still fetch the largest block at
+            // 4 MiB/s.
             reply_within: Duration::from_secs(60),
             first_pause: Duration::from_millis(100),
             longest_pause: Duration::from_secs(5),
@@ -165,8 +166,9 @@ impl Progress {
 
 /// Returns the length of the valid prefix of `blocks`.
 ///
-/// The prefix starts with the `wanted` block and continues through its ancestors, at most to `down_to`. Each
-/// block's data must match its own header and the block above it.
+/// The prefix starts with the `wanted` block and continues through its ancestors, down to height `down_to` at
+/// most. Each block's data must match that block's header. It must also match the data hash recorded in the
+/// next higher block.
 fn linked(
     blocks: &[FetchedBlock],
     wanted: (Height, Hash),
@@ -230,7 +232,8 @@ impl Syncer {
                 let config = &self.config.backfill;
                 let pause = config.first_pause * 2u32.pow(self.fill.failures.min(16) - 1);
                 let pause = pause.min(config.longest_pause);
-                // Do not warn about the first failures, because the member may just have been shutting down.
+                // Do not warn about the first failures, because the queried member may just have been
+                // shutting down.
                 match self.fill.failures < FAILURES_UNTIL_WARNING
                     || !self.fill.throttle.should_log(&error.to_string())
                 {
@@ -328,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_wanted_block_and_its_ancestors_are_taken() {
+    fn only_the_requested_block_and_its_ancestors_are_accepted() {
         let blocks = chain(3..=7);
         let wanted = (Height(7), blocks[0].block.hash());
         assert_eq!(linked(&blocks, wanted, Height(1), None), 5);
@@ -347,8 +350,9 @@ mod tests {
         assert_eq!(linked(&[], wanted, Height(1), None), 0);
     }
 
-    /// No header commits to a body's `last_data_hash` field. A block in which that field is forged therefore
-    /// still has the correct block hash.
+    /// No header commits to a body's `last_data_hash` field, so a block in which that field is forged still
+    /// has the correct block hash. The forgery must be detected through the data hash recorded in the next
+    /// block.
     #[test]
     fn a_fetched_body_must_match_the_data_hash_in_the_next_block() {
         let blocks = chain(3..=7);
@@ -373,7 +377,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_rest_is_estimated_from_the_rate_so_far() {
+    async fn the_remaining_time_is_estimated_from_the_average_rate() {
         let since = Instant::now();
         let progress = Progress { since, left: 1_000, logged: since };
         let now = since + Duration::from_secs(2);

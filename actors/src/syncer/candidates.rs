@@ -4,8 +4,9 @@
 //! The buffer is bounded. A piece that is too far ahead or does not fit is dropped. If it came from DA, its
 //! DA height is recorded so that it can be read again when it is needed.
 //!
-//! Headers are validated before they are buffered. Several data items may wait at one height, and the
-//! header's commitment selects the right one. Invalid data therefore cannot block a height.
+//! Headers are validated before they are buffered. Data cannot be fully validated without its header, so
+//! several data items may wait at one height. The header's data hash then selects the right one. Invalid data
+//! therefore cannot block a height.
 //!
 //! A header in ev-node's legacy format can have a *twin*: a second encoding with the same signature but a
 //! different hash (hazard H21). The parent hash in the next header determines which encoding belongs to the
@@ -47,7 +48,7 @@ struct HeaderAt {
     bytes: usize,
     from: Origin,
     da: Option<DaHeight>,
-    /// Whether the header is signed in the legacy encoding, so that the chain may contain its twin instead.
+    /// Whether the header is signed in the legacy encoding. If so, the chain may contain its twin instead.
     may_have_a_twin: bool,
     /// DA height at which the twin was seen.
     twin_da: Option<DaHeight>,
@@ -109,7 +110,7 @@ struct Dropped {
     da: DaHeight,
 }
 
-/// Position of the pieces that were read from DA too early, with a timestamp in the future.
+/// Position of the pieces that were read from DA while their timestamp was still in the future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Early {
     /// The lowest block height.
@@ -185,8 +186,8 @@ impl Candidates {
         self.bytes
     }
 
-    /// Returns whether the buffer is at least half full. The syncer then delays offers while it has work to
-    /// do.
+    /// Returns whether the buffer is at least half full. If so, a busy syncer delays its replies to offers,
+    /// which slows down the senders.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.bytes >= self.limits.bytes / 2 || self.headers.len() as u64 >= self.limits.ahead / 2
@@ -339,11 +340,11 @@ impl Candidates {
         evicted.is_some()
     }
 
-    /// Drops peer data at the next height that does not reference the tip's data hash. Such data can never be
-    /// stored and would take the slots of valid data.
+    /// Drops the data that peers supplied for `height` if it does not reference `last_data_hash`, the hash of
+    /// the tip's data. Such data can never be stored, and it would occupy space that valid data needs.
     ///
-    /// Returns the origins of the dropped data that contained transactions. Empty data is not reported,
-    /// because an honest node may have derived it from the header.
+    /// Returns the origins of the dropped data, so that the caller can report them. Origins of empty data are
+    /// omitted, because an honest node may have derived that data from the header.
     pub fn drop_unlinked(&mut self, height: Height, last_data_hash: &Bytes) -> Vec<Origin> {
         let Some(waiting) = self.data.remove(&height) else { return vec![] };
         let (keep, unlinked): (Vec<_>, Vec<_>) =
@@ -465,9 +466,11 @@ impl Candidates {
     ///
     /// A reread is due in two cases:
     ///
-    /// - The earliest of their timestamps has been reached.
-    /// - The next block needs one of these pieces, and `nothing_above` is set. That flag means that no stored
-    ///   block waits for a piece at a later DA height.
+    /// - The clock has reached the earliest timestamp of these pieces.
+    /// - The next block needs one of these pieces, and `nothing_above` is true.
+    ///
+    /// The caller sets `nothing_above` if no stored block still waits for one of its pieces to appear at a
+    /// later DA height.
     pub fn reread_early(&mut self, tip: Height, nothing_above: bool, now: Timestamp) -> Option<DaHeight> {
         let is_due = |early: &mut Early| early.time <= now || (nothing_above && early.height <= tip.next());
         self.early.take_if(is_due).map(|early| early.da)
@@ -506,8 +509,8 @@ impl Candidates {
         self.bytes + bytes <= self.limits.bytes || height == tip.next() || self.make_room(height, bytes)
     }
 
-    /// Evicts data above `below`, highest first, until `bytes` more bytes fit. Returns `false` if that is not
-    /// possible.
+    /// Makes room for `bytes` more bytes by evicting data at heights greater than `below`, highest first.
+    /// Returns `false` if that does not free enough room.
     fn make_room(&mut self, below: Height, bytes: usize) -> bool {
         while self.bytes + bytes > self.limits.bytes {
             let Some((height, waiting)) = self.data.pop_last() else { return false };

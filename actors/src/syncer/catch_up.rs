@@ -58,8 +58,8 @@ impl Change {
 pub enum Trigger {
     /// The periodic update. A node that is still behind at this point starts a catch-up.
     Now,
-    /// Blocks were offered or stored. Only a large gap starts a catch-up, because a single DA block can
-    /// contain many blocks.
+    /// Blocks were offered or stored. Such an update starts a catch-up only if the node is far behind. A
+    /// smaller lag is normal at this moment, because a single DA block can deliver many blocks at once.
     Meanwhile,
 }
 
@@ -99,8 +99,9 @@ impl CatchUp {
         let per_second = |done: u64| if spent > 0.0 { as_float(done) / spent } else { 0.0 };
         let (blocks, da) =
             (per_second(tip.0 - since.tip.0.min(tip.0)), per_second(mark.da.saturating_sub(since.da)));
-        // Use the longer of the two estimates. Neither is enough alone: a reread rewinds the DA position, and
-        // unread DA heights contain an unknown number of blocks.
+        // Estimate the remaining time from the missing blocks and from the unread DA heights, and use the
+        // longer estimate. The DA estimate alone is unreliable, because a reread rewinds the DA position. The
+        // block estimate alone is incomplete, because unread DA heights contain an unknown number of blocks.
         let lasts = |left: u64, rate: f64| match left {
             0 => Some(0.0),
             _ if rate <= 0.0 => None,
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_is_estimated_from_the_rate_of_late() {
+    fn the_remaining_time_is_estimated_from_the_recent_rate() {
         let mut catch_up = CatchUp::default();
         let mut look = |seconds, tip| {
             let change = catch_up.look(Trigger::Now, second(seconds), (Height(tip), Height(1000)), None);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_catch_up_that_is_over_in_a_moment_begins_and_ends_too() {
+    fn a_catch_up_between_two_periodic_updates_is_still_reported() {
         let mut catch_up = CatchUp::default();
         let mut look = |milliseconds, tip, highest| {
             let now = Duration::from_millis(milliseconds);
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn unread_da_is_left_too_and_the_slower_one_counts() {
+    fn the_estimate_covers_unread_da_heights_and_uses_the_longer_time() {
         let read =
             |next, head| Some(DaRead { next: DaHeight(next), head: DaHeight(head), strict_from: None });
         let mut catch_up = CatchUp::default();

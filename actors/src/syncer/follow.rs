@@ -6,10 +6,14 @@
 //!
 //! The inputs are `Offer` and `GetSyncView`. The outputs are `Applied`, `ForkFound` and `ReportPeer`.
 //!
-//! A piece is received in `offers`, checked in `validation`, and stored in `storing` (in `headers` on a light
-//! node). The buffer is held in memory only, so `cursor` tracks the DA height from which a restarted node
-//! reads the buffered pieces again. `forks` handles conflicting headers, and `progress` reports the sync
-//! state.
+//! The submodules are:
+//!
+//! - `offers` receives pieces, and `validation` checks them.
+//! - `storing` stores blocks. On a light node, `headers` stores headers instead.
+//! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
+//!   loses the buffer.
+//! - `forks` handles conflicting headers.
+//! - `progress` reports the sync state.
 
 mod cursor;
 pub mod forks;
@@ -79,8 +83,8 @@ pub struct Links {
     pub applied: Vec<Recipient<Applied>>,
     /// Notified when the proposer has signed two conflicting chains.
     pub forks: Vec<Recipient<ForkFound>>,
-    /// Receives the DA heights at which peers claim that blocks are posted. `None` if the node does not read
-    /// DA.
+    /// Receives the DA heights at which blocks were posted, according to peers. `None` if the node does not
+    /// read DA.
     pub hint: Option<Recipient<DaHint>>,
     /// Receives reports about peers that sent useless data. `None` if the node reads only DA.
     pub report: Option<Recipient<ReportPeer>>,
@@ -100,7 +104,7 @@ pub struct Following {
     catch_up: CatchUp,
     read: Option<DaRead>,
     highest: Height,
-    /// Height of the highest header that is valid except that its timestamp is ahead of the local clock.
+    /// Height of the highest header whose only fault is a timestamp ahead of the local clock.
     future: Height,
     /// Height of the lowest known fork. No block at or above this height may become final.
     forked_at: Option<Height>,
@@ -120,14 +124,17 @@ pub struct Following {
     reopening: bool,
     /// The forced inclusion check. `None` if it is not configured.
     pub(super) check: Option<forced::Check>,
-    /// Whether signed data on DA has just confirmed the data stored since the last snapshot. Each block's
-    /// data contains the hash of the previous data, and that hash is unverified after a snapshot. The next
-    /// progress tick records the confirmation in the store.
+    /// Whether the data stored since the last snapshot has just been confirmed. The next progress tick
+    /// records the confirmation in the store.
+    ///
+    /// Each block's data contains the hash of the previous block's data. After a snapshot, the node cannot
+    /// verify that hash. It is confirmed once data signed by the proposer is found on DA.
     links_proven: bool,
     /// The DA cursor, saved just before a snapshot import completes.
     ///
-    /// After that point, the node ignores the blocks on DA that are below the snapshot. If the snapshot is
-    /// rejected, those blocks are needed after all, so DA is read again from this height.
+    /// Once the import is complete, the node ignores the blocks on DA that are older than the snapshot. If
+    /// the snapshot is then rejected, those blocks are needed after all, so DA is read again from the saved
+    /// height.
     held: Option<DaHeight>,
 }
 
@@ -190,8 +197,8 @@ impl Following {
         })
     }
 
-    /// Enables the forced inclusion check. The node accepts no further blocks after a violation, even one
-    /// that was found before a restart.
+    /// Enables the forced inclusion check. Once the check has found a violation, the node accepts no further
+    /// blocks. This also holds after a restart.
     ///
     /// # Errors
     ///

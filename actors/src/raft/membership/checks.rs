@@ -12,8 +12,8 @@ use super::{QueueLength, Refusal, Situation};
 /// Maximum number of log entries that a learner may lag and still be promoted.
 pub(super) const MAX_LOG_LAG: u64 = 256;
 
-/// Maximum number of blocks that a learner's engine may lag the learner's tip at promotion. A voter that has
-/// not executed the chain cannot take over.
+/// Maximum number of stored blocks that a learner may not have executed yet when it is promoted. The limit
+/// exists because a voter that has not executed the chain cannot take over.
 const MAX_EXECUTION_LAG: u64 = 32;
 
 impl Situation {
@@ -53,9 +53,11 @@ impl Situation {
         Ok(())
     }
 
-    /// Refuses to remove a member that has accepted transactions (P3). They would be stranded on its disk,
-    /// because the leader accepts no forwarded transactions from a non-member. A member that is down passes
-    /// the check, because its transactions cannot be recovered anyway.
+    /// Refuses to remove a member whose queue still holds accepted transactions (P3).
+    ///
+    /// After the removal, the leader would refuse the transactions that this node forwards, so they would be
+    /// stranded on its disk. A member that is down passes the check, because its transactions cannot be
+    /// recovered anyway.
     pub(super) fn check_queue_empty(&self, name: &str, force: bool) -> Result<(), Refusal> {
         match &self.holds {
             _ if force => Ok(()),
@@ -67,8 +69,8 @@ impl Situation {
         }
     }
 
-    /// Returns the height of the lowest block body on any reachable member. The leader itself may still be
-    /// fetching old blocks.
+    /// Returns the height of the lowest block body on any reachable member. The leader's own lowest body is
+    /// not enough, because the leader may still be fetching old blocks.
     fn lowest_body(&self) -> Height {
         let answer = self.conditions.iter().filter(|(id, _)| self.reachable.contains(id));
         answer.map(|(_, condition)| condition.first_body).chain([self.first_body]).min().unwrap_or_default()
@@ -81,8 +83,8 @@ impl Situation {
         first.is_some_and(|first| first <= self.lowest_body())
     }
 
-    /// Checks that a majority of the new voters has every block body, even with `--force`. History stored by
-    /// only a minority is lost if that minority fails.
+    /// Checks that a majority of the voters after the change has every block body. `--force` does not skip
+    /// this check, because blocks that only a minority stores are lost if that minority fails.
     pub(super) fn keeps_bodies(&self, change: impl FnOnce(&mut BTreeSet<MemberId>)) -> Result<(), Refusal> {
         let mut voters: BTreeSet<MemberId> = self.membership.voter_ids().collect();
         change(&mut voters);
@@ -93,8 +95,10 @@ impl Situation {
         Ok(())
     }
 
-    /// Checks that a majority of the new voters is reachable. Exactly two voters require `--force`, because
-    /// the chain stops if either fails.
+    /// Checks that a majority of the voters after the change is reachable.
+    ///
+    /// A change that leaves exactly two voters also requires `--force`, because the chain stops if either of
+    /// them fails.
     pub(super) fn keeps_quorum(
         &self,
         change: impl FnOnce(&mut BTreeSet<MemberId>),

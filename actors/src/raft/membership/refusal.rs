@@ -10,7 +10,7 @@ pub enum Refusal {
     /// An earlier change has not finished.
     #[error("another change of the membership is in progress")]
     InProgress,
-    /// No node replies at the address to add.
+    /// The node to be added does not reply at the given address.
     #[error("no node replies at {0}")]
     NoReply(String),
     /// The node at the address has a different name than requested.
@@ -22,10 +22,10 @@ pub enum Refusal {
         /// The name in the request.
         name: String,
     },
-    /// The node's storage is already in the membership under another name.
+    /// The node's storage id is already in the membership under another name.
     #[error("the storage at {address} belongs to member {member}")]
     KnownStorage { address: String, member: String },
-    /// A member with a different storage already has this name.
+    /// The name is already used by a member with a different storage id.
     #[error(
         "member {0} exists with another storage: a node that lost its disk is a new member. Add it under a new \
          name and replace {0}, or remove {0} first"
@@ -117,7 +117,7 @@ pub enum Refusal {
         /// The reason why the queue length is unknown.
         reason: String,
     },
-    /// No majority of the new voters would store the oldest blocks.
+    /// After the change, no majority of the voters would have the oldest blocks.
     #[error(
         "only {complete} of the {voters} voters after this change would have block bodies from height {first} on: \
          wait until more voters have fetched them"

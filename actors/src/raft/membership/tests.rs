@@ -57,7 +57,7 @@ fn identity(number: u64) -> Identity {
 
 /// A dry run predicts the result of the real change.
 #[test]
-fn the_members_after_a_change_are_those_of_the_plan() {
+fn a_dry_run_lists_the_members_after_the_change() {
     let now = names(&situation(3, 1).membership);
     let members = |voters: &str, learners: &str| {
         let names = |names: &str| names.split_whitespace().map(str::to_owned).collect();
@@ -151,7 +151,7 @@ fn a_learner_is_promoted_only_once_it_has_caught_up() {
 }
 
 #[test]
-fn a_member_that_has_not_executed_the_chain_gets_no_vote() {
+fn a_learner_that_lags_in_execution_is_not_promoted() {
     let mut now = situation(3, 1);
     let behind = Condition { tip: Height(3_795), executed: Height(51), ..now.conditions[&id(4)].clone() };
     now.conditions.insert(id(4), behind.clone());
@@ -189,7 +189,7 @@ fn the_last_member_with_all_bodies_stays_until_others_have_them() {
 }
 
 #[test]
-fn quorum_is_never_given_away_also_not_by_force() {
+fn a_change_that_loses_the_quorum_is_refused_even_with_force() {
     let mut now = situation(3, 0);
     now.reachable = BTreeSet::from([id(1), id(2)]);
     let remove = MemberChange::Remove("n2".into());
@@ -212,7 +212,7 @@ fn a_dead_voter_is_replaced_in_one_change() {
 }
 
 #[test]
-fn the_leader_hands_over_before_it_goes() {
+fn the_leader_cannot_be_removed_or_demoted() {
     let now = situation(3, 0);
     for change in [MemberChange::Remove("n1".into()), MemberChange::Demote("n1".into())] {
         assert_eq!(planned(&now, &change), Err(Refusal::Leader("n1".into())));
@@ -220,14 +220,14 @@ fn the_leader_hands_over_before_it_goes() {
 }
 
 #[test]
-fn a_leader_that_does_not_vote_any_more_is_not_removed_either() {
+fn a_leader_that_is_a_learner_cannot_be_removed() {
     let mut now = situation(2, 1);
     now.own = id(3);
     assert_eq!(planned(&now, &MemberChange::Remove("n3".into())), Err(Refusal::Leader("n3".into())));
 }
 
 #[test]
-fn a_demoted_voter_stays_as_a_learner_and_a_removed_one_goes() {
+fn demotion_keeps_a_voter_as_a_learner_but_removal_does_not() {
     let now = situation(5, 1);
     let demoted = planned(&now, &MemberChange::Demote("n5".into())).expect("four").expect("a change");
     assert!(demoted.retain);
@@ -262,7 +262,7 @@ fn removing_a_member_with_accepted_txs_requires_force() {
 }
 
 #[test]
-fn what_is_done_already_may_be_asked_for_again() {
+fn repeating_a_completed_change_is_a_no_op() {
     let now = situation(3, 1);
     for done in [promote(&["n2"]), MemberChange::Demote("n4".into()), MemberChange::Remove("n9".into())] {
         assert_eq!(planned(&now, &done), Ok(None), "{done:?}");
@@ -277,7 +277,7 @@ fn what_is_done_already_may_be_asked_for_again() {
 }
 
 #[test]
-fn unknown_members_and_meaningless_changes_are_refused_by_name() {
+fn unknown_members_and_empty_promotions_are_refused() {
     let now = situation(3, 1);
     let unknown = Err(Refusal::Unknown("n9".into()));
     assert_eq!(planned(&now, &promote(&["n9"])), unknown);

@@ -31,7 +31,8 @@ impl Entries {
         self.len
     }
 
-    /// Returns the index of a sequence number, or its insertion point as the error.
+    /// Returns `Ok` with the index of a sequence number. If the number is absent, returns `Err` with the
+    /// index at which to insert it.
     fn place(&self, order: u64) -> Result<usize, usize> {
         let first = self.places.front().map_or(order, |(first, _)| *first);
         let guess = order.checked_sub(first).and_then(|guess| usize::try_from(guess).ok());

@@ -60,7 +60,7 @@ fn last() -> Bytes {
 }
 
 #[test]
-fn halves_come_in_any_order_and_from_different_sides() {
+fn header_and_data_may_arrive_in_any_order_from_any_source() {
     let mut all = Candidates::new(limits());
     assert_eq!(put_data(&mut all, 1, "a=1", peer()), InsertOutcome::New);
     assert_eq!(all.ready(Height(1), &last()), None);
@@ -84,7 +84,7 @@ fn a_block_without_transactions_needs_its_header_only() {
 }
 
 #[test]
-fn wrong_data_block_no_height() {
+fn invalid_data_does_not_block_a_height() {
     let mut all = Candidates::new(limits());
     assert_eq!(put_data(&mut all, 1, "x=1", peer()), InsertOutcome::New);
     assert_eq!(put_data(&mut all, 1, "x=2", peer()), InsertOutcome::Dropped, "one of each peer");
@@ -102,7 +102,7 @@ fn wrong_data_block_no_height() {
 }
 
 #[test]
-fn the_right_transactions_at_another_time_are_foreign() {
+fn data_whose_timestamp_differs_from_its_headers_is_rejected() {
     let late = |text: &str| {
         let mut data = Data::clone(&data(1, text));
         data.metadata.as_mut().expect("it has some").time = Timestamp(2);
@@ -121,7 +121,7 @@ fn the_right_transactions_at_another_time_are_foreign() {
 }
 
 #[test]
-fn data_of_a_peer_must_name_the_data_before() {
+fn peer_data_must_reference_the_previous_data_hash() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 1, "a=1", peer());
     put_data(&mut all, 1, "a=1", peer());
@@ -165,7 +165,7 @@ fn unlinked_data_from_peers_is_dropped_once_the_parent_is_known() {
 }
 
 #[test]
-fn another_header_of_one_height_is_a_fork() {
+fn a_different_header_at_the_same_height_is_a_fork() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 1, "a=1", da(5));
     assert_eq!(put_header(&mut all, 1, "a=1", peer()), InsertOutcome::Known);
@@ -198,7 +198,7 @@ fn a_header_that_may_have_a_twin_waits_for_its_child() {
 }
 
 #[test]
-fn what_is_too_far_ahead_is_read_again_when_its_turn_comes() {
+fn a_piece_dropped_as_too_far_ahead_is_reread_when_needed() {
     let mut all = Candidates::new(limits());
     assert_eq!(put_header(&mut all, 11, "", da(7)), InsertOutcome::Dropped);
     assert_eq!(put_header(&mut all, 12, "", da(8)), InsertOutcome::Dropped);
@@ -227,7 +227,7 @@ fn headers_from_the_future_are_reread_once_their_time_has_come() {
 }
 
 #[test]
-fn a_dropped_child_is_reread_for_a_header_waiting_for_it() {
+fn a_dropped_header_is_reread_if_its_parent_may_have_a_twin() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 10, "", peer());
     assert_eq!(put_header(&mut all, 11, "", da(7)), InsertOutcome::Dropped, "too far ahead");
@@ -238,7 +238,7 @@ fn a_dropped_child_is_reread_for_a_header_waiting_for_it() {
 }
 
 #[test]
-fn the_header_above_the_next_finds_room_whatever_waits() {
+fn the_two_headers_after_the_tip_are_accepted_in_a_full_buffer() {
     let limits = Limits { bytes: 300, ..limits() };
     let mut all = Candidates::new(limits);
     let big = "k=".to_owned() + &"v".repeat(400);
@@ -249,7 +249,7 @@ fn the_header_above_the_next_finds_room_whatever_waits() {
 }
 
 #[test]
-fn data_of_the_next_block_evicts_the_highest_first() {
+fn lower_data_evicts_the_highest_data_from_a_full_buffer() {
     let mut all = Candidates::new(limits());
     let big = "k=".to_owned() + &"v".repeat(400);
     assert_eq!(put_data(&mut all, 5, &big, da(5)), InsertOutcome::New);
@@ -263,7 +263,7 @@ fn data_of_the_next_block_evicts_the_highest_first() {
 }
 
 #[test]
-fn a_rejected_half_makes_room_for_the_right_one() {
+fn rejecting_a_piece_makes_room_for_the_valid_one() {
     let mut all = Candidates::new(limits());
     put_header(&mut all, 1, "a=1", peer());
     all.reject(Height(1));
@@ -274,7 +274,7 @@ fn a_rejected_half_makes_room_for_the_right_one() {
 }
 
 #[test]
-fn what_waits_is_counted_as_it_is_in_memory() {
+fn buffered_pieces_are_counted_by_their_size_in_memory() {
     let mut all = Candidates::new(Limits { ahead: 10_000, bytes: 1 << 20, per_height: 2 });
     let empty = |height| {
         let data = data(height, "");

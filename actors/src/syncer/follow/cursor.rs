@@ -1,8 +1,8 @@
 //! Maintains the DA cursor, and stores it together with the DA inclusion progress.
 //!
-//! The cursor is the DA height at which a restarted node resumes reading. It never passes a piece (a header
-//! or block data) that is held only in memory. If a dropped piece is needed later, the DA read is rewound to
-//! it.
+//! The cursor is the DA height at which a restarted node resumes reading. It never advances past a piece (a
+//! header or block data) that is held only in memory, because a restart would lose that piece. If a dropped
+//! piece is needed later, the DA read is rewound to that piece's DA height.
 
 use actix::Context;
 use baton_messages::command::Command;
@@ -22,8 +22,9 @@ impl Following {
         self.record.cursor
     }
 
-    /// Returns the DA height of the proposer's first signed header envelope, if one has been seen. Above that
-    /// height, headers without an envelope are rejected.
+    /// Returns the DA height at which the proposer first posted a header in an envelope, if this has been
+    /// seen. An envelope is a DA blob that wraps a header in a second signature. Above that DA height,
+    /// headers without an envelope are rejected.
     #[must_use]
     pub const fn strict_from(&self) -> Option<DaHeight> {
         self.record.strict_from
@@ -44,7 +45,8 @@ impl Following {
         }
     }
 
-    /// Returns the commands that record DA inclusion, up to the tip and below any fork.
+    /// Returns the commands that record which blocks are included on DA. They cover no block above the tip,
+    /// and no block at or above a fork.
     pub(super) fn inclusions(&mut self, tip: Height) -> Vec<Command> {
         let up_to = self.forked_at.map_or(tip, |fork| tip.min(fork.previous()));
         let progress = self.store.reader().da_progress();
@@ -84,9 +86,10 @@ impl Following {
     /// Schedules a DA reread if a piece that was not kept is now needed. The reread also covers all later DA
     /// heights.
     ///
-    /// If the next block's timestamp is in the future, the DA read normally stays at that block until its
-    /// time arrives. But the read continues if stored blocks still wait for pieces at later DA heights.
-    /// Otherwise those blocks could not become final (hazard H22).
+    /// If the next block's timestamp is in the future, the DA read normally keeps returning to that block
+    /// until its time arrives. There is one exception: stored blocks may still wait for their pieces to
+    /// appear at later DA heights. The read must then move on, because those blocks could not become final
+    /// otherwise (hazard H22).
     pub(super) fn schedule_reread(&mut self) {
         let (tip, now) = (self.floor(), self.world.wall());
         let reader = self.store.reader();
@@ -94,8 +97,9 @@ impl Following {
         let nothing_above = self.is_headers_only() || included >= tip;
         let early = self.candidates.reread_early(tip, nothing_above, now.plus(MAX_DRIFT));
         let wanted = self.candidates.reread(tip).into_iter().chain(early).chain(self.inclusion.reread());
-        // A peer's hint makes the node fetch a single DA height, possibly ahead of the sequential read. Never
-        // start a reread at such a height, because that would skip the heights before it.
+        // A piece may have come from a DA height that the sequential read has not reached yet, because a
+        // peer's hint makes the node fetch single heights. Never start a reread at such a height, because the
+        // read would skip the heights in between.
         let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
         self.restart = wanted.filter(behind).chain(self.restart).min();
         // Rewind the read position now, so that a crash before the reread does not skip these heights.
@@ -115,8 +119,8 @@ impl Following {
 
 impl Syncer {
     pub(in crate::syncer) fn write_progress(&mut self, ctx: &mut Context<Self>) {
-        // Write nothing after shutdown. The node may be turning into a cluster member, whose Raft then owns
-        // the store.
+        // Write nothing once shutdown has begun. The node may be stopping in order to become a cluster
+        // member, and Raft then owns the store.
         if self.closing.is_some() {
             return;
         }

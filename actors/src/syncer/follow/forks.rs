@@ -1,7 +1,8 @@
 //! Handling of forks: two headers signed by the proposer that cannot belong to the same chain.
 //!
-//! Both headers are stored as evidence. A full node continues with the first header but finalizes nothing
-//! from the fork on. A light node cannot verify either branch, so it accepts no further headers.
+//! Both headers are stored as evidence. A full node continues with the header that it received first, but
+//! finalizes no block at or above the fork. A light node cannot verify either branch, so it accepts no
+//! further headers.
 
 use std::time::Duration;
 
@@ -83,7 +84,8 @@ impl Syncer {
         };
         let is_light_node = follow.is_headers_only();
         self.keep(evidence, ctx);
-        // A light node stops following at any fork but keeps running.
+        // On a full node, this error requires manual intervention. A light node keeps running, and only stops
+        // accepting headers.
         if !is_light_node {
             self.end_in_trouble(&Error::OtherParent { height: second.header.height, reason });
         }

@@ -29,7 +29,7 @@ crate::metrics! {
         }
         alias blocks => "blocks_synchronized", "Stored blocks, as sync_blocks_synchronized";
         prefix "sync" {
-            /// The label is the origin of the header.
+            /// The `source` label shows where the block's header came from.
             pub blocks: Family<Source, Counter> => "blocks_synchronized", "Stored blocks";
             pub refused: Family<Refused, Counter> => "refused", "Discarded headers and data, by reason";
             pub pending: Gauge => "pending", "Headers and data waiting for earlier blocks";

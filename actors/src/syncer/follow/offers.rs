@@ -35,16 +35,18 @@ impl Following {
             self.schedule_reread();
         }
         for waiting in reading {
-            // Request the reread, but do not clear `restart` yet. The DA reader may be gone or may ignore the
-            // reply.
+            // Request the reread, but keep `restart` set until the reader has actually rewound. The DA reader
+            // may have stopped or may ignore this reply.
             let _ = waiting.reply.send(self.restart);
         }
     }
 }
 
 impl Syncer {
-    /// Replies to delayed offers if the buffer has room. Also replies if the syncer is idle or has failed,
-    /// because waiting would then free no room.
+    /// Replies to delayed offers if the buffer has room.
+    ///
+    /// Also replies if the syncer is idle or has failed. It is then storing no blocks, so a further delay
+    /// would not free any room.
     pub(in crate::syncer) fn make_room(&mut self) {
         let busy = self.busy && !self.in_trouble;
         let Some(follow) = &mut self.follow else { return };
@@ -65,8 +67,8 @@ impl Handler<Offer> for Syncer {
             follow.has_read(read);
         }
         if let Some(follow) = &mut self.follow {
-            // Update the catch-up state before storing anything. The whole offer may be stored before the
-            // next periodic update.
+            // Update the catch-up state before storing anything. Otherwise the catch-up could go unreported,
+            // because the whole offer may be stored before the next periodic update.
             follow.update_catch_up(Trigger::Meanwhile);
         }
         self.write_progress(ctx);

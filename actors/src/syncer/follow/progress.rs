@@ -11,7 +11,8 @@ use super::super::Syncer;
 use super::super::catch_up::{Change, Trigger};
 use super::Following;
 
-/// Number of blocks per notification during a catch-up. Each notification wakes another thread.
+/// Number of blocks per notification during a catch-up. Notifications are batched because each one wakes
+/// another thread.
 const NOTIFY_BATCH: u64 = 32;
 
 impl Following {
@@ -38,8 +39,7 @@ impl Following {
         }
     }
 
-    /// Sends any notification that batching delayed, once the node has caught up. Returns whether it has
-    /// caught up.
+    /// Returns whether the node has caught up. If it has, also sends any notification that batching delayed.
     fn flush_notifications(&mut self) -> bool {
         let caught_up = !self.catch_up.is_on();
         let tip = self.tip();
@@ -109,8 +109,8 @@ impl Syncer {
             let recorded = async move { writer.prove_links().await };
             ctx.spawn(recorded.into_actor(self).map(|recorded, _, _| {
                 if let Err(error) = recorded {
-                    // No retry is needed. The next signed data on DA verifies the stored blocks again, which
-                    // repeats this write.
+                    // No retry is needed. The next signed data found on DA confirms the stored blocks again,
+                    // and this write is then repeated.
                     warn!(%error, "failed to record that the blocks since the last snapshot are verified");
                 }
             }));

@@ -22,7 +22,7 @@ use super::super::{Error, Syncer, forced};
 use super::{Following, Source, UNLINKED};
 use crate::rules;
 
-/// Number of included blocks that are finalized together while more blocks wait for execution.
+/// While more blocks wait for execution, included blocks are finalized in batches of this size.
 const FINALITY_BATCH: u64 = 64;
 
 /// A block whose data matches its header. It has not been checked against the tip yet.
@@ -91,9 +91,12 @@ impl Following {
         if self.knows_links() {
             return Ok(ready);
         }
-        // After a snapshot, the hash of the previous data is unknown or unconfirmed, so also accept data that
-        // does not reference it. For the snapshot's own block (the base), prefer such received data even if
-        // the block is empty. Locally derived empty data would lack the correct hash of the previous data.
+        // After a snapshot, the hash of the previous data is unknown or unconfirmed. So also accept
+        // *unlinked* data, which does not reference that hash.
+        //
+        // For the snapshot's own block (the base), prefer unlinked data even if the block is empty. This node
+        // can derive an empty block's data from the header, but that data would lack the correct hash of the
+        // previous data.
         let (unlinked, is_base) =
             (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
         Ok(if is_base { unlinked.or(ready) } else { ready.or(unlinked) })
@@ -264,8 +267,9 @@ impl Syncer {
             match follow.enter(&root) {
                 Ok(Some(tip)) => {
                     follow.entered(tip, follow.should_notify(tip.height));
-                    // If the stored block was an imported snapshot's block, the engine's state already covers
-                    // it, so the loop continues. Any later block must be executed first.
+                    // A block above the engine's height must be executed before the next block can be stored,
+                    // so return. The block of an imported snapshot needs no execution, because the engine's
+                    // state already covers it. In that case the loop continues.
                     if tip.height > at {
                         return true;
                     }
