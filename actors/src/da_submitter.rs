@@ -134,10 +134,11 @@ crate::metrics! {
     }
 }
 
-/// Maximum number of pending blocks measured in one pass, so that a long backlog does not block the thread.
+/// Maximum number of blocks that one call of `waiting` reads to add up the sizes of pending blobs. The total
+/// decides whether a batch is due. The limit keeps a long backlog from blocking the thread.
 const MAX_BLOCKS_PER_PASS: usize = 256;
-/// Maximum number of bytes measured in one pass, unless `max_bytes` is larger. The limit is needed because
-/// measuring reads the blocks from disk, and the other actors on this thread must wait meanwhile.
+/// Number of bytes after which one call of `waiting` stops reading blocks, unless `max_bytes` is larger. The
+/// other actors on this thread cannot run during these disk reads.
 const MAX_BYTES_PER_PASS: usize = 4 << 20;
 
 /// Maximum number of submissions that a lane makes in one DA block time. Does not apply while the lane has a
@@ -233,7 +234,8 @@ impl DaSubmitter {
         Ok(true)
     }
 
-    /// Summarises the lane's pending blocks. Each call measures a bounded number of new blocks.
+    /// Returns the number and total size of the lane's pending blobs. Sizes are cached, and each call reads
+    /// only a limited number of new blocks.
     fn waiting(&mut self, lane: Lane) -> Result<PendingBlocks, StoreError> {
         let before_first = self.reader.initial_height().previous();
         let progress = self.reader.da_progress();
@@ -464,9 +466,8 @@ impl DaSubmitter {
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
                 return self.end_too_big(lane, what, *sent, error.limit(), ctx);
             }
-            // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). So search for
-            // the blobs once. Unlike after an unknown outcome, do not wait until the submission would have
-            // expired from DA's mempool.
+            // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). Search for the
+            // blobs once, without waiting for the submission to expire from DA's mempool.
             (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {
                 Some(Unconfirmed::new(what, sent.since, 0))
             }

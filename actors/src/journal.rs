@@ -81,7 +81,7 @@ pub enum Event {
     },
     /// The membership changed.
     Members {
-        /// The membership version.
+        /// The config version.
         version: LogIndex,
         /// Whether a membership change is in progress.
         joint: bool,

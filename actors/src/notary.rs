@@ -3,7 +3,7 @@
 //! A follower signs nothing, so its guard would fall behind. The notary periodically reads the newest signed
 //! header from the store and sends it to the signer. The signer verifies the header and advances the guard.
 //!
-//! If this node is the only voter, the notary skips the blocks signed since the node became the only voter.
+//! If this node is the sole voter, the notary skips the blocks signed since the node became the sole voter.
 //! The node signed those blocks itself, so its guard must already have recorded them. If the guard lacks
 //! them, the guard file is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
 

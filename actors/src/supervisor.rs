@@ -131,7 +131,7 @@ pub struct Sources {
     pub member: MemberId,
     /// The store's boot counter, which rises with each restart.
     pub boot: u64,
-    /// Highest log command version that this node can apply.
+    /// Highest command version that this node can apply.
     pub command_version: u8,
     /// Read access to the chain and the log position.
     pub reader: Reader,

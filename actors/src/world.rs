@@ -91,8 +91,12 @@ impl World {
         self.with_pace(Pace::held_back)
     }
 
-    /// Adjusts how far a forward jump of the wall clock is trusted. `chain` is the chain's current time, as
-    /// estimated from newly produced blocks.
+    /// Checks the wall clock against `chain`, the chain's current time as estimated from newly produced
+    /// blocks.
+    ///
+    /// If the wall clock is more than the limit ahead of `chain`, `World::now` is set back to at most
+    /// `chain` plus the limit. If it is at most half the limit ahead, `World::now` returns the wall clock
+    /// time again.
     pub fn follow(&self, chain: Timestamp) {
         self.with_pace(|pace, wall, elapsed| pace.follow(chain, wall, elapsed));
     }

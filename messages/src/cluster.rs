@@ -64,7 +64,7 @@ impl Condition {
     }
 }
 
-/// Send this node's condition to the other members. Sent by the supervisor to Raft.
+/// Send this node's status report to the other members. Sent by the supervisor to Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BroadcastCondition(pub Condition);
@@ -72,7 +72,7 @@ pub struct BroadcastCondition(pub Condition);
 #[doc(hidden)]
 pub use self::BroadcastCondition as TellCondition;
 
-/// Another member reported its condition. Sent by Raft to the supervisor.
+/// Another member sent a status report. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ConditionReceived {
@@ -425,7 +425,7 @@ pub struct LeaderHint {
 pub struct HandOff {
     /// The name of the target. `None` selects the best eligible voter.
     pub to: Option<String>,
-    /// The reason for the hand-off, used in the log, the metric and the audit record.
+    /// The reason for the hand-off, used in the log, the metric and the audit log.
     pub reason: String,
 }
 
@@ -562,7 +562,7 @@ pub struct MemberView {
     /// The member's record in the Raft membership.
     pub member: Member,
     pub voter: bool,
-    /// The last condition that the member reported.
+    /// The member's last status report.
     pub condition: Option<Condition>,
     /// The age of `condition` in milliseconds.
     pub told_ms_ago: Option<u64>,

@@ -1,7 +1,7 @@
 //! The entries of the Raft log, and the verdicts that result from applying them.
 //!
 //! Blocks are stored as log entries. Applying a block is a compare-and-set on the tip, and the resulting
-//! verdict is the reply to the proposer (P1, hazard E1). A verdict depends only on the log (P5).
+//! verdict is the reply to the proposal (P1, hazard E1). A verdict depends only on the log (P5).
 
 use std::fmt;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub struct ForcedPosition {
 /// A log entry that proposes a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockEntry {
-    /// The term of the proposer's grant. The entry is refused if it was appended in a different term.
+    /// The term of the leader's grant. The entry is refused if it was appended in a different term.
     pub term: Term,
     /// The block. Its body is written to disk only once, when the entry is appended (P4).
     pub block: Arc<Block>,

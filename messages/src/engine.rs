@@ -24,7 +24,7 @@ pub struct InitChain {
     pub chain_id: String,
 }
 
-/// List the transactions in the engine's own mempool, without removing them.
+/// List the transactions in the engine's own pool, without removing them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Tx>, EngineError>")]
 pub struct PendingTxs {

@@ -45,7 +45,7 @@ pub struct PostEach(pub Vec<PostTxs>);
 
 /// Look up transactions in the replay window.
 ///
-/// Sent by an intake that bypasses the sequencer's queue, for example by submitting to the engine's mempool.
+/// Sent by an intake that bypasses the sequencer's queue, for example by submitting to the engine's pool.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Found")]
 pub struct FindTxs(pub Vec<Hash>);

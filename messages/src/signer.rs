@@ -105,8 +105,8 @@ pub struct SignerView {
     pub refusal: Option<String>,
 }
 
-/// The prefix of the [`SignError::StaleGrant`] message. It identifies that error in audit records, which
-/// store only text.
+/// The prefix of the [`SignError::StaleGrant`] message. It identifies that error in the audit log, which
+/// stores only text.
 pub const STALE_GRANT: &str = "the grant is of the earlier term";
 
 /// The reason why a request to the signer failed.

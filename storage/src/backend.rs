@@ -145,7 +145,7 @@ const REOPENED: &str = "the store was reopened before this write: retry";
 const CLOSED: &str = "the store is closed";
 
 impl StoreError {
-    /// Creates the error for a chain that has activated a log entry version newer than this binary supports.
+    /// Creates the error for a chain that has activated a command version newer than this binary supports.
     #[must_use]
     pub fn newer(version: u8, known: u8) -> Self {
         Self::Newer(format!(
@@ -161,7 +161,7 @@ impl StoreError {
     }
 
     /// Creates the error for a reopen that finds a different store or an older copy in the directory. A
-    /// different store has another storage ID, and an older copy has a lower boot counter.
+    /// different store has another storage UUID, and an older copy has a lower boot counter.
     #[must_use]
     pub fn replaced() -> Self {
         Self::Io("the directory has another store, or an older copy of this one: restore the original".into())

@@ -39,7 +39,7 @@ pub(crate) struct Chain {
     /// that a snapshot includes.
     pub(crate) bases: Vec<Base>,
     pub(crate) recent: Recent,
-    /// The active log entry version.
+    /// The active command version.
     pub(crate) command_version: u8,
     /// The operator's reason for pausing production; `None` if not paused.
     pub(crate) pause: Option<Arc<str>>,
@@ -175,7 +175,7 @@ impl Chain {
         }
     }
 
-    /// Checks that this node supports the active log entry version.
+    /// Checks that this node supports the active command version.
     pub(crate) fn expect_known(&self, known: u8) -> Result<(), StoreError> {
         if self.command_version > known {
             Err(StoreError::newer(self.command_version, known))

@@ -32,7 +32,7 @@ pub struct Head {
     pub(crate) da: DaProgress,
     pub(crate) forced: ForcedPosition,
     pub(crate) replay_horizon: Height,
-    /// The active log entry version.
+    /// The active command version.
     #[serde(skip, default = "first_command_version")]
     pub(crate) command_version: u8,
     /// The operator's reason for pausing production; `None` if not paused.
@@ -44,13 +44,13 @@ const fn first_command_version() -> u8 {
     FIRST_COMMAND_VERSION
 }
 
-/// Tag byte of an encoded head that includes the active log entry version.
+/// Tag byte of an encoded head that includes the active command version.
 ///
-/// While the first log entry version is active, the head is encoded without a tag, so that older binaries can
+/// While the first command version is active, the head is encoded without a tag, so that older binaries can
 /// still read it.
 const WITH_COMMAND_VERSION: u8 = 2;
 
-/// Tag byte of an encoded head that includes both the version and a pause reason. Pauses require log entry
+/// Tag byte of an encoded head that includes both the version and a pause reason. Pauses require command
 /// version 2.
 const WITH_PAUSE: u8 = 3;
 

@@ -111,7 +111,7 @@ impl Reader {
         self.inner.log.durable().map(|log| (Term(log.leader_id.term), LogIndex(log.index)))
     }
 
-    /// Returns `true` if this member is the only voter in the applied membership.
+    /// Returns `true` if this member is the sole voter in the applied membership.
     #[must_use]
     pub fn is_sole_voter(&self) -> bool {
         let chain = self.chain();
@@ -146,7 +146,7 @@ impl Reader {
         head.check(&self.inner.genesis, &tip)
     }
 
-    /// Returns the active log entry version.
+    /// Returns the active command version.
     #[must_use]
     pub fn command_version(&self) -> u8 {
         self.chain().command_version

@@ -49,7 +49,7 @@ pub(crate) mod meta {
     pub(crate) const CLUSTER: &[u8] = b"cluster";
     /// An empty marker, present if this node formed the cluster.
     pub(crate) const MADE_CLUSTER: &[u8] = b"made_cluster";
-    /// The active log entry version, as one byte. Absent while the first version is active.
+    /// The active command version, as one byte. Absent while the first version is active.
     pub(crate) const COMMAND_VERSION: &[u8] = b"command_version";
     pub(crate) const PAUSE: &[u8] = b"pause";
     /// A height, as a big-endian `u64`. No block up to this height contains a queued transaction.

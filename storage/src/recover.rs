@@ -1,7 +1,7 @@
 //! Recovery of one surviving member after the majority of its cluster is permanently lost.
 //!
 //! Raft cannot change the membership without a quorum, because it cannot know that the other members are
-//! gone. An operator can know that. Recovery appends a membership entry that makes the survivor the only
+//! gone. An operator can know that. Recovery appends a membership entry that makes the survivor the sole
 //! voter. At its next start, the survivor elects itself and commits its whole log.
 //!
 //! The log may end with one block that was never committed. Committing it is safe unless another member

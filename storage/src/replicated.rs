@@ -24,7 +24,7 @@ pub struct Replicated {
     pub da: DaProgress,
     /// The forced-inclusion position.
     pub forced: ForcedPosition,
-    /// The active log entry version.
+    /// The active command version.
     pub command_version: u8,
     /// The operator's reason for pausing production; `None` if not paused.
     pub pause: Option<Arc<str>>,

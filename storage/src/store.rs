@@ -150,7 +150,7 @@ pub(crate) struct Inner {
     pub(crate) chain_lock: Mutex<()>,
     /// Serializes changes that await the disk, such as snapshot installation and backfill.
     pub(crate) maintenance_lock: tokio::sync::Mutex<()>,
-    /// The newest log entry version that this node can apply.
+    /// The newest command version that this node can apply.
     pub(crate) known: AtomicU8,
     /// The cluster this store belongs to.
     pub(crate) cluster: Mutex<Option<Uuid>>,
@@ -304,8 +304,7 @@ impl Store {
         Self::in_memory_knowing(disk, options, COMMAND_VERSION)
     }
 
-    /// Like `in_memory`, but supports log entry versions only up to `known`. Used to simulate rolling
-    /// upgrades.
+    /// Like `in_memory`, but supports command versions only up to `known`. Used to simulate rolling upgrades.
     ///
     /// # Errors
     ///
@@ -362,7 +361,7 @@ impl Store {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Returns the store's identity and boot number.
+    /// Returns the store's identity and boot counter.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.inner.identity.clone()
@@ -451,12 +450,12 @@ impl Store {
         Ok(true)
     }
 
-    /// Overrides the newest supported log entry version. Used to simulate rolling upgrades.
+    /// Overrides the newest supported command version. Used to simulate rolling upgrades.
     pub fn pretend_to_know(&self, version: u8) {
         self.inner.known.store(version, Ordering::Relaxed);
     }
 
-    /// Returns the newest log entry version that this node can apply.
+    /// Returns the newest command version that this node can apply.
     #[must_use]
     pub fn known_command_version(&self) -> u8 {
         self.inner.known.load(Ordering::Relaxed)

@@ -60,7 +60,7 @@ pub enum TakeOverError {
 }
 
 impl Writer {
-    /// Converts the store into that of a cluster whose only voter is `member`. The tip must have the given
+    /// Converts the store into that of a cluster whose sole voter is `member`. The tip must have the given
     /// `height` and `hash`.
     ///
     /// The change is atomic and durable on return. The store must be reopened before any further use.

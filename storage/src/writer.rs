@@ -739,7 +739,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Activates a log entry version.
+    /// Activates a command version.
     ///
     /// This is the only entry that can stop a member. A member that does not support the version must stop,
     /// because it would reach different verdicts than the other members (hazard A25).

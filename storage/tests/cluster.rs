@@ -1,4 +1,4 @@
-//! Tests of the store's cluster state: cluster ID, log entry versions, snapshots and log size.
+//! Tests of the store's cluster state: cluster ID, command versions, snapshots and log size.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -14,7 +14,7 @@ use bytes::Bytes;
 /// accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Sender {
-    /// A client's session with one node. Each session has a unique number.
+    /// A sitting: a client's session with one node. Each sitting has a unique number.
     Sitting(u64),
     /// The client that checks, at the end of a run, that the node with this index accepts transactions.
     Asking(usize),

@@ -129,7 +129,7 @@ pub struct ClusterPlan {
     /// Whether the nodes get the instrumentation that histories need. Each engine is then controlled by a
     /// script, proposals and acknowledgements are checked, and each disk is copied whenever its node starts.
     pub observed: bool,
-    /// The newest log entry version that each node supports, by node index. This simulates other releases of
+    /// The newest command version that each node supports, by node index. This simulates other releases of
     /// Baton.
     pub command_versions: BTreeMap<usize, u8>,
     /// Number of DA blocks per forced inclusion epoch. `None` disables forced inclusion.

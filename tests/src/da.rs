@@ -21,7 +21,7 @@ use crate::power::Power;
 pub struct Posted {
     pub height: Height,
     pub hash: Hash,
-    /// Storage ID of the machine that posted the header, or nil if unknown.
+    /// Storage UUID of the machine that posted the header, or nil if unknown.
     pub poster: Uuid,
 }
 
@@ -276,7 +276,7 @@ impl FakeDa {
         Self { cut, ..self }
     }
 
-    /// Sets the storage ID that is recorded with each posted header.
+    /// Sets the storage UUID that is recorded with each posted header.
     #[must_use]
     pub fn by(self, poster: Uuid) -> Self {
         Self { poster, ..self }

@@ -81,8 +81,8 @@ pub struct Shape {
     pub learners: usize,
     /// Whether the last voter is a witness.
     pub witness: bool,
-    /// Voters that start as an older release of Baton. The other nodes also support a newer log entry
-    /// version. If the list is empty, all nodes run the version of this build.
+    /// Voters that start as an older release of Baton. The other nodes also support a newer command version.
+    /// If the list is empty, all nodes run the version of this build.
     pub older: Vec<usize>,
     /// Time between two blocks.
     pub block_time_ms: u64,

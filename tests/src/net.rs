@@ -24,7 +24,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// For each peer's storage ID, the latest boot of that peer that a member has seen.
+/// For each peer's storage UUID, the latest boot of that peer that a member has seen.
 pub type SeenLives = Arc<Mutex<BootRecords>>;
 
 /// Network conditions: latency, loss and duplication.
@@ -67,7 +67,7 @@ type Watcher = Arc<Mutex<Option<Gone>>>;
 /// An item in a member's inbox.
 enum Arrival {
     Call(InFlight),
-    /// All connections to the member with this storage ID close after the given delay.
+    /// All connections to the member with this storage UUID close after the given delay.
     Closed(Uuid, Duration),
 }
 
@@ -79,7 +79,7 @@ type Answer = Result<(Arc<Hello>, Bytes), CallError>;
 struct Inner {
     random: StdRng,
     weather: Weather,
-    /// Storage ID and inbox of each listening member, by address.
+    /// Storage UUID and inbox of each listening member, by address.
     inboxes: BTreeMap<String, (Uuid, mpsc::UnboundedSender<Arrival>)>,
     /// Links that drop all messages, as (from, to).
     cuts: BTreeSet<(String, String)>,
@@ -231,7 +231,7 @@ impl Net {
 
     /// Connects a member to the network. Must be called in the member's `LocalSet`.
     ///
-    /// `boot` is the member's boot number. `seen` holds the latest boot of each peer that the member has
+    /// `boot` is the member's boot counter. `seen` holds the latest boot of each peer that the member has
     /// seen.
     #[must_use]
     pub fn attach(

@@ -43,7 +43,7 @@ use crate::power::Power;
 use crate::rate::Rate;
 use crate::run::SimClock;
 
-/// All state that survives a crash: disks, guard, DA layer, audit record and the clients' records.
+/// All state that survives a crash: disks, guard, DA layer, audit log and the clients' records.
 #[derive(Clone, Debug)]
 pub struct Machine {
     /// The store's disk.
@@ -56,7 +56,7 @@ pub struct Machine {
     pub snapshots: MemoryFiles,
     /// The DA layer.
     pub ledger: Ledger,
-    /// The audit record of every signature made on this machine.
+    /// The audit log of every signature made on this machine.
     pub audit: MemoryAudit,
     /// The replies that clients have received.
     pub oracle: Oracle,
@@ -64,7 +64,7 @@ pub struct Machine {
     pub genesis: Genesis,
     /// The app that executes the chain.
     pub app: ChainApp,
-    /// The storage ID, which identifies the store.
+    /// The storage UUID, which identifies the store.
     pub storage: uuid::Uuid,
     /// The peer boots that this machine has seen.
     pub lives: SeenLives,
@@ -119,7 +119,7 @@ impl Machine {
         }
     }
 
-    /// Creates a duplicate of this machine that uses `disk`. It has the same storage ID and a copy of the
+    /// Creates a duplicate of this machine that uses `disk`. It has the same storage UUID and a copy of the
     /// guard.
     #[must_use]
     pub fn twin(&self, disk: Disk) -> Self {
@@ -142,7 +142,7 @@ impl Machine {
         Self { ledger, ..self.clone() }
     }
 
-    /// Returns this machine after a disk loss: with empty disks and a new storage ID. The guard file
+    /// Returns this machine after a disk loss: with empty disks and a new storage UUID. The guard file
     /// survives, because it is stored with the key.
     #[must_use]
     pub fn wiped(&self, times: u64) -> Self {
@@ -589,7 +589,7 @@ fn parts(plan: &Plan, machine: &Machine, store: &Store, clock: &SimClock) -> Par
     }
 }
 
-/// Returns the signer's key, guard and audit record for a machine.
+/// Returns the signer's key, guard and audit log for a machine.
 pub(crate) fn signer_parts(power: &Power, machine: &Machine, clock: &SimClock) -> signer::Parts {
     let (power, now) = (power.clone(), clock.clone());
     let effects: signer::Effects = Arc::new(move |name| power.effect(name));

@@ -63,7 +63,7 @@ impl Stage {
         self.writer.import(&[entry]).expect("the memory takes it")[0]
     }
 
-    /// Makes this member the only voter.
+    /// Makes this member the sole voter.
     ///
     /// # Panics
     ///

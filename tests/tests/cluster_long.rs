@@ -73,8 +73,8 @@ async fn is_caught_up(members: &Members) -> bool {
 /// Starts three members with the old binary that `BATON_OLD` names. Upgrades two of them, downgrades these
 /// two again, and then upgrades all three.
 ///
-/// Once a newer version of log entries is active, a downgrade is impossible. The old binary must then report
-/// that version and write nothing.
+/// Once a newer command version is active, a downgrade is impossible. The old binary must then report that
+/// version and write nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upgrade_rolls_through_and_back_under_load() {
     let check = "an_upgrade_rolls_through_and_back_under_load";

@@ -288,7 +288,7 @@ async fn a_damaged_store_never_leads_to_double_signing() {
     let node = site.started().await;
     site.until("blocks", || async { site.height().await > 50 }).await;
     node.kill().await;
-    // Every attempt starts from the same store, guard and audit record.
+    // Every attempt starts from the same store, guard and audit log.
     let aside = tempfile::tempdir().expect("a temporary directory");
     copy(site.home.root(), aside.path());
     let store: Vec<PathBuf> = files(&site.home.store()).into_keys().collect();

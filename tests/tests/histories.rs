@@ -17,8 +17,8 @@ const COVERED: u64 = 1_000;
 
 /// The cluster sizes other than the default, each with its number of histories. `3+w` includes a witness.
 ///
-/// These numbers hold when the default size runs `USUAL` histories. If `BATON_SEEDS` changes that count, they
-/// change in proportion. To run a thousand histories of one size, use `make sim SHAPE=5 SEEDS=1000`.
+/// The numbers apply if `BATON_SEEDS` is unset. Otherwise each number is scaled by `BATON_SEEDS / USUAL`. To
+/// run a thousand histories of one size, use `make sim SHAPE=5 SEEDS=1000`.
 const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7", 3)];
 
 /// When a history breaks a promise, this many of its last events are printed.
@@ -44,7 +44,7 @@ struct Batch {
 /// Runs histories on two threads, and collects their results.
 fn batch(seeds: &[(Form, u64)]) -> Batch {
     let (next, all) = (AtomicUsize::new(0), Mutex::new(Batch::default()));
-    #[allow(clippy::disallowed_methods)] // Each history runs in its own thread. These threads only wait.
+    #[allow(clippy::disallowed_methods)] // The two workers only wait for the histories' own threads.
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {

@@ -194,7 +194,7 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     site.until("the transfer", &sent).await;
 
     // `baton import` recognises an ev-node EVM chain by this directory. For such a chain, it requires the
-    // flags for the execution client.
+    // flags for the Ethereum client.
     fs::create_dir_all(site.home.data().join("evm-single")).expect("it can be made");
     let passphrase = site.home.root().with_file_name("passphrase");
     let target = Target::new(&passphrase);
@@ -204,7 +204,7 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     let (code, printed) = target.command(0, &[&words(&import)[..], &flags].concat()).await;
     assert_eq!(code, 0, "{printed}");
 
-    // The new node reads from the old node's execution client, and does not modify it.
+    // The new node reads from the old node's Ethereum client, and does not modify it.
     let own = [&flags[..], &["--eth.address", &new_address, "--da.block_time", "1s"]].concat();
     let follower = target.start(0, &own);
     target.until("the follower to follow", || async { target.height(0).await > 3 }).await;
@@ -225,8 +225,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// ev-node's EVM app produces a chain. A Baton full node follows the chain with its own execution client.
-/// Another Baton node then takes over the chain, and reuses ev-node's execution client with its data.
+/// ev-node's EVM app produces a chain. A Baton full node follows the chain with its own Ethereum client.
+/// Another Baton node then takes over the chain, and reuses ev-node's Ethereum client with its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let check = "a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over";
@@ -387,7 +387,7 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
         assert_eq!(code, 0, "it can be done again: {printed}");
     }
 
-    // The new node continues the chain from the old sequencer's last block. At first it is the only voter.
+    // The new node continues the chain from the old sequencer's last block. At first it is the sole voter.
     let cluster = target.address(0, 2);
     let own = ["--node.block_time", "100ms", "--da.block_time", "1s", "--raft.enable"];
     let own = [&own[..], &["--raft.raft_addr", &cluster, "--raft.tls.insecure_loopback"]].concat();

@@ -110,7 +110,7 @@ async fn run_for(site: &Site, node: &mut Child, time: Duration) {
 }
 
 /// Kills the node several times at every fail point, and at random times in between. Afterwards the store,
-/// DA, guard, audit record and client acknowledgements must agree.
+/// DA, guard, audit log and client acknowledgements must agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_killed_at_fail_points_or_random_moments_loses_nothing() {
     let mut places = fail_points();

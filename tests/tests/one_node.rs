@@ -227,9 +227,8 @@ fn keep(random: &mut StdRng) -> Keep {
     }
 }
 
-/// Cuts the power at each side effect in turn. A side effect is an I/O operation, such as a disk write, a
-/// guard write or a DA submission. The cut may lose unsynced writes. After the restart, the power is cut once
-/// more.
+/// Cuts the power at each effect in turn. An effect is an I/O operation, such as a disk write, a guard write
+/// or a DA submission. The cut may lose unsynced writes. After the restart, the power is cut once more.
 ///
 /// At the end, the chain, DA, the guard and the acknowledgements to clients must all agree.
 #[test]
@@ -243,8 +242,8 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     listed_seeds(test, effects, |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let machine = Machine::new(seed);
-        // The seed selects the side effect at which the power is first cut. There is one seed per side
-        // effect, so all of them are covered. The second cut is random.
+        // The seed selects the effect at which the power is first cut. There is one seed per effect, so all
+        // of them are covered. The second cut is random.
         run_once(&machine, 1, Cut::AtEffect(1 + seed % effects));
         machine.lose_power(keep(&mut random));
         run_once(&machine, 2, Cut::AtEffect(1 + random.next_u64() % effects));

@@ -224,8 +224,8 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     }
     site.until_cluster(&paused, "its end", |status| status["pause"].is_null()).await;
 
-    // The leader must refuse two changes: one that names the wrong membership version, and one that promotes
-    // an unknown member.
+    // The leader must refuse two changes: one that names the wrong config version, and one that promotes an
+    // unknown member.
     let version = site.cluster(&paused).await["version"].as_u64().expect("a version");
     let old = (version + 1).to_string();
     site.order(&["cluster", "demote", &from, "--version", &old], 75).await;

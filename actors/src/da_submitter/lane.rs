@@ -32,7 +32,7 @@ pub(super) struct LaneState {
     /// Whether the reposting of lost blocks is suspended until the next timer tick. New blocks are still
     /// posted.
     pub(super) repost_suspended: bool,
-    /// The sizes of the pending blobs measured so far.
+    /// Cached sizes of the pending blobs.
     pub(super) pile: PendingSizes,
     /// Start time of the current or last step.
     pub(super) began: Instant,

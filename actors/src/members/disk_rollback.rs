@@ -10,7 +10,7 @@
 //! has the same term as a committed entry, and the same or a higher index. The member's log must then contain
 //! the committed entry, which becomes the new watermark.
 //!
-//! A *boot* is one run of a member's process. Boot numbers increase with each restart.
+//! A *boot* is one run of a member's process. Boot counters increase with each restart.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -80,7 +80,7 @@ pub(crate) async fn record(
 /// The reason why a pause or resume command is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The active log entry version does not support pausing.
+    /// The active command version does not support pausing.
     #[error(
         "a pause requires log entries of version {PAUSE_VERSION}, but version {0} is in force: upgrade every voter, \
          then retry after a moment"

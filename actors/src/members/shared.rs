@@ -518,7 +518,7 @@ pub(crate) fn is_initialised(view: &View) -> bool {
     view.membership_config.membership().nodes().next().is_some()
 }
 
-/// Returns the membership version, which is the log index of the effective membership.
+/// Returns the config version, which is the log index of the effective membership.
 pub(crate) fn version(view: &View) -> LogIndex {
     LogIndex(view.membership_config.log_id().map_or(0, |id| id.index))
 }

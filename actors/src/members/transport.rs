@@ -48,7 +48,7 @@ pub struct Caller {
     pub name: String,
     /// The UUID of the node's storage.
     pub storage: Uuid,
-    /// The storage's boot number, which increases with each start.
+    /// The storage's boot counter, which increases with each start.
     pub boot: u64,
     /// The node's cluster, or `None` if it has not joined one yet.
     pub cluster: Option<Uuid>,
@@ -79,8 +79,9 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Error text of a handshake that failed because of this node's boot number. The remote node has recorded
-    /// a conflicting boot number for the same storage, which indicates a copied or rolled-back disk.
+    /// Error text of a handshake that failed because of this node's boot counter. The remote node has
+    /// recorded a conflicting boot counter for the same storage, which indicates a copied or rolled-back
+    /// disk.
     pub const OUTLIVED: &str = "it knows another life of this storage";
 
     /// Returns whether the handshake failed with `OUTLIVED`.

@@ -4,8 +4,8 @@
 //! the node joins that cluster.
 //!
 //! A new cluster forms only if all listed peers reply, none of them belongs to a cluster, and all have the
-//! same peer list. The node whose name sorts first then forms the cluster. It records every peer's storage id
-//! (the UUID of the peer's store) in the membership.
+//! same peer list. The node whose name sorts first then forms the cluster. It records every peer's storage
+//! UUID in the membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,7 +120,7 @@ pub enum WaitReason {
     /// list.
     #[error("no listed address belongs to {0:?}: check names and addresses")]
     NotFound(Vec<String>),
-    /// Two nodes have the same storage id.
+    /// Two nodes have the same storage UUID.
     #[error("two nodes have the same storage: one is a copy")]
     Copy,
     /// Another node will form the cluster, because its name sorts first.

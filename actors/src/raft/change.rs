@@ -76,7 +76,7 @@ pub(crate) async fn plan(
     Ok(PlannedChange { version: shared::version(&prepared.view), before, after })
 }
 
-/// Validates and executes a change, and returns the new membership version.
+/// Validates and executes a change, and returns the new config version.
 ///
 /// # Errors
 ///

@@ -4,7 +4,7 @@
 //!
 //! - Update the metrics.
 //! - Purge the log.
-//! - Activate a newer format version of log entries once all voters support it.
+//! - Activate a newer command version once all voters support it.
 //! - Complete interrupted membership changes.
 //! - Notify the leader if this node's address has changed.
 //!
@@ -167,8 +167,7 @@ impl Raft {
         }
     }
 
-    /// On the leader, activates a newer format version of log entries once every voter can apply it (hazard
-    /// A25).
+    /// On the leader, activates a newer command version once every voter can apply it (hazard A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
         let term = Term(view.current_term);
         if view.state != ServerState::Leader

@@ -177,7 +177,7 @@ impl MemberClient {
         self.send(class, request, within).await
     }
 
-    /// Sends a request. Returns the member's boot number, which rises with each of its restarts, and its
+    /// Sends a request. Returns the member's boot counter, which rises with each of its restarts, and its
     /// reply.
     async fn send(&self, class: Class, request: Bytes, within: Duration) -> Result<(u64, Answer), CallError> {
         let Network { transport, metrics, .. } = &*self.network;

@@ -61,7 +61,7 @@ impl Handler<ProposeBlock> for Raft {
     fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
         let term = message.grant.term;
         // Refuse new blocks if too many voters are low on disk space. A retry of the last proposed block is
-        // still allowed: that block is already in the log, and the proposer needs its outcome.
+        // still allowed: that block is already in the log, and the executor needs its outcome.
         if let Some(names) = self.full.as_ref().filter(|_| self.appended != Some(message.block.hash())) {
             return Box::pin(std::future::ready(Err(ProposeError::NoRoom(names.clone()))));
         }

@@ -340,8 +340,8 @@ impl Actor for Sequencer {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // The number of pending messages is bounded elsewhere. The queue's limits and the RPC connection
-        // limit bound the requests, and each block causes only one notification.
+        // The number of pending messages is bounded elsewhere. Requests are limited by the queue's capacity
+        // and by the maximum number of RPC connections. Each block causes only one notification.
         ctx.set_mailbox_capacity(1024);
         self.catch_up_or_report(ctx);
         debug!(txs = self.queue.len(), height = self.scanned.0, "loaded the queue and the replay window");

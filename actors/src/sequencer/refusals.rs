@@ -24,7 +24,8 @@ struct Refusal {
 }
 
 impl Refusals {
-    /// Creates a cache with room for twice the queue's capacity, which is `queue` transactions.
+    /// Creates a cache for `2 * queue` rejections, clamped to between `MIN_CAPACITY` and `MAX_CAPACITY`.
+    /// `queue` is the maximum number of queued transactions.
     ///
     /// A follower learns of a rejection only when it resends the transaction to the leader. The follower
     /// resends its queue in a cycle, so the leader must keep the rejection cached for a whole cycle.

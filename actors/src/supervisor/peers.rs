@@ -160,7 +160,7 @@ impl Peers {
         self.voters.contains_key(&self.own)
     }
 
-    /// Returns whether this node is the only voter.
+    /// Returns whether this node is the sole voter.
     #[must_use]
     pub fn is_sole_voter(&self) -> bool {
         self.is_voter() && self.voters.len() == 1

@@ -21,7 +21,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Returns the label used in logs, metrics and the audit record.
+    /// Returns the label used in logs, metrics and the audit log.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -77,7 +77,7 @@ pub struct InitChainResponse {
     pub state_root: Bytes,
 }
 
-/// The transactions in the engine's own mempool.
+/// The transactions in the engine's own pool.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct GetTxsResponse {
     /// The transactions, in the format of engines older than ev-node 1.1.2.

@@ -50,7 +50,7 @@ pub fn tx_batch(vector: Vector) {
     assert_eq!(TxBatch::decode(vector.out_bytes("tx_batch_proto")).unwrap().txs(), Ok(txs));
 }
 
-/// Builds the Engine API payload attributes that ev-node sends to an EVM client.
+/// Builds the Engine API payload attributes that ev-node sends to an Ethereum client.
 fn attributes(height: u64, time_ns: u64, gas_limit: u64, fee_recipient: &str, txs: &[Tx]) -> Value {
     let zero = format!("0x{}", "0".repeat(64));
     let txs = txs.iter().filter(|tx| !tx.0.is_empty());

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 /// data/baton/            the store
 /// data/snapshots/        snapshots of the engine's state, one directory per height
 /// data/member            marks a home created for a member of a multi-node cluster
-/// audit.jsonl            audit record of signatures and refusals to sign
-/// audit-events.jsonl     audit record of commits, leadership changes and operator commands
+/// audit.jsonl            audit log of signatures and refusals to sign
+/// audit-events.jsonl     audit log of commits, leadership changes and operator commands
 /// admin.sock             the socket for operator commands, while the node runs
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! `baton keys`: manages the sequencer's key, its guard, and the peer-to-peer key.
 //!
-//! Secrets are read from files or stdin, never from the command line. The audit file records every key
-//! export, key import and guard replacement.
+//! Secrets are read from files or stdin, never from the command line. The audit log records every key export,
+//! key import and guard replacement.
 
 use std::fmt;
 use std::io::Read;
@@ -74,7 +74,7 @@ pub enum KeysError {
     /// The operator has not confirmed the plan.
     #[error("{0}\nNothing was changed: run the command again with --yes to continue.")]
     Confirm(Box<Plan>),
-    /// The audit file could not be written, so the command did nothing.
+    /// The audit log could not be written, so the command did nothing.
     #[error(transparent)]
     Audit(#[from] AuditIo),
 }
@@ -164,7 +164,7 @@ pub fn create(home: &Home, passphrase: &Passphrase, kdf: Kdf) -> Result<Shown, K
 ///
 /// # Errors
 ///
-/// Returns an error if `open` fails or the export cannot be written to the audit file.
+/// Returns an error if `open` fails or the export cannot be written to the audit log.
 pub fn export(home: &Home, passphrase: &Passphrase) -> Result<Zeroizing<String>, KeysError> {
     let key = open(home, passphrase)?;
     record(home, Event::KeyExported { address: key.address() })?;

@@ -115,7 +115,7 @@ pub struct Parts {
     pub execution: Option<Make<Box<dyn Execution>>>,
     /// The DA layer; a witness has none.
     pub da: Option<Rc<dyn DaLayer>>,
-    /// The key, the guard and the audit file; a witness has none.
+    /// The key, the guard and the audit log; a witness has none.
     pub signer: Option<signer::Parts>,
     /// The chain's progress at startup, for the signer's first check of the guard.
     pub progress: signer::guard::Progress,

@@ -256,8 +256,8 @@ impl Chain {
 
     /// Returns the EVM environment for the block after `parent`.
     ///
-    /// The block attributes are the same as in ev-node. An execution client driven by ev-node therefore
-    /// builds the same block.
+    /// The block attributes are the same as in ev-node. An Ethereum client driven by ev-node therefore builds
+    /// the same block.
     #[must_use]
     pub fn next(&self, parent: &Header, time: u64) -> EvmEnv {
         let attributes = NextEvmEnvAttributes {

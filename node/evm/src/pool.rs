@@ -1,4 +1,4 @@
-//! The mempool: an in-memory index of pending transactions by sender and nonce.
+//! The transaction pool: an in-memory index of pending transactions by sender and nonce.
 //!
 //! The transactions themselves are stored durably in the sequencer's queue. The pool serves queries about
 //! pending transactions. It also admits new transactions by geth's rules, because wallets rely on those

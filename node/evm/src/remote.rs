@@ -1,7 +1,7 @@
-//! An engine that drives an external Ethereum execution client (ev-reth, geth or reth) over the Engine API.
+//! An engine that drives an external Ethereum client (ev-reth, geth or reth) over the Engine API.
 //!
-//! Throughout this module, *client* means that execution client. It holds the state, receipts and history,
-//! and serves wallet queries. For each committed block, the client builds a payload from the block's
+//! Throughout this module, *client* means that Ethereum client. It holds the state, receipts and history, and
+//! serves wallet queries. For each committed block, the client builds a payload from the block's
 //! transactions, validates it (`newPayload`) and makes it the head (`forkchoiceUpdated`).
 //!
 //! The node's store maps each Baton block to the client's block. With these records, the node replays blocks

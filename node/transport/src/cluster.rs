@@ -89,7 +89,7 @@ pub struct Identity {
     pub name: String,
     /// The UUID of the node's storage (its database on disk).
     pub storage: Uuid,
-    /// The boot number: how many times the storage has been opened.
+    /// The boot counter: how many times the storage has been opened.
     pub boot: u64,
 }
 
@@ -112,7 +112,7 @@ pub struct Parts {
     /// The clock and the source of randomness. The clock is used to validate certificates. Randomness is used
     /// for the backoff jitter and for the run id, which identifies this process.
     pub world: World,
-    /// Persistent record of the highest boot number seen for each peer's storage. See `boots`.
+    /// Persistent record of the highest boot counter seen for each peer's storage. See `boots`.
     pub lives: Arc<dyn BootStore>,
     /// The initial lookup from storage UUID to member name. `Transport::know` replaces it.
     pub names: Option<Names>,

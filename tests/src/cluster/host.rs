@@ -51,7 +51,7 @@ pub(crate) struct Host {
     /// The last known tip.
     last: Cell<Tip>,
     wiped: Cell<u64>,
-    /// The newest log entry version that the node supports. `None` selects the version of this build.
+    /// The newest command version that the node supports. `None` selects the version of this build.
     command_version: Cell<Option<u8>>,
     /// The cluster's creation time, if the hosts share one clock.
     started: Option<Instant>,

@@ -69,7 +69,7 @@ pub enum Situation {
     Apart,
     /// The membership changed.
     MembersChanged,
-    /// The cluster switched to a newer log entry version.
+    /// The cluster switched to a newer command version.
     VersionRaised,
     /// Clocks ran at different rates.
     ClocksApart,

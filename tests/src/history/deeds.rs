@@ -444,7 +444,7 @@ impl Driver {
     fn members(&mut self, what: &What) -> Option<()> {
         let leader = self.cluster.leader()?;
         // Do not change the membership while the nodes run different releases. A voter with the older release
-        // could become a learner. The remaining voters would then switch to the newer log entry version, and
+        // could become a learner. The remaining voters would then switch to the newer command version, and
         // that learner would stop. This is correct behaviour, but it would fail the run.
         if self.operator.is_busy() || !self.command_versions.is_empty() {
             return None;

@@ -130,7 +130,7 @@ pub(super) struct Driver {
     /// The rate of the slowest clock.
     slowest: Rate,
     pub(super) voters: usize,
-    /// The newest log entry version that each node supports. A change takes effect at the node's next start.
+    /// The newest command version that each node supports. A change takes effect at the node's next start.
     /// The map is empty unless the history mixes versions.
     pub(super) command_versions: BTreeMap<usize, u8>,
     /// Number of machines that have joined.

@@ -54,7 +54,7 @@ impl Driver {
             // requires `force`.
             (MemberChange::Remove(name(down)), false, None),
             (MemberChange::Demote(name(down)), false, None),
-            // This change is safe, but names the wrong membership version.
+            // This change is safe, but names the wrong config version.
             (MemberChange::Demote(name(down)), true, Some(LogIndex(u64::MAX))),
         ];
         for (change, force, version) in changes {
@@ -106,10 +106,11 @@ impl Driver {
         }
     }
 
-    /// Runs a member with the guard contents `slots` for a while, then restores its own guard.
+    /// Overwrites a member's guard with `slots`, runs the member for a while, and then restores the original
+    /// contents.
     ///
-    /// Returns the final contents of the temporary guard, or `None` if the member does not use the machine's
-    /// guard.
+    /// Returns the guard's contents just before the restore. Does nothing and returns `None` if the member
+    /// has no guard file.
     fn run_with_guard(&mut self, index: usize, slots: &Slots) -> Option<Slots> {
         let guard = self.cluster.machine(index).guard;
         if guard.slots() == Slots::Missing {

@@ -139,7 +139,7 @@ impl EvNode {
         ];
         if self.aggregator {
             args.extend(self.key_flags());
-            // The EVM app has no key-value endpoint. It takes transactions from the execution client.
+            // The EVM app has no key-value endpoint. It takes transactions from the Ethereum client.
             if !self.flags.iter().any(|flag| flag == "--evm.eth-url") {
                 args.extend(["--kv-endpoint".to_owned(), address(1)]);
             }

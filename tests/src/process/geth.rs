@@ -1,4 +1,4 @@
-//! Runs geth as the execution client that a node drives over the Engine API.
+//! Runs geth as the Ethereum client that a node drives over the Engine API.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -209,7 +209,7 @@ impl Members {
         assert!(init.is_some_and(|status| status.success()), "{}", self.tail(number));
     }
 
-    /// Recreates a member's home directory as after a disk replacement, with a new storage ID and a new
+    /// Recreates a member's home directory as after a disk replacement, with a new storage UUID and a new
     /// guard.
     pub async fn replace_disk(&mut self, number: usize) {
         assert!(self.members[number].child.is_none(), "it runs");

@@ -1,5 +1,5 @@
-//! Final checks of a process test. They compare the stores, the DA layer, the guards, the audit records and
-//! the clients' replies.
+//! Final checks of a process test. They compare the stores, the DA layer, the guards, the audit logs and the
+//! clients' replies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct Found {
     pub txs: usize,
     /// Number of transactions acknowledged as at least *accepted*.
     pub acknowledged: usize,
-    /// Number of signed heights in the audit records.
+    /// Number of signed heights in the audit logs.
     pub signed: usize,
     /// Number of blobs on DA, including duplicates.
     pub blobs: usize,
@@ -53,8 +53,8 @@ pub async fn verify(site: &Site) -> Found {
 
 /// Like [`verify`], but for all members of a cluster that has drained and stopped. Does not check the guards.
 ///
-/// The members must have the same block at every common height. Their audit records together must contain
-/// only one header hash per height.
+/// The members must have the same block at every common height. Their audit logs together must contain only
+/// one header hash per height.
 ///
 /// # Panics
 ///
@@ -141,7 +141,7 @@ fn check_refusals(homes: &[Home]) {
     }
 }
 
-/// Returns the signed header hash for each height, from the audit records of all `homes`.
+/// Returns the signed header hash for each height, from the audit logs of all `homes`.
 fn signed(homes: &[Home]) -> BTreeMap<Height, Hash> {
     let records = homes.iter().map(Home::audit).filter(|path| path.exists());
     let lines = records.flat_map(|path| audit::read(&path).expect("the record can be read").0);

@@ -4,7 +4,7 @@ use baton_actors::notary::{self, Notary};
 
 use super::*;
 
-/// Starts a notary on `stage`, and returns probes for its signer requests and its integrity alarms.
+/// Starts a notary on `stage`, and returns probes for its signer requests and its integrity errors.
 fn notary(
     stage: &Stage,
     answer: impl FnMut(&NoteSigned) -> Result<(), SignError> + 'static,

@@ -35,7 +35,7 @@ fn a_block_costs_one_round_and_one_fsync_per_node() {
     });
 }
 
-/// Hazard A25: a new entry version is used only after every voter supports it.
+/// Hazard A25: a new command version is used only after every voter supports it.
 #[test]
 fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
     cluster_run(32, |seed| {

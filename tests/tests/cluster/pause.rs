@@ -23,7 +23,8 @@ fn resume(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> 
     answer.expect("the node is up").expect("raft answers")
 }
 
-/// Starts a cluster and waits until its entry version supports pauses.
+/// Starts a cluster and waits until every member has activated a command version (format of log entries) that
+/// supports pauses.
 fn started(seed: u64) -> Cluster {
     let mut cluster = running_cluster(seed);
     cluster.until("entries of the newer version", |cluster| {

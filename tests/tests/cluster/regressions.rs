@@ -66,8 +66,8 @@ fn l1_a_leader_resumes_heartbeats_if_no_successor_is_elected() {
     nothing_breaks(&History::of(10972));
 }
 
-/// Hazard A15: member A was the leader, and crashed during a change that made A the only voter. Member B
-/// became leader, completed the change, and signed a block. As the only voter, A then assumed that it had
+/// Hazard A15: member A was the leader, and crashed during a change that made A the sole voter. Member B
+/// became leader, completed the change, and signed a block. As the sole voter, A then assumed that it had
 /// made that signature itself. A's guard had no record of the signature, so A concluded that its guard was an
 /// outdated copy.
 #[test]

@@ -19,7 +19,7 @@ async fn page(members: &Members, number: usize) -> String {
     output
 }
 
-/// Waits until the entry version supports pauses, and then pauses the chain.
+/// Waits until the active command version supports pauses, and then pauses the chain.
 async fn pause(members: &Members, number: usize) {
     members
         .until("entries that can say it", || async {

@@ -131,8 +131,8 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
 }
 
 /// Hazard A11: a member's disk is restored from an old backup. Members can recognise an old copy by its lower
-/// boot number, which counts the starts on that disk. But here a service manager restarts the node
-/// repeatedly, so the boot number soon exceeds the original one. The rollback must be detected anyway.
+/// boot counter, which counts the starts on that disk. But here a service manager restarts the node
+/// repeatedly, so the boot counter soon exceeds the original one. The rollback must be detected anyway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;

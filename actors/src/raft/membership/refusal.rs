@@ -22,10 +22,10 @@ pub enum Refusal {
         /// The name in the request.
         name: String,
     },
-    /// The node's storage id is already in the membership under another name.
+    /// The node's storage UUID is already in the membership under another name.
     #[error("the storage at {address} belongs to member {member}")]
     KnownStorage { address: String, member: String },
-    /// The name is already used by a member with a different storage id.
+    /// The name is already used by a member with a different storage UUID.
     #[error(
         "member {0} exists with another storage: a node that lost its disk is a new member. Add it under a new \
          name and replace {0}, or remove {0} first"

@@ -80,9 +80,9 @@ pub(super) async fn listen(
     let parts = cluster::Parts {
         world: world.clone(),
         lives: Arc::new(FileBootStore::new(config.files.lives())),
-        // The transport identifies a peer by its storage id, but a node with a copied disk has the same id as
-        // the original member. The transport therefore also checks the peer's name. Until Raft runs, the
-        // expected name comes from the store.
+        // The transport identifies a peer by its storage UUID, but a node with a copied disk has the same
+        // UUID as the original member. The transport therefore also checks the peer's name. Until Raft runs,
+        // the expected name comes from the store.
         names: Some(Arc::new(move |storage| {
             let member = reader.member(MemberId::of(storage));
             member.filter(|member| !member.address.is_empty()).map(|member| member.name)

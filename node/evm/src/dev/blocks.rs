@@ -1,5 +1,5 @@
 //! Generates deterministic blocks with every supported transaction type, for comparing this engine with other
-//! execution clients.
+//! Ethereum clients.
 
 use alloy_consensus::{TxEip1559, TxEip2930, TxEip7702, TxLegacy};
 use alloy_eips::eip2718::Encodable2718;

@@ -1,4 +1,4 @@
-//! Reads accounts and the base fee from the execution client.
+//! Reads accounts and the base fee from the Ethereum client.
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -1,4 +1,4 @@
-//! Makes the execution client build and validate a block from a committed list of transactions.
+//! Makes the Ethereum client build and validate a block from a committed list of transactions.
 
 use std::collections::BTreeSet;
 

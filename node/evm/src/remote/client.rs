@@ -1,4 +1,4 @@
-//! JSON-RPC over HTTP to the execution client. Every request has a timeout and a response size limit.
+//! JSON-RPC over HTTP to the Ethereum client. Every request has a timeout and a response size limit.
 
 use std::fmt;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub enum CallError {
         /// The beginning of the response body.
         text: String,
     },
-    /// The execution client returned a JSON-RPC error.
+    /// The Ethereum client returned a JSON-RPC error.
     #[error("{url} replies to {method} with an error: {} (code {code})", shorten(.message))]
     Rpc {
         url: String,
@@ -94,13 +94,13 @@ impl CallError {
 
 impl From<CallError> for EngineError {
     /// Treats every error as temporary. Permanent errors cannot be recognised reliably, because the error
-    /// messages of execution clients change too often.
+    /// messages of Ethereum clients change too often.
     fn from(error: CallError) -> Self {
         Self::Unavailable(error.to_string())
     }
 }
 
-/// A JSON-RPC client for one HTTP endpoint of the execution client.
+/// A JSON-RPC client for one HTTP endpoint of the Ethereum client.
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
@@ -145,7 +145,7 @@ struct Failure {
     data: Option<Value>,
 }
 
-/// Trims and truncates text received from the execution client.
+/// Trims and truncates text received from the Ethereum client.
 fn shorten(text: &str) -> String {
     text.trim().chars().take(MAX_ERROR_CHARS).collect()
 }

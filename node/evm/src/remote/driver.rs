@@ -1,4 +1,4 @@
-//! The Engine API and JSON-RPC calls that make an execution client build, validate and adopt a block.
+//! The Engine API and JSON-RPC calls that make an Ethereum client build, validate and adopt a block.
 
 use std::cell::Cell;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The engine that executes committed blocks on an external client and returns their state roots.
+//! The engine that executes committed blocks on an external Ethereum client and returns their state roots.
 //!
 //! For each block, the client builds and validates a payload. The engine then writes a *record*, which maps
 //! the Baton block to the client's block. Only after that does the engine make the new block the client's
@@ -56,7 +56,7 @@ impl Default for RemoteHandle {
     }
 }
 
-/// The engine backed by an external execution client.
+/// The engine backed by an external Ethereum client.
 pub struct Remote {
     pub(super) config: Config,
     pub(super) driver: Driver,

@@ -1,4 +1,4 @@
-//! Selects transactions for the next block using the execution client's state, and fetches transactions from
+//! Selects transactions for the next block using the Ethereum client's state, and fetches transactions from
 //! the client's pool.
 
 use std::collections::{BTreeSet, HashMap};

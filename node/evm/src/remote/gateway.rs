@@ -1,4 +1,4 @@
-//! The Ethereum JSON-RPC API of a node that uses an external execution client.
+//! The Ethereum JSON-RPC API of a node that uses an external Ethereum client.
 //!
 //! A submitted transaction goes into the node's durable queue. It also goes into the client's pool, so that
 //! wallets see it as pending. Read-only methods are proxied to the client, with limits on size, concurrency
@@ -40,7 +40,7 @@ const CHUNK: usize = 1_000;
 /// Limits and access rules of the gateway.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Timeout of each request to the execution client.
+    /// Timeout of each request to the Ethereum client.
     pub within: Duration,
     /// Maximum size of a request or batch.
     pub request_bytes: usize,
@@ -48,7 +48,7 @@ pub struct Limits {
     pub batch: usize,
     /// Maximum size of a response.
     pub answer_bytes: usize,
-    /// Maximum number of concurrent requests to the execution client. Further requests wait.
+    /// Maximum number of concurrent requests to the Ethereum client. Further requests wait.
     pub at_a_time: usize,
     /// Maximum number of open WebSocket connections.
     pub sockets: usize,
@@ -97,7 +97,7 @@ pub type Answer = Result<Box<RawValue>, RpcError>;
 /// The way in which the gateway handles a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Route {
-    /// Proxy the request to the execution client.
+    /// Proxy the request to the Ethereum client.
     Client,
     /// Add the transaction to the queue.
     Queue,
@@ -105,13 +105,13 @@ enum Route {
     QueueAndWait,
     /// Reject the method, because it needs a user's private key.
     Keyless,
-    /// Reject the method, because it may modify the execution client or is not meant for users.
+    /// Reject the method, because it may modify the Ethereum client or is not meant for users.
     Closed,
 }
 
 /// Returns the route for a method.
 ///
-/// Only methods known to be harmless are proxied, because execution clients also have methods that modify
+/// Only methods known to be harmless are proxied, because Ethereum clients also have methods that modify
 /// their chain.
 fn route(method: &str) -> Route {
     match method {
@@ -166,7 +166,7 @@ impl SendParams {
     }
 }
 
-/// Error message for requests while the execution client is unreachable.
+/// Error message for requests while the Ethereum client is unreachable.
 const NO_ENGINE: &str = "no reply from this node's engine: try again, or use another member";
 
 /// Returns whether an error from the client's pool can be ignored. That pool may be full or may already have
@@ -212,7 +212,7 @@ impl Gateway {
         }
     }
 
-    /// Sends a request to the execution client, waiting if the concurrency limit is reached.
+    /// Sends a request to the Ethereum client, waiting if the concurrency limit is reached.
     pub(super) async fn call_client(&self, method: &str, params: impl serde::Serialize) -> Answer {
         let _permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let answer: Option<Box<RawValue>> = self.eth.call(method, params).await?;

@@ -1,4 +1,4 @@
-//! Encodes and checks hints. A hint is the payload that the leader's execution client has built. The leader
+//! Encodes and checks hints. A hint is the payload that the leader's Ethereum client has built. The leader
 //! shares it so that followers need not build it again.
 //!
 //! A hint omits the transactions, because followers have them in the committed block.

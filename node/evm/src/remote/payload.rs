@@ -1,4 +1,4 @@
-//! Payload attributes sent to the execution client, and the payloads and blocks that it returns.
+//! Payload attributes sent to the Ethereum client, and the payloads and blocks that it returns.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Locates the execution client's head on the recorded chain, and rolls the client back.
+//! Locates the Ethereum client's head on the recorded chain, and rolls the client back.
 //!
 //! The *recorded chain* consists of the client blocks for which the node's store has a record (see `record`).
 

@@ -1,4 +1,4 @@
-//! The persistent mapping from Baton blocks to the execution client's blocks, with one *record* per block.
+//! The persistent mapping from Baton blocks to the Ethereum client's blocks, with one *record* per block.
 //!
 //! Records are kept in the node's store. A record is written to the write-ahead log later than its Baton
 //! block, so a crash can lose the latest records while their blocks survive. If a record is lost, the engine

@@ -1,4 +1,4 @@
-//! Reads the execution client's chain id and fork schedule, which the node needs to validate transactions.
+//! Reads the Ethereum client's chain id and fork schedule, which the node needs to validate transactions.
 
 use alloy_primitives::{B256, U64};
 use serde::Deserialize;

@@ -1,5 +1,4 @@
-//! Finds the invalid transactions in a list by bisection, for execution clients that reject a list as a
-//! whole.
+//! Finds the invalid transactions in a list by bisection, for Ethereum clients that reject a list as a whole.
 //!
 //! The result is the same as executing the transactions in order and omitting those that fail. It depends
 //! only on the state and the list, so all members get the same result.

@@ -31,9 +31,9 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawV
 
 /// A user's request.
 ///
-/// The gateway forwards a newly serialised copy of the request, never the user's original bytes. The
-/// execution client might parse the original bytes differently from the gateway, and so run a method that the
-/// gateway has not allowed.
+/// The gateway forwards a newly serialised copy of the request, never the user's original bytes. The Ethereum
+/// client might parse the original bytes differently from the gateway, and so run a method that the gateway
+/// has not allowed.
 #[derive(Deserialize)]
 struct Request {
     #[serde(default, deserialize_with = "present")]

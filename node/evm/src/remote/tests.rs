@@ -1,4 +1,4 @@
-//! Tests hints, using fake execution clients. A hint is the payload that the leader's client built for a
+//! Tests hints, using fake Ethereum clients. A hint is the payload that the leader's client built for a
 //! block. The leader shares it, so that followers need not build the block themselves.
 //!
 //! A fake client keeps no accounts. Its state root is a hash of all transactions so far.

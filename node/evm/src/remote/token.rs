@@ -10,11 +10,11 @@ use baton_messages::types::Hash;
 /// The block size of SHA-256, in bytes.
 const BLOCK: usize = 64;
 
-/// Lifetime of a token, in seconds. Execution clients also require the issue time to be within a minute of
+/// Lifetime of a token, in seconds. Ethereum clients also require the issue time to be within a minute of
 /// their own clock.
 const TOKEN_LIFETIME_SECS: u64 = 3_600;
 
-/// The JWT secret shared by the node and the execution client.
+/// The JWT secret shared by the node and the Ethereum client.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret([u8; 32]);
 

@@ -1,8 +1,8 @@
 //! Predicts which transactions of a block are valid, using only the state before the block.
 //!
-//! This is needed for execution clients that reject a whole block if one transaction is invalid. A
-//! transaction is *uncertain* (`Verdict::Doubtful`) if its validity depends on earlier transactions in the
-//! same block. Every other transaction is predicted to be either valid or invalid.
+//! This is needed for Ethereum clients that reject a whole block if one transaction is invalid. A transaction
+//! is *uncertain* (`Verdict::Doubtful`) if its validity depends on earlier transactions in the same block.
+//! Every other transaction is predicted to be either valid or invalid.
 
 use std::collections::HashMap;
 

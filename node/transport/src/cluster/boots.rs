@@ -1,11 +1,11 @@
 //! Detects copied or restored disks by recording the latest boot of each peer's storage.
 //!
-//! A *storage* is a node's database, identified by a UUID. Its *boot number* increases each time it is
+//! A *storage* is a node's database, identified by a UUID. Its *boot counter* increases each time it is
 //! opened. Each process also has a random *run id*.
 //!
-//! A restarted node normally reports a higher boot number than the one that its peers have recorded. A node
+//! A restarted node normally reports a higher boot counter than the one that its peers have recorded. A node
 //! on a restored disk reports the same number or a lower one. Two processes on copies of one disk report the
-//! same boot number, but different run ids.
+//! same boot counter, but different run ids.
 //!
 //! With a restored or copied disk, a member could vote twice in one term (hazard A11). The transport
 //! therefore accepts only one process per storage: the one with the latest boot.
@@ -31,7 +31,7 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 /// One boot of a storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// The boot number.
+    /// The boot counter.
     pub boot: u64,
     /// The random id of the process that opened the storage.
     pub run: Uuid,
@@ -66,7 +66,7 @@ pub use self::BootStore as Lives;
 ///
 /// # Errors
 ///
-/// Returns an error if the boot is older than the recorded one, if another process has the same boot number,
+/// Returns an error if the boot is older than the recorded one, if another process has the same boot counter,
 /// or if the storage is unknown and the records are full.
 pub fn judge(seen: &BootRecords, peer: &Hello) -> Result<bool, Refusal> {
     let Hello { name, storage, boot, run, .. } = peer;

@@ -27,8 +27,8 @@ use crate::cluster::tls::Tls;
 /// Maximum time a handshake waits for the boot records to be saved. A hanging disk must not lock members out.
 const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A peer process counts as running if this node has received data from it within this time. While that
-/// process is running, a second process with the same storage and a higher boot number can only be running on
-/// a copied disk. The gate therefore refuses the second process.
+/// process is running, a second process with the same storage and a higher boot counter can only be running
+/// on a copied disk. The gate therefore refuses the second process.
 ///
 /// This rule does not block a real restart, because the old process then no longer counts as running. If it
 /// exited, its connections are closed. If its machine failed, it has stopped sending.

@@ -26,9 +26,9 @@ pub struct Hello {
     pub name: String,
     /// The UUID of the node's storage.
     pub storage: Uuid,
-    /// The boot number: how many times the storage has been opened.
+    /// The boot counter: how many times the storage has been opened.
     pub boot: u64,
-    /// A random process id, which distinguishes two processes with the same storage and boot number.
+    /// A random process id, which distinguishes two processes with the same storage and boot counter.
     pub run: Uuid,
     /// The connection's `Class`, encoded as a number. The dialling node chooses the class.
     pub class: u8,
@@ -108,7 +108,7 @@ pub enum Cause {
     Itself,
     /// Another process or member uses the same storage, so a disk was copied.
     Clone,
-    /// This storage has already been seen with a higher boot number, so the peer's disk was restored or
+    /// This storage has already been seen with a higher boot counter, so the peer's disk was restored or
     /// copied.
     OlderBoot,
     /// The boot records are full.

@@ -28,7 +28,7 @@ pub struct Status {
     pub joint: bool,
     /// The current leader, if known.
     pub leader: Option<Leader>,
-    /// The active version of the log entry format.
+    /// The active command version.
     pub command_version: u8,
     /// The condition that this node is waiting for, if it has not joined a cluster yet.
     pub waits_for: Option<String>,
@@ -147,7 +147,7 @@ pub struct Line {
     /// The last log index that the leader knows to be replicated on the member. `None` unless this node is
     /// the leader.
     pub matched: Option<u64>,
-    /// The newest log entry format that the member can apply.
+    /// The newest command version that the member can apply.
     pub command_version: Option<u8>,
     /// The boot counter of the member's store, which increases with every start.
     pub boot: Option<u64>,

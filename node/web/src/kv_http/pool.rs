@@ -1,4 +1,4 @@
-//! Transaction intake for a key-value app that has its own mempool (`engine.kv_pool`).
+//! Transaction intake for a key-value app that has its own pool (`engine.kv_pool`).
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use baton_messages::sequencer::{FindTxs, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};

@@ -50,7 +50,7 @@ fn a_target_lost_during_the_last_block_aborts_the_hand_off() {
         let rig = Rig::new(vec![finishing(&log, 400)]).leading();
         rig.advance(60, &[fit(2)]).await;
         let end = rig.hand_off(None);
-        // The target stops reporting its condition, so the leader considers it unreachable.
+        // The target stops sending status reports, so the leader considers it unreachable.
         pass(1_000).await;
         assert!(matches!(&*end.borrow(), Some(Err(HandOffError::Aborted(_)))), "{end:?}");
         assert_eq!(rig.transfers.count(), 0);

@@ -184,7 +184,7 @@ impl Rig {
     }
 
     /// Advances time. Once per heartbeat interval, it delivers each `Condition` in `members` to the
-    /// supervisor. A condition is the status report of another member.
+    /// supervisor. A `Condition` is the status report of another member.
     async fn advance(&self, milliseconds: u64, members: &[Condition]) {
         for _ in 0..milliseconds.div_ceil(30) {
             for condition in members {

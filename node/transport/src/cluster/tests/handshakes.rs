@@ -114,7 +114,7 @@ async fn a_newer_boot_is_refused_while_the_older_process_is_running() {
     let original = spec_at_boot(2, 5, 20).start(&wires).await;
     original.echo();
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
-    // Start a copy of the disk at another address, with a higher boot number than the original.
+    // Start a copy of the disk at another address, with a higher boot counter than the original.
     let copy = spec_at_boot(2, 6, 21).with(|config| config.listen = "127.0.0.9:100".to_owned());
     let copy = copy.start(&wires).await;
     copy.echo();
@@ -175,7 +175,7 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
     {
         assert!(matches!(&refused, Err(CallError::Refused(reason)) if reason.contains("n2")), "{refused:?}");
     }
-    // The copy's boot was not recorded, so the real member is still admitted with the same boot number.
+    // The copy's boot was not recorded, so the real member is still admitted with the same boot counter.
     let original = spec_at_boot(2, 6, 20).start(&wires).await;
     original.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }
