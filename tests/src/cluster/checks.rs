@@ -586,14 +586,6 @@ impl Checks {
         }
         let granted = (metrics.supervisor.producing.get() == 1).then(|| tracked.leads.unwrap_or_default());
         if granted != tracked.granted {
-            let elected = granted.and_then(|term| self.elected.get(&term));
-            if let Some(Elected { tip, .. }) = elected {
-                let executed = host.executions().reached();
-                assert!(
-                    executed >= *tip,
-                    "P6: n{index} got a grant, and has executed {executed} of {tip} blocks"
-                );
-            }
             let before = std::mem::replace(&mut tracked.granted, granted);
             self.notes.note(Some(index), || match (granted, before) {
                 (Some(term), _) => EventKind::Granted { term },

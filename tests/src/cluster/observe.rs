@@ -61,8 +61,9 @@ impl Observers {
             let raft_health = durability::check_restarts(ports.raft_health, index, disk, reader);
             SupervisorPorts { leadership: relay.recipient(), raft_health, ..ports }
         });
+        let executions = self.executions.clone();
         wrap(&mut wiring.proposals, move |ports| RaftPorts {
-            propose: Proposals::new(index, ports.propose).start().recipient(),
+            propose: Proposals::new(index, ports.propose, executions).start().recipient(),
             ..ports
         });
     }

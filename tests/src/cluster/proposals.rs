@@ -1,4 +1,6 @@
-//! Checks the proposals that a node's producers send to Raft (hazard A6).
+//! Checks the proposals that a node's producers send to Raft (P6, hazard A6).
+//!
+//! The engine must have executed the parent of each proposed block.
 //!
 //! While the outcome of a proposal is unknown, the producer may only repeat the same block. It must not
 //! propose a *sibling*, which is a different block of the same height.
@@ -7,16 +9,19 @@ use actix::{Actor, ActorFutureExt, Context, Handler, Recipient, ResponseActFutur
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
 use baton_messages::types::{Grant, Hash, Height};
 
+use super::observe::Executions;
+
 /// An actor that forwards proposals to Raft, and tracks the proposal whose outcome is unknown.
 pub(super) struct Proposals {
     index: usize,
     to: Recipient<ProposeBlock>,
+    executions: Executions,
     undecided: Option<(Grant, Height, Hash)>,
 }
 
 impl Proposals {
-    pub(super) const fn new(index: usize, to: Recipient<ProposeBlock>) -> Self {
-        Self { index, to, undecided: None }
+    pub(super) const fn new(index: usize, to: Recipient<ProposeBlock>, executions: Executions) -> Self {
+        Self { index, to, executions, undecided: None }
     }
 }
 
@@ -29,6 +34,8 @@ impl Handler<ProposeBlock> for Proposals {
 
     fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
         let (grant, height, hash) = (message.grant, message.block.height(), message.block.hash());
+        let executed = self.executions.reached();
+        assert!(height <= executed.next(), "P6: n{} proposed block {height}, and has executed {executed}", self.index);
         let before = self.undecided;
         let sibling = before.filter(|(under, at, what)| *under == grant && *at == height && *what != hash);
         if sibling.is_none() {
@@ -73,9 +80,9 @@ mod tests {
 
     const GRANT: Grant = Grant { term: Term(6) };
 
-    /// Returns a proposal for height 14. Proposals with different times are siblings.
+    /// Returns a proposal for height 1. Proposals with different times are siblings.
     fn proposal(time: u64) -> ProposeBlock {
-        let header = Header { height: Height(14), time: Timestamp(time), ..Header::default() };
+        let header = Header { height: Height(1), time: Timestamp(time), ..Header::default() };
         let block = Block::shared(header, Data::default());
         ProposeBlock { grant: GRANT, block, tail: None, forced: ForcedPosition::default() }
     }
@@ -86,7 +93,7 @@ mod tests {
         sim_run(1, || async move {
             let mut answers = vec![answer, ProposeError::Unknown("raft stopped".to_owned())];
             let (raft, _) = probe(move |_: &ProposeBlock| Err(answers.pop().expect("asked twice")));
-            let between = Proposals::new(0, raft).start();
+            let between = Proposals::new(0, raft, Executions::default()).start();
             assert!(between.send(proposal(1)).await.expect("it lives").is_err());
             between.send(proposal(2)).await.is_ok()
         })
