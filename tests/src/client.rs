@@ -26,6 +26,9 @@ struct Attempt {
     /// Whether the transaction was submitted more than once. If so, its order is not checked, because any of
     /// the submissions may be the committed one.
     repeated: bool,
+    /// Whether the transaction was both posted and forced. The forced copy is owed even if an earlier block has the
+    /// posted one, so the chain may contain it in two blocks.
+    also_forced: bool,
 }
 
 #[derive(Debug, Default)]
@@ -41,8 +44,13 @@ struct Records {
 
 impl Records {
     fn attempt(&mut self, tx: &Tx) -> &mut Attempt {
-        let fresh =
-            || Attempt { tx: tx.clone(), ack: Ack::Unknown, accepted_by: BTreeSet::new(), repeated: false };
+        let fresh = || Attempt {
+            tx: tx.clone(),
+            ack: Ack::Unknown,
+            accepted_by: BTreeSet::new(),
+            repeated: false,
+            also_forced: false,
+        };
         self.attempts.entry(tx.hash()).or_insert_with(fresh)
     }
 }
@@ -116,7 +124,12 @@ impl Oracle {
         records.sittings.retain(|_, (at, _)| *at != node);
     }
 
-    /// Returns the transactions that `node` has accepted but that no client has yet seen committed.
+    /// Records that a posted transaction is also forced through DA.
+    pub(crate) fn also_forced(&self, tx: &Tx) {
+        self.lock().attempt(tx).also_forced = true;
+    }
+
+    /// Returns the transactions that a node has accepted, and whose commit no client has seen yet.
     pub(crate) fn accepted_by(&self, node: usize) -> Vec<Hash> {
         let is_open = |attempt: &Attempt| attempt.ack == Ack::Accepted && attempt.accepted_by.contains(&node);
         self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()
@@ -144,9 +157,14 @@ impl Oracle {
         for hash in places.keys() {
             assert!(records.attempts.contains_key(hash), "P3: the chain holds {hash}, nobody sent it");
         }
-        for (hash, Attempt { tx, ack, .. }) in &records.attempts {
+        for (hash, Attempt { tx, ack, also_forced, .. }) in &records.attempts {
             let found = places.get(hash).map_or(&[][..], Vec::as_slice);
-            assert!(found.len() <= 1, "P3: {tx:?} is in the chain {} times: {found:?}", found.len());
+            let is_in_two_blocks = matches!(found, [first, second] if first.height != second.height);
+            assert!(
+                found.len() <= 1 || (*also_forced && is_in_two_blocks),
+                "P3: {tx:?} is in the chain {} times: {found:?}",
+                found.len()
+            );
             match ack {
                 Ack::Unknown => {}
                 Ack::Accepted => assert_eq!(found.len(), 1, "P3: {tx:?} was accepted and is lost"),

@@ -254,6 +254,10 @@ pub enum What {
     Broadcast { apart_ms: u64 },
     /// A client posts a transaction that the engine rejects. Applies only to the key-value app.
     Rejected { node: Who },
+    /// A client posts a transaction to a node and also forces it through DA. Applies only to the key-value app.
+    PostedAndForced { node: Who },
+    /// A node's disk watch reports low free space for a while. Writes still succeed.
+    LowSpace { node: Who, for_ms: u64 },
 }
 
 /// A port whose replies can be delayed.

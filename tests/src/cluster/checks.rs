@@ -12,9 +12,10 @@ mod notes;
 mod replicated;
 mod restart;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use baton_actors::raft::metrics::Peer;
 use baton_actors::signer::audit::Event as Audit;
 use baton_actors::signer::guard::Guard;
 use baton_actors::signer::slot::{self, ChainId, Verdict};
@@ -54,6 +55,10 @@ pub(super) struct Checks {
     logs: Logs,
     states: States,
     txs: restart::TxIndex,
+    /// Machines whose disk was lost or copied. Other members may report them as rolled back.
+    may_roll_back: BTreeSet<usize>,
+    /// Time of the next search for false reports of a rolled-back disk.
+    next_rollback_check_ms: u64,
     /// The state of each term's leader at its election.
     elected: BTreeMap<u64, Elected>,
     /// Number of headers on DA that have been checked.
@@ -115,6 +120,9 @@ struct NodeState {
 /// Number of a node's metric counters that `observe` tracks.
 const COUNTS: usize = 4;
 
+/// Time between two searches for false reports of a rolled-back disk.
+const ROLLBACK_CHECK_INTERVAL_MS: u64 = 250;
+
 impl Checks {
     /// Checks every running host.
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
@@ -141,6 +149,10 @@ impl Checks {
                 restart::check(host, now_ms, progress, &self.committed, &mut self.txs);
             }
         }
+        if self.notes.is_on() && now_ms >= self.next_rollback_check_ms {
+            self.next_rollback_check_ms = now_ms + ROLLBACK_CHECK_INTERVAL_MS;
+            self.rollback_reports(hosts);
+        }
         if let Some(host) = hosts.first() {
             self.da_and_replies(host, hosts);
         }
@@ -158,6 +170,38 @@ impl Checks {
                 machine.audit.since(0).iter().any(|line| matches!(line.event, Audit::Signed { .. }))
             });
             assert!(!signed, "A12: n{}, which is no member, signed a header", guest.index());
+            let tip = guest.tip();
+            assert!(
+                tip.height == Height(0)
+                    || self.committed.get(&tip.height).is_none_or(|hash| *hash == tip.hash),
+                "P1: n{}, which is no member, committed another block {}",
+                guest.index(),
+                tip.height
+            );
+        }
+    }
+
+    /// Allows other members to report this machine's disk as rolled back.
+    pub(super) fn expect_rollback(&mut self, index: usize) {
+        self.may_roll_back.insert(index);
+    }
+
+    /// Checks that no member with an intact disk is treated as rolled back (A11). Its votes would be ignored.
+    fn rollback_reports(&self, hosts: &[Rc<Host>]) {
+        for intact in
+            hosts.iter().map(|host| host.index()).filter(|index| !self.may_roll_back.contains(index))
+        {
+            let label = Peer { member: name(intact) };
+            for host in hosts {
+                let is_reported = host.metrics().is_some_and(|metrics| {
+                    metrics.raft.reverted.get(&label).is_some_and(|count| count.get() > 0)
+                });
+                assert!(
+                    !is_reported,
+                    "A11: n{} treats the intact disk of n{intact} as rolled back",
+                    host.index()
+                );
+            }
         }
     }
 

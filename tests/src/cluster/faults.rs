@@ -9,7 +9,7 @@ use baton_actors::signer::guard::Guard;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::supervisor::ByPart;
 use baton_actors::supervisor::plan::Part;
-use baton_messages::supervisor::Shutdown;
+use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER, Shutdown};
 use baton_messages::types::{Height, MemberId, Term};
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::StoredMembership;
@@ -184,6 +184,7 @@ impl Cluster {
         // Skip an empty copy. A machine with an empty disk would not share the original's identity, only its
         // name.
         let holds = machine.disk.holds_anything();
+        self.checks.expect_rollback(index);
         holds.then(|| self.start_guest(machine, Bootstrap::Join(addresses), Some(index)))
     }
 
@@ -198,6 +199,25 @@ impl Cluster {
         let machine = model.another(FIRST_GUEST + self.guests.len());
         machine.guard.replace(model.guard.slots());
         Some(self.start_guest(machine, Bootstrap::Sole, None))
+    }
+
+    /// Starts a second machine from `disk` and a copy of a node's current guard. No member can reach it.
+    pub(crate) fn start_isolated_copy(&mut self, index: usize, disk: Disk) -> usize {
+        let guest = self.start_guest(self.hosts[index].machine().twin(disk), Bootstrap::Sole, Some(index));
+        for member in 0..self.hosts.len() {
+            self.net.cut(&address(guest), &address(member));
+        }
+        guest
+    }
+
+    /// Sends a node the report of its disk watch: free space is low, or is sufficient again.
+    pub(crate) fn report_low_space(&mut self, index: usize, is_low: bool) {
+        let trouble = is_low.then(|| format!("7 {LOW_DISK_MARKER}"));
+        drop(self.begin(index, move |node| async move {
+            for port in &node.ports().disk {
+                port.do_send(DiskHealthChanged { trouble: trouble.clone() });
+            }
+        }));
     }
 
     /// Stops a guest.
@@ -237,6 +257,7 @@ impl Cluster {
     pub(crate) fn write_off(&mut self, index: usize) {
         let host = self.hosts[index].clone();
         self.checks.lost(host.storage());
+        self.checks.expect_rollback(index);
         host.with_machine(|machine| machine.oracle.lost(index));
     }
 

@@ -35,7 +35,11 @@ impl Handler<ProposeBlock> for Proposals {
     fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
         let (grant, height, hash) = (message.grant, message.block.height(), message.block.hash());
         let executed = self.executions.reached();
-        assert!(height <= executed.next(), "P6: n{} proposed block {height}, and has executed {executed}", self.index);
+        assert!(
+            height <= executed.next(),
+            "P6: n{} proposed block {height}, and has executed {executed}",
+            self.index
+        );
         let before = self.undecided;
         let sibling = before.filter(|(under, at, what)| *under == grant && *at == height && *what != hash);
         if sibling.is_none() {

@@ -42,7 +42,10 @@ pub(super) const RESUME_AGAIN_MS: u64 = 200;
 pub(super) enum Action {
     /// Applies a triggered fault.
     Deed(What),
+    /// Ends the delay of a node's port.
     Delay(usize, Port),
+    /// Reports that a node has enough free space again.
+    SpaceFreed(usize),
     /// Restarts a node.
     Start(usize),
     /// Reinstalls a node whose disk is lost, damaged or outdated.
@@ -103,6 +106,9 @@ pub(super) fn fail(power: &Power, fault: DiskFault) {
 const MAX_JOINED: usize = 2;
 /// Time from the start of a node with a damaged or outdated disk until the operator reinstalls the node.
 const REINSTALL_AFTER_MS: u64 = 1_200;
+
+/// Approximate size of a guard record.
+const GUARD_RECORD_BYTES: u64 = 160;
 
 impl Driver {
     pub(super) fn who(&self, who: Who) -> Option<usize> {
@@ -214,6 +220,9 @@ impl Driver {
                     Among::Da => "da.",
                 };
                 self.cluster.host(index).power().cut_at(prefix, *after);
+                // A guard record fills only the start of its slot. A tear behind it would damage nothing.
+                let torn_bytes = usize::try_from(self.now_ms() % GUARD_RECORD_BYTES).unwrap_or_default();
+                self.cluster.machine(index).guard.tear_at(torn_bytes);
                 self.pending_crashes.insert(index, (*left, *down_ms));
             }
             What::Blackout { left, down_ms, apart_ms } => {
@@ -378,6 +387,18 @@ impl Driver {
             What::Broadcast { apart_ms } => {
                 self.clients.broadcast(&mut self.cluster, *apart_ms, &mut self.rng)
             }
+            What::PostedAndForced { node } => {
+                let index =
+                    self.serving(*node).filter(|index| self.cluster.machine(*index).app.is_key_value())?;
+                let tx = Tx(format!("both={}", self.now_ms()).into());
+                self.users.force_posted(&self.cluster, &tx)?;
+                drop(self.cluster.post(index, tx));
+            }
+            What::LowSpace { node, for_ms } => {
+                let index = self.up(*node)?;
+                self.cluster.report_low_space(index, true);
+                self.schedule(*for_ms, Action::SpaceFreed(index));
+            }
             What::Rejected { node } => {
                 let index =
                     self.serving(*node).filter(|index| self.cluster.machine(*index).app.is_key_value())?;
@@ -497,6 +518,7 @@ impl Driver {
 
     pub(super) fn run_action(&mut self, action: Action) {
         match action {
+            Action::SpaceFreed(index) => self.cluster.report_low_space(index, false),
             Action::Deed(what) => self.deed(&what),
             Action::Delay(index, port) => self.cluster.host(index).delay(port, Duration::ZERO),
             Action::Start(index) => {

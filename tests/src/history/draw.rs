@@ -436,7 +436,7 @@ mod tests {
                 );
             }
         }
-        assert_eq!(names.len(), 38, "{names:?}");
+        assert_eq!(names.len(), 40, "{names:?}");
     }
 
     #[test]

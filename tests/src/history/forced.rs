@@ -80,6 +80,14 @@ impl Users {
         })
     }
 
+    /// Forces a transaction that a client also posts. Returns `None` if the chain has no forced inclusion.
+    pub(super) fn force_posted(&self, cluster: &Cluster, tx: &Tx) -> Option<()> {
+        (self.every_ms > 0).then(|| {
+            cluster.machine(0).oracle.also_forced(tx);
+            cluster.ledger().append(vec![Blob { namespace: Namespace::of("forced"), data: tx.0.clone() }]);
+        })
+    }
+
     fn next_blob(&mut self, cluster: &Cluster, text: impl FnOnce(u64) -> String) -> Blob {
         let (machine, number) = (cluster.machine(0), self.posted.len() as u64);
         let tx = machine.app.tx(Sender::Forcing, number, text(number));

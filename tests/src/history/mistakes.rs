@@ -21,6 +21,8 @@ const UNREACHABLE_MS: u64 = 400;
 /// How long a node runs with a missing or outdated guard. This is long enough for the notary to run once, and
 /// for the node to check its guard a second time.
 const BAD_GUARD_MS: u64 = 2_000;
+/// How long an old copy of a store runs. This covers an election and a guard check.
+const OLD_STORE_MS: u64 = 1_000;
 /// Time limit for a reply to a membership change, and for new blocks.
 const REPLY_MS: u64 = 12_000;
 
@@ -32,6 +34,7 @@ impl Driver {
             0 => self.unsafe_membership_changes(leader),
             1 => self.missing_guard(leader),
             2 => self.old_guard(leader),
+            3 => self.old_store(leader),
             _ => {}
         }
     }
@@ -79,18 +82,36 @@ impl Driver {
         }
     }
 
-    /// Checks that a sole voter signs nothing if its guard is replaced by an old copy (P2). The node cannot
-    /// rule out that its store is an old copy too, so it must refuse.
-    fn old_guard(&mut self, leader: usize) {
+    /// Demotes every voter except the leader. Returns whether the leader is now the only voter.
+    fn shrink_to(&mut self, leader: usize) -> bool {
         for other in self.voters_up().into_iter().filter(|index| *index != leader) {
             let change =
                 ChangeMembers { change: MemberChange::Demote(name(other)), version: None, force: true };
             if self.change_members(leader, change).is_err() {
-                return;
+                return false;
             }
         }
         self.blocks("L1: no block by a sole voter", REPLY_MS);
-        if !self.cluster.reader(leader).is_sole_voter() {
+        self.cluster.reader(leader).is_sole_voter()
+    }
+
+    /// Starts an old copy of a sole voter's store beside the current guard. The checks of guests require that this
+    /// node commits no other block (P1).
+    fn old_store(&mut self, leader: usize) {
+        if !self.shrink_to(leader) || self.cluster.machine(leader).guard.slots() == Slots::Missing {
+            return;
+        }
+        let old = self.cluster.machine(leader).disk.copy();
+        self.blocks("L1: no block by a sole voter", REPLY_MS);
+        let guest = self.cluster.start_isolated_copy(leader, old);
+        self.pass(OLD_STORE_MS);
+        self.cluster.end_guest(guest);
+    }
+
+    /// Checks that a sole voter signs nothing with an old copy of its guard (P2). The node must refuse,
+    /// because its store could be an old copy too.
+    fn old_guard(&mut self, leader: usize) {
+        if !self.shrink_to(leader) {
             return;
         }
         let old = self.cluster.machine(leader).guard.slots();

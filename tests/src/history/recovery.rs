@@ -138,6 +138,7 @@ impl Driver {
         for (_, action) in std::mem::take(&mut self.scheduled) {
             match action {
                 Action::Reinstall(index) => self.run_action(Action::Reinstall(index)),
+                Action::SpaceFreed(index) => self.cluster.report_low_space(index, false),
                 Action::Lie { id, lie, .. } => self.send_forgeries(id, lie, 0),
                 Action::Guest(guest) | Action::WrongCluster(guest) => self.cluster.end_guest(guest),
                 // The node may be in the middle of its shutdown.

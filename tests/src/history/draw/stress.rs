@@ -4,7 +4,7 @@
 //! Each feature appears in a fraction of the histories, independently of the other features.
 
 use super::{CALM_MS, SPAN_MS, SeededRng, a_while, left};
-use crate::history::{Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
+use crate::history::{Among, Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
 
 /// Seeds that get none of these features. `tests/seeds.txt` and the table of planted bugs list these seeds,
 /// so their histories must not change.
@@ -23,7 +23,7 @@ const SMALL_APPEND_BYTES: u64 = 16_000;
 type Feature = fn(&mut Draw<'_>);
 
 /// Each feature, with the percentage of histories that have it.
-const FEATURES: [(u64, Feature); 9] = [
+const FEATURES: [(u64, Feature); 13] = [
     (45, triggered_faults),
     (30, late_replies),
     (30, bursts),
@@ -33,6 +33,10 @@ const FEATURES: [(u64, Feature); 9] = [
     (12, cluster_changes_while_away),
     (12, failed_hand_off),
     (15, |draw| draw.shape.tuning.signs_ahead = true),
+    (10, low_space),
+    (10, torn_guards),
+    (10, stale_tail),
+    (40, posted_and_forced),
 ];
 
 struct Draw<'a> {
@@ -227,4 +231,58 @@ fn failed_hand_off(draw: &mut Draw<'_>) {
     let at_ms = at_ms + draw.rng.between(110, 190);
     draw.add(at_ms, What::Transfer { to: Who::Follower(0) });
     draw.add(at_ms, What::Partition { away: vec![Who::Leader], for_ms: 400 });
+}
+
+/// Free space runs low on some members, at overlapping times.
+fn low_space(draw: &mut Draw<'_>) {
+    let at_ms = draw.time(3_000);
+    for node in (0..draw.shape.voters).map(Who::Node) {
+        if draw.rng.percent(75) {
+            let (later_ms, for_ms) = (draw.rng.pick(&[0, 0, 200]), draw.rng.pick(&[800, 800, 2_500]));
+            draw.add(at_ms + later_ms, What::LowSpace { node, for_ms });
+        }
+    }
+}
+
+/// Members lose power while they write their guards.
+fn torn_guards(draw: &mut Draw<'_>) {
+    for _ in 0..draw.rng.between(2, 5) {
+        let (at_ms, node, left) = (draw.time(1_000), draw.member(), left(&mut draw.rng));
+        // The second effect of a guard write is the one that tears it.
+        draw.add(at_ms, What::CrashAt { node, among: Among::Guard, after: 2, left, down_ms: 50 });
+    }
+}
+
+/// A deposed leader keeps its uncommitted entries over a restart, while the other members already receive its messages.
+fn stale_tail(draw: &mut Draw<'_>) {
+    let deposed = draw.rng.index(draw.shape.voters);
+    let node = Who::Node(deposed);
+    for round in 0..4 {
+        let at_ms = 2_000 + 4_000 * round + draw.rng.below(1_000);
+        draw.add(at_ms - 800, What::HandOff { to: node });
+        let for_ms = draw.rng.between(150, 300);
+        draw.add(at_ms, What::Partition { away: vec![node], for_ms });
+        for other in (0..draw.shape.voters).filter(|other| *other != deposed) {
+            draw.add(at_ms, What::Hold { from: Who::Node(other), to: node, for_ms: 1_200 });
+        }
+        let left = left(&mut draw.rng);
+        draw.add(at_ms + 700, What::Crash { node, left, down_ms: 10 });
+    }
+}
+
+/// During a pause, clients post transactions and also force them, so that both copies are due for the same block.
+fn posted_and_forced(draw: &mut Draw<'_>) {
+    if draw.shape.forced_ms == 0 {
+        return;
+    }
+    let at_ms = draw.time(4_000);
+    draw.add(at_ms, What::Pause { for_ms: 3_000 });
+    for later_ms in [50, 150, 400] {
+        let node = draw.member();
+        draw.add(at_ms + later_ms, What::PostedAndForced { node });
+    }
+    // Each forced transaction adds a DA block. These complete the epoch while nothing else is posted.
+    for block in 0..draw.shape.limits.epoch {
+        draw.add(at_ms + 500 + 20 * block, What::ForcedBurst { txs: 1, bytes: 0 });
+    }
 }
