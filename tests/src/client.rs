@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use baton_messages::engine::Executed;
+use baton_messages::sequencer::Results;
 use baton_messages::types::{Hash, Place, Tx};
 
 /// The strongest acknowledgement that a client received for a transaction.
@@ -34,9 +36,10 @@ struct Attempt {
 #[derive(Debug, Default)]
 struct Records {
     attempts: BTreeMap<Hash, Attempt>,
-    /// The node and the transactions of each sitting. A sitting is a client's session with one node, and ends
-    /// at the latest when that node stops. Within a sitting, the client submits a transaction only once the
-    /// previous one was accepted.
+    /// The results of each block, by its hash, from the first engine that executed it.
+    results: BTreeMap<Hash, Results>,
+    /// The node and the transactions of each sitting. A sitting is a client's session with one node during
+    /// one boot. The client submits each transaction after the previous one was accepted.
     sittings: BTreeMap<u64, (usize, Vec<Hash>)>,
     /// The positions reported to clients, in the order of the replies.
     places: Vec<Place>,
@@ -122,6 +125,16 @@ impl Oracle {
             }
         }
         records.sittings.retain(|_, (at, _)| *at != node);
+    }
+
+    /// Records the results of a block.
+    ///
+    /// # Panics
+    ///
+    /// Panics if an earlier execution had other results. A client's result would then depend on the member that replies.
+    pub(crate) fn record_results(&self, Executed { height, hash, results, .. }: &Executed) {
+        let first = self.lock().results.entry(*hash).or_insert_with(|| results.clone()).clone();
+        assert!(first == *results, "P3: two executions of block {height} gave {first:?} and {results:?}");
     }
 
     /// Records that a posted transaction is also forced through DA.

@@ -47,7 +47,7 @@ use baton_messages::command::Command;
 use baton_messages::mutation::inherit;
 use baton_messages::raft::{ProposeError, Record};
 use baton_messages::sequencer::GetQueueView;
-use baton_messages::supervisor::GetSupervisorView;
+use baton_messages::supervisor::{GetSupervisorView, SupervisorView};
 use baton_messages::types::{Grant, Height, LogIndex, Member, MemberId, Term, Tx};
 use baton_storage::Reader;
 use baton_storage::memory::Keep;
@@ -623,6 +623,20 @@ impl Cluster {
         answer
     }
 
+    /// Returns why each running node is ineligible or does not produce, for failure messages. Lets time pass.
+    pub(crate) fn obstacles(&mut self) -> String {
+        let ask = |node: Rc<Node>| async move { node.ports().supervisor.send(GetSupervisorView).await };
+        let up: Vec<usize> = self.up().collect();
+        let replies: Vec<_> = up.into_iter().map(|index| (index, self.begin(index, ask))).collect();
+        self.pass(HEARTBEAT);
+        let describe =
+            |(index, reply): (usize, Rc<RefCell<Option<Result<SupervisorView, _>>>>)| match reply.take() {
+                Some(Ok(view)) => format!("n{index}: {:?}, production: {:?}", view.eligibility, view.pause),
+                _ => format!("n{index}: no reply"),
+            };
+        replies.into_iter().map(describe).collect::<Vec<_>>().join("; ")
+    }
+
     /// Describes the supervisor state of each running node, for failure messages.
     fn supervisors(&mut self) -> Vec<String> {
         let up: Vec<usize> = self.up().collect();
@@ -823,6 +837,9 @@ impl Cluster {
             belong.map(|host| (host.machine(), host.uses_machine_guard())).collect();
         let all: Vec<MemoryAudit> = self.hosts.iter().map(|host| host.machine().audit).collect();
         check_machines(&machines, &all);
+        if self.checks.notes.is_on() {
+            machines.iter().for_each(|(machine, _)| checks::check_da_heights(machine));
+        }
         self.check_apps();
     }
 

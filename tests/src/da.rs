@@ -1,7 +1,7 @@
 //! An in-memory DA layer that panics on protocol violations. It can simulate outages, delays and *false
 //! errors*, in which a submission returns an error although its blobs are included.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -187,14 +187,23 @@ impl Ledger {
     #[must_use]
     pub fn header_places(&self) -> BTreeMap<Height, DaHeight> {
         let mut places = BTreeMap::new();
+        for (height, place) in self.header_copies() {
+            places.entry(height).or_insert(place);
+        }
+        places
+    }
+
+    /// Returns the height and DA height of every header on DA, including duplicates.
+    pub(crate) fn header_copies(&self) -> BTreeSet<(Height, DaHeight)> {
+        let mut copies = BTreeSet::new();
         for (index, block) in self.lock().blocks.iter().enumerate() {
             for envelope in block.iter().filter_map(|blob| DaHeaderEnvelope::decode(&blob.data).ok()) {
                 if !envelope.envelope_signature.is_empty() {
-                    places.entry(envelope.signed.header.height).or_insert(DaHeight(index as u64 + 1));
+                    copies.insert((envelope.signed.header.height, DaHeight(index as u64 + 1)));
                 }
             }
         }
-        places
+        copies
     }
 
     /// Returns the DA height of the first copy of each block's data.

@@ -151,6 +151,12 @@ fn failed_appends_count_towards_the_queue_limit() {
 }
 
 #[test]
+fn a_panic_in_a_task_outside_the_node_fails_the_history() {
+    let outcome = History::calm(1).run_with(|_, _| drop(tokio::spawn(async { panic!("in a spawned task") })));
+    assert!(outcome.broken.expect("the panic is reported").text.contains("in a spawned task"));
+}
+
+#[test]
 fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
     let mut signed_again = 0;
     for (form, count) in [("1", 8), ("3", 24)] {

@@ -291,6 +291,39 @@ fn a_sequencer_that_invents_results_is_caught() {
 }
 
 #[test]
+fn an_engine_with_wrong_results_is_caught() {
+    type Reply = Result<Executed, EngineError>;
+    let extra: fn(Reply) -> Reply = |reply| {
+        let results = |executed: &Executed| Arc::new([&executed.results[..]; 2].concat());
+        reply.map(|executed| Executed { results: results(&executed), ..executed })
+    };
+    let different: fn(Reply) -> Reply = |reply| {
+        let results = |count| Arc::new(vec![TxResult::Skipped("only here".to_owned()); count]);
+        reply.map(|executed| Executed { results: results(executed.results.len()), ..executed })
+    };
+    for (change, expected) in [(extra, "transactions and"), (different, "two executions")] {
+        let outcome = History::calm(1).run_with(move |node, wiring| {
+            replace_engine(wiring);
+            if let Some(ports) = wiring.engine.as_mut().filter(|_| node == 1) {
+                ports.execute = Proxy { to: ports.execute.clone(), change }.start().recipient();
+            }
+        });
+        let text = outcome.broken.expect("the fault is caught").text;
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn a_da_adapter_that_reports_wrong_heights_is_caught() {
+    let text = broken_by(|wiring| {
+        let ports = wiring.da.as_mut().unwrap();
+        let change = |reply: Result<DaHeight, DaError>| reply.map(|height| DaHeight(height.0 + 1));
+        ports.submit = Proxy { to: ports.submit.clone(), change }.start().recipient();
+    });
+    assert!(text.starts_with("P7") && text.contains("as recorded"), "{text}");
+}
+
+#[test]
 fn a_sequencer_that_loses_transactions_is_caught() {
     let text = broken_by(|wiring| {
         replace_sequencer(wiring);

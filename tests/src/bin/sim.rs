@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use sim::campaign::{Campaign, CampaignError};
 use sim::history::{Form, History, Outcome};
@@ -106,10 +107,11 @@ fn cores() -> usize {
 fn range(text: &str) -> Result<Range<u64>, String> {
     let number =
         |text: &str| text.trim().replace('_', "").parse::<u64>().map_err(|error| format!("{text}: {error}"));
-    match text.split_once("..") {
-        Some((from, to)) => Ok(number(from)?..number(to)?),
-        None => Ok(0..number(text)?),
-    }
+    let seeds = match text.split_once("..") {
+        Some((from, to)) => number(from)?..number(to)?,
+        None => 0..number(text)?,
+    };
+    if seeds.is_empty() { Err(format!("{text} contains no seed: the end is excluded")) } else { Ok(seeds) }
 }
 
 fn main() -> ExitCode {
@@ -210,7 +212,10 @@ fn append(list: &Path, line: &str) -> std::io::Result<()> {
 fn chosen(one: &One) -> anyhow::Result<History> {
     plant(one.mutation.as_deref())?;
     match &one.history {
-        Some(path) => Ok(serde_json::from_str(&std::fs::read_to_string(path)?)?),
+        Some(path) => {
+            let read = || anyhow::Ok(serde_json::from_str(&std::fs::read_to_string(path)?)?);
+            read().with_context(|| format!("cannot read a history from {}", path.display()))
+        }
         None => Ok(History::with(one.shape, one.seed)),
     }
 }

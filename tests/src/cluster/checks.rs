@@ -20,6 +20,7 @@ use baton_actors::signer::audit::Event as Audit;
 use baton_actors::signer::guard::Guard;
 use baton_actors::signer::slot::{self, ChainId, Verdict};
 use baton_messages::chain::P2pSignedHeader;
+use baton_messages::command::Lane;
 use baton_messages::p2p::PeerId;
 use baton_messages::signer::STALE_GRANT;
 use baton_messages::types::{Hash, Height, MemberId, Term};
@@ -32,6 +33,7 @@ use super::host::Host;
 use super::name;
 use crate::da::Posted;
 use crate::history::{EventKind, Situation};
+use crate::node::Machine;
 
 use followed::{Chain, FullNodeChecks};
 use log::{LogState, Logs};
@@ -711,4 +713,17 @@ fn snapshots(host: &Host) {
     let node = host.index();
     assert_eq!(own, 0, "C8: a snapshot of n{node} is not the state that the chain commits to");
     assert_eq!(others, 0, "C8: n{node} refused the snapshot of another member");
+}
+
+/// Checks that each DA height in a stopped machine's store names a DA block that contains the header (P7).
+pub(super) fn check_da_heights(machine: &Machine) {
+    let (reader, on_da) = (machine.open_knowing(u8::MAX).reader(), machine.ledger.header_copies());
+    for height in (1..=reader.da_progress().included.0).map(Height) {
+        if let Ok(Some(recorded)) = reader.da_height(Lane::Header, height) {
+            assert!(
+                on_da.contains(&(height, recorded)),
+                "P7: header {height} is not in DA block {recorded}, as recorded"
+            );
+        }
+    }
 }

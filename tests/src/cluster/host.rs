@@ -265,6 +265,15 @@ impl Host {
         self.plan.adjust.is_none() || self.machine.borrow().guard.slots() != Slots::Missing
     }
 
+    /// Returns whether this node contacts `address` to join its cluster.
+    pub(crate) fn has_contact(&self, address: &str) -> bool {
+        match &self.bootstrap {
+            Bootstrap::Peers(peers) => peers.iter().any(|peer| peer.address == address),
+            Bootstrap::Join(addresses) => addresses.iter().any(|contact| contact == address),
+            Bootstrap::Sole => false,
+        }
+    }
+
     pub(super) fn uses_stored_queue(&self) -> bool {
         self.uses_stored_queue.get()
     }
@@ -392,6 +401,7 @@ impl Host {
             disk: self.machine.borrow().disk.clone(),
             executions: self.executions.clone(),
             audit: self.machine.borrow().audit.clone(),
+            oracle: self.machine.borrow().oracle.clone(),
             relay: self.relay.clone(),
         };
         observers.attach(wiring);

@@ -20,6 +20,7 @@ use baton_storage::memory::Disk;
 
 use super::proposals::Proposals;
 use super::relay::Relay;
+use crate::client::Oracle;
 use crate::history::Port;
 use crate::power::Power;
 use crate::tap::{Delay, delayed};
@@ -34,6 +35,7 @@ pub(super) struct Observers {
     pub(super) power: Power,
     pub(super) disk: Disk,
     pub(super) executions: Executions,
+    pub(super) oracle: Oracle,
     /// The log that receives every signature, from any signer.
     pub(super) audit: MemoryAudit,
     /// Receives the relay's address when the node starts. The relay sits between Raft and the supervisor.
@@ -43,7 +45,7 @@ pub(super) struct Observers {
 impl Observers {
     /// Observes the engine and the signer. Every simulated cluster needs these two.
     pub(super) fn attach(&self, wiring: &mut Wiring) {
-        self.executions.observe(wiring);
+        self.executions.observe(wiring, self.oracle.clone());
         signer::observe(wiring, &self.audit, &self.power);
     }
 

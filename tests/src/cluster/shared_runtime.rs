@@ -34,6 +34,7 @@ impl SharedRuntime {
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
+            .unhandled_panic(UnhandledPanic::ShutdownRuntime)
             .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
             .build()
             .expect("a runtime without i/o can be built");

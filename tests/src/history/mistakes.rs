@@ -84,6 +84,10 @@ impl Driver {
 
     /// Demotes every voter except the leader. Returns whether the leader is now the only voter.
     fn shrink_to(&mut self, leader: usize) -> bool {
+        // The leader would activate a command version that a demoted member of an older release cannot read.
+        if self.command_versions.values().any(|version| *version == 1) {
+            return false;
+        }
         for other in self.voters_up().into_iter().filter(|index| *index != leader) {
             let change =
                 ChangeMembers { change: MemberChange::Demote(name(other)), version: None, force: true };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use baton_messages::cluster::{ChangeMembers, MemberChange};
 use baton_storage::memory::Keep;
 
-use crate::cluster::{Cluster, name};
+use crate::cluster::{Cluster, address, name};
 
 /// Interval between the operator's checks.
 const CHECK_INTERVAL_MS: u64 = 100;
@@ -94,9 +94,12 @@ impl Operator {
                 self.reinstalled.remove(&index);
             } else if membership.nodes().any(|(other, _)| *other == id) {
                 return self.change(leader, MemberChange::Promote(vec![name(index)]), true, cluster);
+            } else if !membership.nodes().any(|(_, member)| cluster.host(index).has_contact(&member.address))
+            {
+                // All members in the node's configuration have left, so it cannot request to join on its own.
+                let change = MemberChange::Add { name: name(index), address: address(index) };
+                return self.change(leader, change, false, cluster);
             }
-            // In the remaining case, the node is not a member yet. It asks to join by itself, so the operator
-            // only waits.
         }
     }
 

@@ -182,7 +182,10 @@ impl Driver {
                 resumed = self.now_ms();
                 self.resume();
             }
-            assert!(waited < within_ms, "{what} within {within_ms} ms; {}", self.cluster.describe());
+            if waited >= within_ms {
+                let state = self.cluster.describe();
+                panic!("{what} within {within_ms} ms; {state}; {}", self.cluster.obstacles());
+            }
             self.turn(&mut [].iter().peekable(), since + within_ms);
         }
     }

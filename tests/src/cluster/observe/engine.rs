@@ -18,6 +18,7 @@ use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
 use baton_messages::types::{Height, StateRoot, Tx};
 use baton_storage::{Backend, Reader, StateExport};
 
+use crate::client::Oracle;
 use crate::tap::tap;
 
 /// Number of recent blocks whose execution results are recorded. The sequencer caches the results of more
@@ -100,7 +101,7 @@ impl Executions {
     }
 
     /// Begins a new boot, and observes the engine in this wiring.
-    pub(super) fn observe(&self, wiring: &mut Wiring) {
+    pub(super) fn observe(&self, wiring: &mut Wiring, oracle: Oracle) {
         let mut state = self.state();
         *state = State {
             highest: state.highest,
@@ -109,7 +110,7 @@ impl Executions {
             ..State::default()
         };
         drop(state);
-        let observer = Observer { executions: self.clone(), reader: wiring.parts.store.reader() };
+        let observer = Observer { executions: self.clone(), reader: wiring.parts.store.reader(), oracle };
         if let Some(ports) = wiring.engine.take() {
             wiring.engine = Some(observer.tap(ports));
         } else if let Some(make) = wiring.parts.execution.take() {
@@ -122,6 +123,7 @@ impl Executions {
 struct Observer {
     executions: Executions,
     reader: Reader,
+    oracle: Oracle,
 }
 
 impl Observer {
@@ -138,12 +140,24 @@ impl Observer {
         state.finalized = state.finalized.max(height);
     }
 
-    fn record_executed(&self, reply: &Result<Executed, EngineError>) {
+    fn record_executed(&self, block: &Block, reply: &Result<Executed, EngineError>) {
         let Ok(executed) = reply else { return };
+        let (height, txs, results) = (block.height(), block.txs().len(), executed.results.len());
+        assert!(
+            (executed.height, executed.hash) == (height, block.hash()),
+            "P5: the engine was given block {height}, and reported block {} with hash {}",
+            executed.height,
+            executed.hash
+        );
+        assert!(
+            results == 0 || results == txs,
+            "P3: block {height} has {txs} transactions and {results} results"
+        );
         let mut state = self.executions.state();
         state.move_to(executed.height);
         // An engine may reply to a repeated request without results.
         if !executed.results.is_empty() {
+            self.oracle.record_results(executed);
             state.results.insert(executed.height, executed.results.clone());
         }
         let oldest = Height(state.reached.0.saturating_sub(RESULT_BLOCKS - 1));
@@ -167,7 +181,7 @@ impl Observer {
                 if block.height() <= execute.reader.tip().height {
                     execute.check_committed(block);
                 }
-                execute.record_executed(reply);
+                execute.record_executed(block, reply);
                 true
             }),
             position: tap(ports.position, move |_, reply| {
@@ -209,8 +223,8 @@ impl Execution for Observed {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         self.observer.check_committed(&block);
-        let reply = self.inner.execute_block(block).await;
-        self.observer.record_executed(&reply);
+        let reply = self.inner.execute_block(block.clone()).await;
+        self.observer.record_executed(&block, &reply);
         reply
     }
 
@@ -220,8 +234,8 @@ impl Execution for Observed {
         sharing: &mut Sharing,
     ) -> Result<Executed, EngineError> {
         self.observer.check_committed(&block);
-        let reply = self.inner.execute_shared(block, sharing).await;
-        self.observer.record_executed(&reply);
+        let reply = self.inner.execute_shared(block.clone(), sharing).await;
+        self.observer.record_executed(&block, &reply);
         reply
     }
 
