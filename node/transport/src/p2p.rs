@@ -176,7 +176,8 @@ pub async fn open(config: &Config, key: &FileKey, chain_id: &str, metrics: Metri
     let (command, commands) = mpsc::channel(COMMANDS);
     let (event, events) = mpsc::channel(EVENTS);
     let host = Host::new(swarm, chain_id.to_owned(), services, commands, event, metrics);
-    #[allow(clippy::disallowed_methods)] // Simulations do not run this adapter, so it may use `tokio::spawn`.
+    #[allow(clippy::disallowed_methods)]
+    // Simulations do not run this adapter, so it may use `tokio::spawn`.
     tokio::spawn(host.run());
     Ok(Parts { network: Box::new(Handle(command)), events })
 }
