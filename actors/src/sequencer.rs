@@ -322,8 +322,13 @@ impl Sequencer {
     }
 
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
+        let loaded_generation = self.generation;
         match self.catch_up() {
             Ok(more) => {
+                if self.generation != loaded_generation {
+                    // The reloaded queue may contain transactions that the leader has never received.
+                    self.begin_forward(ctx);
+                }
                 if self.trouble.take().is_some() {
                     info!("reading queue and chain again");
                 }

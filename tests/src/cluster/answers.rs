@@ -30,6 +30,8 @@ struct Connection {
     /// The progress of the node's engine.
     engine: Executions,
     is_sequencer_replaced: bool,
+    /// Number of blocks in the node's replay window.
+    replay_window: u64,
 }
 
 /// How long a client waits for an outcome. The timeout is longer than a history. If a reply never comes, the
@@ -42,6 +44,13 @@ impl Connection {
         let Self { index, oracle, power, .. } = self;
         let txs = post.txs.clone();
         let reply = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2)).await;
+        if let Ok(Err(SubmitError::TooOld { since, .. })) = &reply {
+            let tip = node.tip().height;
+            assert!(
+                since.0.saturating_add(self.replay_window) < tip.0,
+                "P3: at height {tip}, n{index} refused a repeat from height {since}, which is inside its replay window"
+            );
+        }
         let (Ok(Ok(Posted { receipts, .. })), false) = (reply, power.is_off()) else { return false };
         assert_eq!(receipts.len(), txs.len(), "P3: n{index} did not send one receipt per transaction");
         for (tx, receipt) in txs.iter().zip(receipts) {
@@ -103,6 +112,7 @@ impl Cluster {
             power: host.power(),
             engine: host.executions().clone(),
             is_sequencer_replaced: !host.uses_stored_queue(),
+            replay_window: host.replay_window(),
         }
     }
 

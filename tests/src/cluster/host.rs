@@ -73,6 +73,8 @@ pub(crate) struct Host {
     delays: Delays,
     /// Whether the node uses the built-in sequencer, which keeps its queue in the store.
     uses_stored_queue: Cell<bool>,
+    /// Number of blocks in its replay window. A test may have changed it from the plan's value.
+    replay_window: Cell<u64>,
     /// Number of clients that wait for an outcome in this boot.
     open_waits: RefCell<Rc<Cell<usize>>>,
     /// The relay that can delay Raft's leadership notifications to the supervisor.
@@ -132,6 +134,7 @@ impl Host {
             executions: Executions::default(),
             delays: Delays::default(),
             uses_stored_queue: Cell::new(true),
+            replay_window: Cell::new(0),
             open_waits: RefCell::default(),
             relay: Rc::default(),
             starts: Cell::new(0),
@@ -274,6 +277,10 @@ impl Host {
         }
     }
 
+    pub(super) fn replay_window(&self) -> u64 {
+        self.replay_window.get()
+    }
+
     pub(super) fn uses_stored_queue(&self) -> bool {
         self.uses_stored_queue.get()
     }
@@ -395,6 +402,7 @@ impl Host {
         }
         *self.metrics.borrow_mut() = Some(Rc::new(wiring.metrics.clone()));
         self.uses_stored_queue.set(wiring.sequencer.is_none());
+        self.replay_window.set(wiring.settings.sequencer.replay_window as u64);
         let observers = Observers {
             index: self.index,
             power: self.power(),
