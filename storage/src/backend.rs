@@ -31,7 +31,7 @@ pub enum Family {
     KvTree,
     /// The key-value engine's undo log.
     KvUndo,
-    /// The key-value engine's position.
+    /// The key-value engine's position in the chain.
     KvMeta,
 }
 
@@ -80,9 +80,11 @@ impl Family {
 pub struct Batch {
     /// The changes, in order. A later change to a key overrides an earlier one.
     pub operations: Vec<Operation>,
-    /// If set, the write fails unless the backend is still in this generation (see `Backend::generation`).
-    /// Each reopen starts a new generation. The check is needed because a reopen may lose unsynced data that
-    /// the batch was computed from.
+    /// The generation that the backend must still be in, or `None` to skip this check (see
+    /// `Backend::generation`).
+    ///
+    /// Each reopen starts a new generation, and the write then fails. The check is needed because a reopen
+    /// may lose unsynced data that the batch was computed from.
     pub only_in: Option<u64>,
 }
 
@@ -309,8 +311,8 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Closes and reopens the existing database after a failure. Never creates a new database.
     ///
-    /// Blocks while the WAL is replayed. Concurrent calls fail instead of waiting. The data stays
-    /// inaccessible until `is_ours` has verified the store's identity.
+    /// Blocks while the WAL is replayed. Meanwhile, other calls to the backend fail instead of waiting. The
+    /// data stays inaccessible until `is_ours` has verified the store's identity.
     ///
     /// # Errors
     ///

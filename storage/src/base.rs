@@ -80,8 +80,10 @@ impl Writer {
         .await
     }
 
-    /// Durably discards the expected bases whose snapshots the engine does not hold. `engine` is the height
-    /// of the engine's state, so a base at that height is kept.
+    /// Durably discards each expected base whose snapshot the engine does not hold.
+    ///
+    /// `engine` is the height of the engine's state. The engine holds the snapshot of a base at that height,
+    /// so that base is kept.
     ///
     /// # Errors
     ///
@@ -90,8 +92,8 @@ impl Writer {
         self.change_bases(|bases, tip| bases.retain(|base| base.height == engine || base.height <= tip)).await
     }
 
-    /// Records that a block above the base matches the data that the proposer signed. The data hash links
-    /// between blocks are checked from now on.
+    /// Records that a block above the base matches the data that the proposer signed. From now on, each
+    /// block's link to the previous block's data is checked (see `Reader::has_unproven_links`).
     ///
     /// # Errors
     ///

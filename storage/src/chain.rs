@@ -278,8 +278,8 @@ pub(crate) fn window(
         let height = Height(key_number("header", &key)?);
         let record: HeaderRecord = decode("header", &value)?;
         // Read the position from the index, because a header does not contain its term. The index has the
-        // correct term even for a backfilled block, because backfilling keeps the position that the snapshot
-        // provided.
+        // correct term even for a backfilled block. The Raft snapshot provided that block's position, and
+        // backfilling does not overwrite it.
         if let Some(place) = place(backend, record.hash)? {
             places.insert(height, place);
         }

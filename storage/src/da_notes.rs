@@ -1,12 +1,12 @@
-//! DA notes record whether a submission to DA is pending and which heights must be reposted (ADR 22).
+//! DA notes: records of pending DA submissions and of heights that must be reposted (ADR 22).
 //!
 //! Headers and data are posted in separate *lanes*, each with its own notes. Notes have no log entry type of
 //! their own, so they reuse `Submitted`. A `Submitted` entry normally records a newly posted range of blocks.
-//! If the entry names a range that is already recorded, it is read as a note instead.
+//! If the entry names a range that is already recorded, the entry is read as a note instead.
 //!
-//! Notes are not included in snapshots. After installing a snapshot, a member has no notes until the next
-//! submission. It cannot know whether a submission is pending, so it waits instead of risking a duplicate
-//! post.
+//! Notes are not included in Raft snapshots. After installing a snapshot, a member has no notes until the
+//! next submission. The member cannot know whether a submission is pending, so it waits instead of risking a
+//! duplicate post.
 
 use baton_messages::command::{DaNote, Lane, Submitted};
 use baton_messages::types::{DaHeight, Height};

@@ -67,7 +67,7 @@ pub struct Source {
     pub app: Option<Arc<dyn Explorer>>,
 }
 
-/// Looks up queued and recently committed transactions.
+/// The sequencer's ports for looking up queued and recently committed transactions.
 #[derive(Clone, Debug)]
 pub struct Queue {
     /// Reports which transactions are in the queue.

@@ -74,8 +74,8 @@ pub struct Config {
     pub max_tx_bytes: usize,
     /// Maximum body size of `POST /tx/batch`.
     pub max_batch_bytes: usize,
-    /// Maximum number of transactions in a `POST /tx/batch`. The limit exists because the sequencer serves no
-    /// other request while it checks a batch for duplicates.
+    /// Maximum number of transactions in a `POST /tx/batch`. The sequencer serves no other request while it
+    /// checks a batch for duplicates, so a huge batch would delay other clients.
     pub max_batch_txs: usize,
     /// Timeout for receiving a request body. The same timeout then applies again to accepting the body's
     /// transactions.
@@ -143,7 +143,8 @@ baton_actors::metrics! {
 pub struct KvHttp {
     /// The recipient of new transactions, normally the sequencer.
     pub post: Recipient<PostTxs>,
-    /// Batches single-transaction posts. If set, these posts bypass `post`.
+    /// Combines concurrent posts of single transactions into one message. If this field is set, such posts
+    /// are not sent to `post`.
     pub gather: Option<Arc<PostBatcher>>,
     /// Reports when a transaction is committed or executed.
     pub await_tx: Recipient<AwaitTx>,
@@ -167,7 +168,7 @@ impl fmt::Debug for KvHttp {
     }
 }
 
-/// Number of `GET /store` requests that may wait, for each one that may run.
+/// Number of `GET /store` requests that may wait, as a multiple of `max_listings`.
 const WAITERS_PER_LISTING: usize = 4;
 
 /// State shared by the request handlers.
@@ -486,8 +487,8 @@ async fn post_tx(
     debug!(%hash, "accepted a transaction");
     match wait {
         None => accepted(since),
-        // Box this future, because it is large. Unboxed, it would be part of the handler's future and would
-        // also cost memory in requests that do not wait.
+        // Box this future, because it is large. An unboxed future is stored inside the handler's future, so
+        // even requests that do not wait would pay for its memory.
         Some(wait) => Box::pin(api.wait_and_respond(hash, wait, timeout, receipt, since)).await,
     }
 }

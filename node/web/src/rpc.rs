@@ -354,9 +354,9 @@ struct StatusQuery {
 
 /// Handles `/status`.
 ///
-/// The body includes two lists: recent events and recent DA submissions. Its `recent` field is a version
-/// number for both lists. A client can pass that number back as `?recent=`. If the lists have not changed
-/// since that version, the response omits them.
+/// The body includes two lists: recent events and recent DA submissions. The body's `recent` field is a
+/// version number for both lists. A client can pass that number back as `?recent=`. If the lists have not
+/// changed since that version, the response omits them.
 async fn status(
     State(plain): State<StatusState>,
     seen: Result<Query<StatusQuery>, QueryRejection>,
@@ -370,7 +370,8 @@ async fn status(
 }
 
 impl StatusState {
-    /// Returns the node's status, or a fallback report if the status board does not reply.
+    /// Returns the node's status. Returns a fallback report if the actor that collects the status does not
+    /// reply.
     async fn report(&self) -> Report {
         self.condition.ask().await.unwrap_or_else(Report::silent)
     }

@@ -207,7 +207,8 @@ mod tests {
         Store::create_in_memory(&Disk::new(), options("test-chain"), Uuid::from_u128(1)).unwrap()
     }
 
-    /// Queries a board on which all actors reply, except Raft if `raft_is_silent` is set.
+    /// Queries a status board. The fake Raft actor does not reply if `raft_is_silent` is set. All other
+    /// actors always reply.
     async fn query_board(raft_is_silent: bool, store: Store) -> NodeStatus {
         let ask = async {
             let others = Actors { silent: false }.start();

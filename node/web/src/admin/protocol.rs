@@ -76,8 +76,8 @@ pub enum Command {
         /// rejected if the actual version differs.
         #[serde(default)]
         version: Option<u64>,
-        /// Allow the change even if it leaves exactly two voters, or involves a member that has not caught
-        /// up.
+        /// Allow the change even if it leaves exactly two voters. Also allow it if it involves a member that
+        /// has not caught up.
         #[serde(default)]
         force: bool,
         /// Validate the change without applying it.
@@ -261,7 +261,7 @@ pub struct Refusal {
     pub kind: Kind,
     /// The human-readable cause and suggested action.
     pub message: String,
-    /// The leader to retry on, if known.
+    /// The leader, if known. The operator can retry the command there.
     #[serde(default)]
     pub leader: Option<LeaderHint>,
 }

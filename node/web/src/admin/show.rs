@@ -139,8 +139,8 @@ fn notes(status: &Status) -> Vec<Note> {
     }
     let voters = status.members.iter().filter(|line| line.voter).count();
     match status.spare_voters {
-        // A removed member receives no heartbeats, so it sees no quorum. Omit that warning, because
-        // `status.reasons` already reports the removal.
+        // A member that was removed from the cluster receives no heartbeats, so it sees no quorum. Omit the
+        // quorum warning, because `status.reasons` already reports the removal.
         None if status.reasons.iter().any(|reason| reason.contains(supervisor::NOT_A_VOTER)) => {}
         None if voters > 0 => notes.push(Note::NoQuorum(voters)),
         Some(0) if voters == 2 => notes.push(Note::TwoVoters),

@@ -48,9 +48,9 @@ baton_actors::metrics! {
     /// Metrics of the admin socket.
     pub struct Metrics {
         prefix "admin" {
-            /// Counts only mutating commands.
+            /// Counts only the commands that change state.
             pub done: Counter => "commands", "Operator commands carried out";
-            /// Includes commands that failed.
+            /// Counts both rejected and failed commands.
             pub refused: Counter => "refused", "Operator commands refused";
             pub turned_away: Counter => "turned_away",
                 "Refused connections to the admin socket: another user, or too many connections";

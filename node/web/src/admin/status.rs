@@ -272,7 +272,8 @@ pub fn behind(status: &Status) -> Option<Behind> {
     (!own.reasons.is_empty() && !own.witness).then(|| Behind::Ineligible(own.reasons.join("; ")))
 }
 
-/// Returns how many reachable voters can fail without losing the quorum, or `None` if there is no quorum.
+/// Returns the number of reachable voters that can fail before the quorum is lost. Returns `None` if there is
+/// no quorum.
 fn spare_voters(members: &[Line]) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
     let reachable = voters.clone().filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= SILENT_MS)).count();
@@ -283,8 +284,8 @@ fn lines(view: &ClusterView, status: &NodeStatus, leader: Option<MemberId>) -> V
     let own = status.raft.as_ref().map(|raft| raft.id);
     let paused = status.supervisor.as_ref().is_some_and(|supervisor| supervisor.paused.is_some());
     let mut lines: Vec<_> = view.members.iter().map(|member| line(member, leader, paused)).collect();
-    // Fill this node's own row from its local state, which is newer than the last report that it sent to the
-    // other members.
+    // Fill this node's own row from its local state. The local state is newer than the last status report
+    // that the node sent to the other members.
     for (line, member) in lines.iter_mut().zip(&view.members) {
         if Some(member.id) != own {
             continue;

@@ -231,8 +231,8 @@ impl Source {
         Ok(Some(Sheet { title, live, fields, tables: part.tables, go: None }))
     }
 
-    /// Builds the sheet for a transaction hash. Redirects to the committed transaction if it is in a recent
-    /// block.
+    /// Builds the sheet for a transaction hash. If the transaction is in a recent block, the sheet only
+    /// redirects to the sheet of the committed transaction.
     async fn queued(&self, hash: Hash) -> Sheet {
         let waits = self.waits(hash).await;
         if !waits && let Some(place) = self.place(hash).await {

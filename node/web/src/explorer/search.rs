@@ -19,8 +19,10 @@ enum Searched {
 }
 
 impl Source {
-    /// Resolves a search term. If `before` is set, an earlier scan for a transaction continues with the
-    /// blocks below that height.
+    /// Resolves a search term.
+    ///
+    /// A scan for a transaction stops after `SCAN_TIME_LIMIT`. A later request can continue the scan by
+    /// setting `before`. Only the blocks below that height are then scanned.
     pub(super) async fn find(&self, text: &str, before: Option<Height>) -> Result<Sheet, StoreError> {
         let go = |go: String| Ok(Sheet { go: Some(go), ..Sheet::default() });
         let text = text.trim();

@@ -148,7 +148,8 @@ impl Answer {
     }
 }
 
-/// Builds testapp's plain-text response to `POST /tx`, plus a header with the `since` height for retries.
+/// Builds testapp's plain-text response to `POST /tx`. Adds a header with the `since` height, which a client
+/// passes back when it retries.
 pub(super) fn accepted(since: Height) -> Response {
     let mut response = text(StatusCode::ACCEPTED, "Transaction accepted");
     response.headers_mut().insert(SINCE, since.0.into());

@@ -1,4 +1,4 @@
-//! Batches concurrent posts into one message to the sequencer.
+//! Combines concurrent transaction submissions (posts) into one message to the sequencer.
 //!
 //! Batching saves time, because waking the sequencer's thread costs more than processing a transaction.
 
@@ -71,7 +71,8 @@ mod tests {
 
     const SYNC: Duration = Duration::from_secs(1);
 
-    /// A fake sequencer that rejects each post with an error containing its `since` and the batch size.
+    /// A fake sequencer that rejects every post. The error contains the post's `since` and the size of its
+    /// batch.
     struct Sequencer;
 
     impl Actor for Sequencer {

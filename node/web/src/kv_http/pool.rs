@@ -11,9 +11,9 @@ use baton_storage::Reader;
 /// The leader's reaper later moves them from the pool to the sequencer. A follower runs no reaper, so it
 /// rejects all posts.
 ///
-/// A transaction that is already in the chain is not added to the pool. While the duplicate waited in the
-/// pool, the block with the original could leave the replay window. The sequencer would then no longer
-/// recognise the duplicate, and the transaction would be committed twice (P3).
+/// A duplicate of a committed transaction is not added to the pool. The reason is that the original's block
+/// can leave the replay window while a duplicate waits in the pool. The sequencer would then commit the
+/// duplicate as a new transaction, which violates P3.
 #[derive(Clone, Debug)]
 pub struct PoolIntake {
     /// The engine's pool.

@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 
 use crate::rpc::{Report, is_eligible};
 
-/// The status board's reply for the latest scrape, or `None` if it did not reply.
+/// The node's status at the latest scrape, or `None` if the query for the status got no reply.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot(Arc<Mutex<Option<Report>>>);
 
@@ -26,7 +26,8 @@ impl Snapshot {
     }
 }
 
-/// Encodes a sequence of gauges. A gauge whose value is unknown is skipped, unless there is a fallback.
+/// Encodes a sequence of gauges. An unknown value is replaced with `fallback`. If `fallback` is `None`, the
+/// gauge is skipped.
 struct Gauges<'a> {
     encoder: DescriptorEncoder<'a>,
     fallback: Option<u64>,
@@ -65,8 +66,10 @@ impl Gauges<'_> {
     }
 }
 
-/// Replaces the numbers in a readiness reason with an ellipsis. The reason is used as a label value. If it
-/// kept its numbers, every change of a number would create a new series.
+/// Replaces the numbers in a readiness reason with an ellipsis.
+///
+/// The reason is used as a label value, and each distinct value creates a new series. Removing the numbers
+/// keeps the number of series small.
 fn without_numbers(reason: &str) -> String {
     let word = |word: &str| {
         if word.starts_with(|first: char| first.is_ascii_digit()) { "…" } else { word }.to_owned()

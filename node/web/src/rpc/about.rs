@@ -30,7 +30,7 @@ pub struct About {
     pub app: String,
     /// The interval between blocks, or zero if unknown.
     pub block_time: Duration,
-    /// The maximum interval between blocks in lazy mode.
+    /// The maximum interval between blocks in lazy mode, in which an idle chain produces blocks less often.
     pub lazy_interval: Option<Duration>,
     /// Maximum number of blocks waiting for DA inclusion. Zero on a node that never produces.
     pub max_da_backlog: u64,

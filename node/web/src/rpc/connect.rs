@@ -210,8 +210,8 @@ fn decode<Q: Message + Default + DeserializeOwned>(
     format: CodecFormat,
 ) -> Result<Q, ConnectError> {
     let decoded = match format {
-        // Reject any JSON value other than an object, as Go's protojson does. serde alone would also decode a
-        // struct from an array.
+        // Accept only a JSON object, as Go's protojson does. The check is needed because serde can also
+        // decode a struct from an array.
         CodecFormat::Json if !body.trim_ascii_start().starts_with(b"{") => {
             Err("not a JSON object".to_owned())
         }

@@ -172,8 +172,8 @@ async fn health(State(da): State<Visualiser>) -> Json<Value> {
 
 /// Builds the body of `/da/health` using ev-node's rules.
 ///
-/// Only the connection status differs from ev-node. Here, the connection counts as healthy if the latest
-/// submission succeeded.
+/// Only the rule for the connection status differs from ev-node's. Baton counts the connection as healthy if
+/// the latest submission succeeded.
 fn health_report(posted: &[Posted], now: Timestamp) -> Value {
     let sample = &posted[..posted.len().min(HEALTH_SAMPLE_SIZE)];
     let errors = sample.iter().filter(|posted| !is_success(posted)).count();

@@ -24,9 +24,10 @@ pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
 use crate::admin::status::{leader, status as cluster_status};
 
-/// Timeout for the reply of the status board, the actor that collects the node's status. It is longer than
-/// the time that the board waits for the other actors. If one of them hangs, the board's partial status
-/// therefore still arrives in time.
+/// Timeout for the reply of the status board, the actor that collects the node's status.
+///
+/// The board itself waits a shorter time for the other actors. If one of those actors hangs, the board's
+/// partial status therefore still arrives in time.
 const BOARD_REPLIES_WITHIN: Duration = Duration::from_secs(3);
 
 /// Queries the node's status and evaluates its readiness.
@@ -36,8 +37,10 @@ pub struct Condition {
     pub node_status: Recipient<GetNodeStatus>,
     /// The wall clock.
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
-    /// Maximum age of the tip while this node produces. As in ev-node, this is five block times, or two lazy
-    /// block intervals in lazy mode. `None` disables the check.
+    /// Maximum age of the tip while this node produces. `None` disables the check.
+    ///
+    /// As in ev-node, the limit is five block times. In lazy mode, an idle chain produces blocks at a longer
+    /// interval, and the limit is twice that interval.
     pub stale_after: Option<Duration>,
 }
 
@@ -47,8 +50,8 @@ impl fmt::Debug for Condition {
     }
 }
 
-/// A follower considers its leader lost after this many milliseconds without a report from it. The leader
-/// reports once per heartbeat interval.
+/// Time in milliseconds after which a follower considers a silent leader lost. The leader sends a status
+/// report once per heartbeat interval.
 const LEADER_SILENT_MS: u64 = 3_000;
 
 /// The node's status and readiness.
@@ -129,7 +132,7 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     };
     let unfit = &supervisor.eligibility.reasons;
     let of = |part: Part| move |reason: &&String| reason.split(':').next() == Some(part.name());
-    // A witness has no engine or key by design, so those reasons do not affect its readiness.
+    // A witness has no engine or key by design, so their absence does not affect its readiness.
     let is_witness = unfit.iter().any(|reason| of(Part::Witness)(&reason));
     let counts = |reason: &&String| {
         !is_advisory(reason) && (!is_witness || !(of(Part::Witness)(reason) || of(Part::Execution)(reason)))
@@ -146,11 +149,11 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     reasons
 }
 
-/// Returns a reason if this follower has received no recent report from its leader.
+/// Returns a reason for not being ready if this follower has received no recent report from its leader.
 ///
-/// Raft's view alone is not enough. Raft forgets a leader only after a successful pre-vote, so an isolated
-/// node would report its last leader indefinitely. Even a restart would not clear that leader, because Raft
-/// restores it from the persisted vote.
+/// Raft's view cannot show that the leader is lost. Raft forgets a leader only after a successful pre-vote,
+/// and an isolated node never wins one. Even a restart does not clear the leader, because Raft restores it
+/// from the persisted vote.
 fn lost_leader(status: &NodeStatus, raft: &RaftView) -> Option<Unready> {
     let (id, member) = raft.leader.as_ref().filter(|(id, _)| *id != raft.id)?;
     let members = &status.cluster.as_ref()?.members;
@@ -278,7 +281,7 @@ fn raft_fields(raft: &RaftView, hint: Option<&LeaderHint>) -> Value {
     })
 }
 
-/// Builds the body of `/status` from the status board's reply. The section of an actor that did not reply is
+/// Builds the body of `/status` from the status board's reply. If an actor did not reply, its section is
 /// null.
 #[must_use]
 pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String]) -> Value {

@@ -85,7 +85,7 @@ impl Limits {
 
     /// Lowers the connection limit to fit the process's limit of open files.
     ///
-    /// Rejecting a client is better than leaving the store without file descriptors.
+    /// The lower limit may cause clients to be rejected, but it leaves enough file descriptors for the store.
     #[must_use]
     pub fn within(self, open_files: u64) -> Self {
         let each = open_files.saturating_sub(Self::OTHER_FILES) / Self::PORTS;
@@ -247,8 +247,8 @@ impl Listener {
 
 /// Binds like `TcpListener::bind`, but with a longer accept queue.
 ///
-/// The default queue holds 128 connections, so a large burst of clients would overflow it. Most of these
-/// clients would then wait a second for a TCP retransmission.
+/// The default queue holds only 128 connections. When a burst of clients overflows it, most of the clients
+/// wait a second for a TCP retransmission.
 async fn listen(address: &str) -> io::Result<TcpListener> {
     let mut refused = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
     for address in tokio::net::lookup_host(address).await? {

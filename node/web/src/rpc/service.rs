@@ -59,7 +59,7 @@ pub struct Chain {
     pub engine_position: Option<Recipient<GetPosition>>,
 }
 
-/// The result of looking up the newest or the oldest entry of a store in `GetP2PStoreInfo`.
+/// The newest or the oldest entry of the header store or the data store, as `GetP2PStoreInfo` reports it.
 type Entry = Result<Option<P2pStoreEntry>, ConnectError>;
 
 /// Implements the RPC methods.
@@ -78,7 +78,7 @@ impl Service {
 
     fn view(&self) -> View {
         let reader = self.chain.store.reader();
-        // A full or light node learns the public key from the headers.
+        // A full or light node learns the proposer's public key from the headers that it receives.
         let learnt = if self.chain.signer.pub_key.is_empty() { reader.follow() } else { None };
         let learnt = learnt.map(|follow| follow.signer).filter(|signer| !signer.pub_key.is_empty());
         View { reader, signer: learnt.unwrap_or_else(|| self.chain.signer.clone()) }
@@ -269,8 +269,8 @@ impl Service {
 
     /// Handles `Livez`, the equivalent of `/health/live`.
     ///
-    /// ev-node has not had this service since v1.2. Baton keeps it because ev-node's client on crates.io
-    /// still calls it.
+    /// ev-node has not had this service since v1.2. Baton keeps the service, because ev-node's client on
+    /// crates.io still calls it.
     pub(super) async fn livez(&self, _: Empty) -> GetHealthResponse {
         let alive = self.condition.ask().await.is_some();
         GetHealthResponse::of(if alive { HealthStatus::Pass } else { HealthStatus::Fail })

@@ -58,7 +58,8 @@ impl View {
         Ok(None)
     }
 
-    /// Finds a block by header hash at any height, or by ev-node's index hash among the most recent blocks.
+    /// Finds a block by its header hash or by ev-node's index hash, which is the hash of the encoded signed
+    /// header. Only recent blocks can be found by index hash.
     pub(super) fn height_of(&self, hash: Hash, index: &mut Index) -> Result<Option<Height>, ConnectError> {
         if let Some(height) = self.reader.height_of(&hash).map_err(failed)? {
             return Ok(Some(height));
@@ -72,7 +73,7 @@ impl View {
 
     /// Returns the DA heights of a block's header and data. Both are `None` until the block is included.
     ///
-    /// For an empty block, the data height equals the header height, as in ev-node.
+    /// An empty block has no data on DA. As in ev-node, the header's DA height is then returned for both.
     pub(super) fn da_heights(
         &self,
         height: Height,

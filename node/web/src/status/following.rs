@@ -1,4 +1,4 @@
-//! The status board of a full or light node.
+//! The status board of a full or light node: the actor that collects the node's status.
 //!
 //! It replies to `GetNodeStatus` by querying the observer, the syncer and the store.
 

@@ -71,8 +71,10 @@ pub(super) fn status(follow: &FollowView) -> Value {
     })
 }
 
-/// Returns the reasons why a sequencer that is being restored is not producing yet. Before it produces, such
-/// a node follows the chain in `catch-up` mode. The list is empty in all other modes.
+/// Returns the reasons why a restored sequencer is not producing yet.
+///
+/// A sequencer that is being restored first follows the chain in `catch-up` mode. In all other modes, the
+/// list is empty.
 fn not_producing(follow: &FollowView, waits: &[String]) -> Vec<Unready> {
     match (follow.mode, waits) {
         ("catch-up", []) => vec![Unready::CatchingUp("looking for the newest block of the chain".to_owned())],

@@ -8,8 +8,8 @@ use std::time::Duration;
 use baton_messages::cluster::LeaderHint;
 use baton_messages::types::{Height, Term};
 
-/// The prefix of the reasons that are caused by a missing quorum. They persist until a quorum is reachable
-/// again.
+/// The prefix of the reasons that are caused by a missing quorum. These reasons persist until a quorum is
+/// reachable again.
 pub const NO_QUORUM: &str = "no quorum";
 
 /// A reason why a node is not ready.

@@ -34,7 +34,7 @@ pub(super) const START: u64 = 1_735_787_046_123_456_789;
 pub(super) const NOW: u64 = START + 10_000_000_000;
 pub(super) const TERM: Term = Term(1);
 
-/// A fake status board and engine with preset replies.
+/// An actor with preset replies. It fakes both the engine and the actor that collects the node's status.
 struct FakeActors {
     status: NodeStatus,
     position: EnginePosition,

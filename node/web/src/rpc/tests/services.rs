@@ -67,8 +67,8 @@ async fn a_block_is_answered_as_ev_node_answers_it() {
         .await;
 }
 
-/// Every response must have a known size. Otherwise the server could not count it against the limit for
-/// unread responses.
+/// The server limits the total size of the responses that clients have not read yet. It can count a response
+/// only if the size is known.
 #[tokio::test]
 async fn an_answer_has_a_size() {
     Setup::new(log())
