@@ -57,8 +57,8 @@ fn expand_tilde(argument: OsString) -> OsString {
     }
 }
 
-/// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors, but
-/// these exit cleanly.
+/// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors. For
+/// these two flags, the exit code is 0.
 fn refuse(error: &clap::Error) -> ExitCode {
     // Ignore a closed output stream. The exit code still reports the result.
     let _ = error.print();

@@ -1,13 +1,13 @@
 //! The `baton` binary.
 
 /// The global allocator. A node allocates many small buffers. With libc's allocator, these allocations take a
-/// tenth of its CPU time.
+/// tenth of the node's CPU time.
 ///
 /// mimalloc also replaces C's `malloc`, so that RocksDB reuses freed buffers instead of mapping new memory
 /// for each buffer.
 ///
-/// mimalloc's purging, which returns unused memory to the system, stays enabled. Disabling it gives no
-/// measurable gain.
+/// By default, mimalloc returns unused memory to the system ("purging"). This stays enabled, because
+/// disabling it gives no measurable gain.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,6 +1,6 @@
 //! Integration tests of the `baton` binary and library.
 //!
-//! They share one test binary, because each binary has to link the whole node.
+//! They share one test binary, so that the whole node is linked only once.
 
 mod cli;
 mod config;

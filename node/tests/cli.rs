@@ -509,8 +509,9 @@ fn unsafe_clean_needs_confirmation_and_keeps_the_guard() {
     let catch_up = ["--node.catchup_timeout", "2m", "--da.address", "http://127.0.0.1:1"];
     let (code, _, message) = node.init(&catch_up);
     assert_eq!(code, 0, "{message}");
-    // `init` kept the existing `evnode.yaml`, so the catch-up setting was not saved. Without that setting,
-    // `start` refuses to run, because it would begin a second chain.
+    // `init` kept the existing `evnode.yaml`, so `node.catchup_timeout` was not saved. That setting makes the
+    // node restore the existing chain first. Without it, the node would begin a second chain, so `start`
+    // refuses to run.
     let (code, _, message) = node.run(&["start", "--da.address", "http://127.0.0.1:1"]);
     assert_eq!((code, message.contains(&NoProducer::Restores.to_string())), (78, true), "{message}");
     assert_eq!(fs::read(home.guard()).unwrap(), guard);

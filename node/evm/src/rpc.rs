@@ -107,7 +107,8 @@ enum Needs {
     Nothing,
     /// A blocking thread, to read the store or run the EVM.
     BlockingThread,
-    /// An asynchronous wait, either for a reply from the sequencer or a member, or for a future block.
+    /// An asynchronous wait. The request waits for the sequencer's reply, a member's reply, or a future
+    /// block.
     AsyncReply,
 }
 
@@ -207,7 +208,7 @@ impl Api {
                 let (raw, timeout) = (params.next()?, params.optional::<Number>()?);
                 to_json(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
             }
-            // Only members know the pending nonce, because they hold the queues.
+            // A full node has no queue, so it requests the pending nonce from a member.
             ("eth_getTransactionCount", Submission::Forward(members)) => {
                 members.send_request(method, list).await?.result
             }

@@ -1,8 +1,10 @@
 //! Exports and imports the engine's state as a snapshot.
 //!
-//! A snapshot holds code, storage, accounts, and the most recent blocks with their receipts. It omits the
-//! tries: the importing node rebuilds them and thereby verifies the state root. It includes only the blocks
-//! that `BLOCKHASH` can access, so the RPC reports older blocks as pruned history.
+//! A snapshot holds code, storage, accounts, and recent blocks with their receipts. It omits the tries: the
+//! importing node rebuilds them and thereby verifies the state root.
+//!
+//! The recent blocks are those that the `BLOCKHASH` opcode can access. On the importing node, the RPC reports
+//! older blocks as pruned history.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,9 +25,11 @@ use crate::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damage
 /// Number of recent blocks that `BLOCKHASH` can access.
 pub(crate) const HISTORY: u64 = 256;
 
-/// Key prefix for pending storage roots. An import receives an account's slots before the account itself, and
-/// keeps their storage root under this prefix until the account arrives. The prefix cannot collide with the
-/// keys of trie nodes, which begin with `a` or `s`.
+/// Key prefix for the storage roots of accounts that have not been imported yet.
+///
+/// An import receives an account's slots before the account itself. It keeps the root of these slots under
+/// this prefix until the account arrives. The prefix cannot collide with the keys of trie nodes, which begin
+/// with `a` or `s`.
 const PENDING_ROOT: u8 = 0xfe;
 
 /// State of a snapshot import in progress.
@@ -149,8 +153,8 @@ impl Evm {
 
 impl Import {
     fn take(&mut self, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
-        // Code and blocks, slots, and accounts are imported in three steps. Each step writes its own batch,
-        // so that the next step can read the results from the store.
+        // Import in three steps: first code and blocks, then slots, then accounts. Each step writes its own
+        // batch, so that the next step can read the results from the store.
         let mut batch = Batch::default();
         let mut sorted = ChunkState::default();
         for record in records {

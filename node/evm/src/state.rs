@@ -1,9 +1,10 @@
 //! The Ethereum state: accounts, storage and code, with their history and tries.
 //!
-//! Values are stored directly under their keys, outside the tries, so the EVM reads each with one lookup. A
-//! block's state changes go into the same write batch as its other results. Each overwritten value is saved
-//! under the block's number. These saved values form the undo log, which serves rollbacks and historical
-//! queries.
+//! Values are stored directly under their keys, outside the tries, so the EVM reads each value with one
+//! lookup. A block's state changes go into the same write batch as the block's other results.
+//!
+//! When a block overwrites a value, the old value is saved under the block's number. The saved values form
+//! the undo log, which is used for rollbacks and historical queries.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -59,8 +60,8 @@ pub fn code(backend: &dyn Backend, hash: B256) -> Result<Option<Bytes>, StoreErr
 
 /// Reads a value as it was after block `number`.
 ///
-/// If later blocks changed the value, the first of those blocks saved the wanted value in its undo log.
-/// Otherwise the wanted value is the current one.
+/// If a later block changed the value, the old value is in the undo log of the first such block. Otherwise
+/// the current value is returned.
 ///
 /// The function reads the current value first and the undo log second. This order is safe while blocks are
 /// being executed: if a block changes the value between the two reads, the second read finds the old value in

@@ -5,7 +5,7 @@
 //! - `KvState`: current and historical state, blocks, receipts and indexes
 //! - `KvTree`: trie nodes
 //! - `KvUndo`: the accounts and slots that each block changed
-//! - `KvMeta`: the engine's position
+//! - `KvMeta`: the engine's progress, such as its last executed block (`Head`)
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Log, U256};
@@ -245,7 +245,7 @@ pub struct SlotName {
     pub slot: U256,
 }
 
-/// The engine's persistent position.
+/// The engine's stored progress, and the identity of its chain.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct Head {
     /// The chain id from Baton's genesis.

@@ -236,7 +236,7 @@ fn replay_after_a_rollback_or_crash_gives_the_same_blocks() {
         assert_eq!((0..=30).map(|number| rig.hash(number)).collect::<Vec<_>>(), hashes);
     }
 
-    // A crash loses the latest executions, which are then replayed.
+    // A crash loses the results of the latest blocks, so these blocks are executed again.
     rig.disk.crash(Keep::None);
     let (shared, engine) = open(&rig.disk, Config::default());
     (rig.shared, rig.engine) = (shared, engine);
@@ -368,8 +368,8 @@ fn a_chain_begins_with_ev_nodes_own_genesis() {
     now(engine.init_chain(InitChain { time, initial_height, chain_id: "evolve".to_owned() })).unwrap();
     let first = execution::block_record(&disk.attach(), 0).unwrap().unwrap();
     assert_eq!(first.hash.to_string(), evnode::GENESIS_HASH);
-    // This genesis activates Prague without its system contracts. Like ev-reth, the engine still builds
-    // blocks.
+    // This genesis activates the Prague fork but lacks Prague's system contracts. Like ev-reth, the engine
+    // still builds blocks.
     let header = Header { height: Height(1), time: Timestamp(1_000_000_000), ..Header::default() };
     let executed = now(engine.execute_block(Block::shared(header, Data::default()))).unwrap();
     assert_eq!(&executed.root.0[..], first.header.state_root);

@@ -43,8 +43,8 @@ pub struct Trie {
 /// A pointer to a node that is in memory, on disk, or both.
 #[derive(Debug)]
 struct Link {
-    /// What the parent stores for this node: the node's hash, or its whole encoding if that is shorter than
-    /// 32 bytes. `None` if the node has uncommitted changes.
+    /// The reference that the parent stores for this node. It is the node's hash, or the node's whole
+    /// encoding if the encoding is shorter than 32 bytes. `None` if the node has uncommitted changes.
     reference: Option<RlpNode>,
     /// The node, or `None` if it is not loaded.
     node: Option<Node>,
@@ -195,8 +195,8 @@ impl Trie {
         }
     }
 
-    /// Hashes the pending changes, and returns the new root and the updates to store. Loaded nodes stay in
-    /// memory.
+    /// Hashes the changed nodes. Returns the new root, and the `Changes` that the caller must write to the
+    /// store. Loaded nodes stay in memory.
     pub fn commit(&mut self) -> (B256, Changes) {
         let mut changes = Changes { removed: std::mem::take(&mut self.removed), written: vec![] };
         let root = commit(&mut self.root, &mut changes, &Nibbles::default());
@@ -401,8 +401,8 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
 }
 
 fn forget_below(link: &mut Link, depth: usize) {
-    // If a subtree was not accessed since the last call, its deep nodes are already evicted. Skipping it
-    // keeps the cost proportional to the changes rather than the trie size.
+    // Skip a subtree that has not been accessed since the last call, because that call already evicted its
+    // deep nodes. The cost then depends on the number of changes, not on the size of the trie.
     if link.reference.is_none() || !std::mem::take(&mut link.used) {
         return;
     }

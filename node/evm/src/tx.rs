@@ -176,11 +176,11 @@ pub fn decode(raw: &[u8]) -> Result<TxEnvelope, Refusal> {
     Ok(tx)
 }
 
-/// Minimum number of signatures per thread. With fewer, starting the thread takes longer than recovering the
-/// senders.
+/// Minimum number of signatures per thread. For fewer signatures, starting a thread takes longer than
+/// recovering the senders.
 const MIN_TXS_PER_THREAD: usize = 32;
 
-/// Cache of recovered senders, shared by the engine, the filter and the JSON-RPC server.
+/// Cache of recovered senders, shared by block execution, `FilterTxs` and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Senders {
     known: Arc<Mutex<lru::LruCache<B256, Address>>>,
@@ -266,8 +266,7 @@ pub fn cost(tx: &TxEnvelope) -> Option<U256> {
     U256::from(tx.max_fee_per_gas()).checked_mul(U256::from(tx.gas_limit()))?.checked_add(tx.value())
 }
 
-/// Checks whether a transaction may be included in the block after `head`, as far as that can be decided
-/// without the state.
+/// Runs the stateless checks for including a transaction in the block after `head`.
 ///
 /// The transaction's fee is not compared with the base fee. The base fee can fall, so a fee that is too low
 /// now may be enough later.

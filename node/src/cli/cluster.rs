@@ -313,7 +313,7 @@ async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };
-    // Ignore failures, because older versions do not support this command.
+    // Ignore a failure, because a node that runs an older version does not support `Command::Settings`.
     if let Ok(Answer::Settings(settings)) = reply(node, Command::Settings).await {
         status.differences = differences(&settings);
     }

@@ -186,9 +186,9 @@ fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
 
 /// Restores a snapshot on a full node.
 ///
-/// This does the same as [`take`], and also records the snapshot's block as the *base*: the block from which
-/// the stored chain continues. A full node needs a base because it never receives the blocks below the
-/// snapshot. A member does receive them.
+/// Calls [`take`] to import the state, and also records the snapshot's block as the *base*. The stored chain
+/// continues from the base. A full node needs a base because it never receives the blocks below the snapshot.
+/// A member receives those blocks, so it needs no base.
 fn take_with_base(
     place: &StoppedNode,
     genesis: &Genesis,
@@ -197,8 +197,8 @@ fn take_with_base(
 ) -> Result<EnginePosition, ExitError> {
     let Manifest { height, hash, .. } = folder.offer().manifest;
     let writer = store.writer(Box::new(|_| {}));
-    // Record the base before replacing the state. This order is safe: if the restore is interrupted, the
-    // engine is not at the base's height, so the next start discards the base.
+    // Record the base before replacing the state. An interruption between the two steps is safe. The next
+    // start then finds that the engine is not at the base's height, and discards the base.
     block_on(writer.expect_base(Base { height, hash }))?;
     let restored = take(place, genesis, store, folder);
     if restored.is_err() {

@@ -74,8 +74,8 @@ async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
     }
 }
 
-/// Checks one condition, and returns the reason if it is unmet. If the node is unreachable, it may be
-/// restarting, so the condition counts as unmet and no error is returned.
+/// Checks one condition, and returns the reason if it is unmet. An unreachable node counts as an unmet
+/// condition rather than an error, because the node may be restarting.
 async fn check(node: &RunningNodeArgs, command: Command) -> Result<Option<String>, ExitError> {
     match reply(node, command).await {
         Ok(Answer::Status(status)) => Ok(behind(&status).map(|behind| behind.to_string())),

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 /// Maximum number of invalid transactions to search for. Once that many are found, the rest of the list is
 /// skipped.
 ///
-/// The limit is not reached in practice, because the `verdict` module removes most invalid transactions
-/// before the search.
+/// The limit is not reached in practice, because the `verdict` module predicts which transactions are
+/// invalid. Most of them are therefore removed before the search.
 pub const MAX_INVALID_TXS: usize = 16;
 
 #[doc(hidden)]
@@ -73,11 +73,12 @@ pub async fn search<P, E: From<String>>(
     }
 }
 
-/// Returns the length of the next prefix to test. The first `good` transactions are known to be valid, and
-/// the first `bad` transactions are known to contain an invalid one.
+/// Returns the length of the next prefix to test. The prefix of length `good` is known to be valid. The
+/// prefix of length `bad` is known to contain an invalid transaction.
 ///
-/// If there are uncertain transactions between these two positions, the prefix ends directly before or after
-/// the middle one of them. Otherwise it ends halfway between `good` and `bad`.
+/// If `uncertain` has transactions between these two positions, the function picks the middle one. The next
+/// prefix ends directly before or after that transaction. Otherwise the next prefix ends halfway between
+/// `good` and `bad`.
 fn middle(list: &[usize], uncertain: &BTreeSet<usize>, good: usize, bad: usize) -> usize {
     let mut places: Vec<usize> =
         (good..bad).filter(|at| uncertain.contains(&list[*at])).flat_map(|at| [at, at + 1]).collect();

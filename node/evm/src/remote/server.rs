@@ -1,4 +1,5 @@
-//! Serves the JSON-RPC gateway over HTTP and WebSocket.
+//! Serves the JSON-RPC gateway over HTTP and WebSocket. The gateway passes users' requests to the Ethereum
+//! client, but only for allowed methods.
 
 use std::collections::HashMap;
 use std::sync::Arc;

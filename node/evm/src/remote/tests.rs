@@ -275,7 +275,7 @@ async fn a_wrong_hint_changes_nothing() {
         ("prevRandao", json!(B256::ZERO)),
         ("withdrawals", json!([{ "index": "0x0" }])),
         ("extraData", json!("0x01")),
-        // The node does not check these two fields. The client detects that they are wrong.
+        // The node does not check the next two fields. The Ethereum client detects that they are wrong.
         ("stateRoot", json!(B256::ZERO)),
         ("blockHash", json!(B256::ZERO)),
     ] {

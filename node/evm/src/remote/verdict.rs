@@ -111,9 +111,11 @@ impl Before<'_> {
         }
         let nonce = tx.nonce();
         if nonce != projected.nonce {
-            // A nonce mismatch is not conclusive if the projected nonce may be wrong. That can happen in two
-            // ways. An EIP-7702 authorisation earlier in the block may have incremented this sender's nonce.
-            // Or an earlier uncertain transaction of this sender may not execute.
+            // A nonce mismatch makes the transaction invalid only if the projected nonce is reliable. The
+            // projected nonce is unreliable in two cases:
+            //
+            // - An EIP-7702 authorisation earlier in the block may have incremented this sender's nonce.
+            // - An earlier transaction of this sender is uncertain, so it may be skipped.
             return match (authorizes || projected.is_uncertain, nonce < projected.nonce) {
                 (true, _) => Verdict::Doubtful,
                 (false, true) => Verdict::Fails(Refusal::NonceTooLow { next: projected.nonce, nonce }),

@@ -123,9 +123,9 @@ impl Api {
             let tx = self.callable(&mut sandbox.env, request.clone())?;
             let done = sandbox.inspect(&tx, &mut inspector)?;
             let found = inspector.into_access_list();
-            // Adding an access list changes the gas that is left, so the transaction may take another path
-            // and access other slots. Therefore run it again with the list just found. Stop when the list no
-            // longer changes, an earlier list recurs, or the iteration limit is reached.
+            // An access list changes the transaction's gas costs, so the transaction may take another path
+            // and access other slots. Therefore run the transaction again with the list just found. Stop when
+            // the list no longer changes, an earlier list recurs, or the iteration limit is reached.
             if found == list || !seen.insert(format!("{found:?}")) || seen.len() > 16 {
                 let gas_used = U256::from(done.result.tx_gas_used());
                 let error = match done.result {

@@ -22,7 +22,7 @@ pub struct RpcError {
 }
 
 impl RpcError {
-    /// The error code used by `unavailable`.
+    /// The code of the errors that `RpcError::unavailable` creates.
     pub(crate) const UNAVAILABLE: i64 = -32002;
 
     /// Creates an error without data.

@@ -44,7 +44,8 @@ impl Api {
 }
 
 /// Runs a transaction with the given gas limit. Returns `None` if the limit is too low for the transaction to
-/// start, that is, below the intrinsic gas or the minimum cost of the calldata (EIP-7623).
+/// start. To start, a transaction must cover both its intrinsic gas and the minimum cost of its calldata
+/// (EIP-7623).
 fn attempt(sandbox: &mut Sandbox<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
     match sandbox.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
         Ok(done) => Ok(Some(done.result)),

@@ -38,8 +38,8 @@ pub trait Member: Send + Sync {
 /// Forwards requests to a list of members, with failover.
 pub struct Forward {
     members: Vec<Box<dyn Member>>,
-    /// Index of the member that responded most recently. The next request tries this member first, so that
-    /// later requests do not wait again for an unreachable member to time out.
+    /// Index of the member that responded most recently. Each request tries this member first, so that an
+    /// unreachable member does not delay every request by a timeout.
     preferred: AtomicUsize,
     /// Whether the warning "no reply from any member" has already been logged during the current outage.
     all_down: AtomicBool,
@@ -102,7 +102,8 @@ impl Forward {
 
     /// Sends a request to each member in turn until one responds.
     ///
-    /// A member that reports itself unavailable is skipped. Any other JSON-RPC error counts as its response.
+    /// A member that replies with the error code `RpcError::UNAVAILABLE` is skipped. Any other JSON-RPC error
+    /// is returned as the member's response.
     ///
     /// # Errors
     ///

@@ -15,8 +15,10 @@ use crate::tables::Account;
 /// Interval between comparisons of the pool with the queue.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time for which a transaction must have been in the pool before it is looked up in the queue, in seconds. A
-/// newer transaction may not have reached the queue yet, and would be dropped from the pool by mistake.
+/// Minimum time that a transaction spends in the pool before it is looked up in the queue, in seconds.
+///
+/// A transaction enters the pool before it reaches the queue. A lookup between these two steps would miss the
+/// transaction and drop it from the pool by mistake.
 const ENQUEUE_GRACE_SECS: u64 = 5;
 
 /// Lifetime of a pending transaction on a node without a queue, in seconds.
@@ -25,14 +27,15 @@ const EXPIRY_SECS: u64 = 3 * 60 * 60;
 /// Maximum number of transaction ids per query to the queue.
 const CHUNK: usize = 1_000;
 
-/// Fills the pool with the transactions that were queued before the restart, then runs until the node stops.
+/// Keeps the pool consistent with the queue until the node stops.
 ///
-/// Periodically drops pooled transactions that are no longer queued, for example because the leader rejected
-/// them.
+/// First fills the pool with `queued`, the transactions that were in the queue when the node started. Then
+/// periodically drops transactions from the pool that have left the queue, for example because the leader
+/// rejected them.
 pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
     let noting = api.clone();
-    // Ignore read errors. A transaction that is missing from the pool is still queued, and queries find it
-    // once it is in a block.
+    // Ignore read errors. Such an error only leaves transactions out of the pool. They stay in the queue, and
+    // queries find them once they are in a block.
     let _ = api.blocking(move || Ok(note(&noting, &queued)?)).await;
     loop {
         tokio::time::sleep(SYNC_INTERVAL).await;

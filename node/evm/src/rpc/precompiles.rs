@@ -18,7 +18,8 @@ impl Replaced {
     ///
     /// # Errors
     ///
-    /// Returns an error if the overrides conflict, or move an account that is not a precompile.
+    /// Returns an error if the overrides conflict, or if they try to move an account that is not a
+    /// precompile.
     pub(super) fn by(state: &StateOverride, spec: SpecId) -> Result<Self, RpcError> {
         let known = Precompiles::new(PrecompileSpecId::from_spec_id(spec));
         let mut replaced = Vec::new();

@@ -13,8 +13,8 @@ use super::error::RpcError;
 pub(super) const BLOBS: u8 = 3;
 
 impl Api {
-    /// Converts a request into an EVM transaction, and disables the checks in `env` that apply only to signed
-    /// transactions.
+    /// Converts a request into an EVM transaction. Also changes `env` to disable the checks that apply only
+    /// to signed transactions.
     pub(super) fn callable(
         &self,
         env: &mut EvmEnv,

@@ -96,7 +96,8 @@ impl Api {
 
     /// Handles the requests of a batch in order.
     ///
-    /// Consecutive reads share a blocking thread, and consecutive transactions share a disk write.
+    /// Consecutive read requests run on one blocking thread. Consecutive transactions are queued with one
+    /// disk write.
     async fn respond_to_batch(
         &self,
         mut left: VecDeque<Element>,

@@ -93,8 +93,8 @@ fn system_contracts(chain: &Chain, time: u64) -> Value {
     })
 }
 
-/// Returns the EIP-6122 fork hash. It is a checksum over the genesis hash and the activation times of the
-/// forks that start later than the genesis, but no later than `time`.
+/// Returns the EIP-6122 fork hash: a checksum over the genesis hash and the activation times of forks. It
+/// covers the forks that activate after the genesis, up to and including `time`.
 fn fork_id(chain: &Chain, genesis: B256, time: u64) -> Bytes {
     let mut sum = crc32(u32::MAX, genesis.as_slice());
     let first = chain.genesis().timestamp;

@@ -22,11 +22,11 @@ use crate::tables::{Key, damaged};
 /// Maximum number of slots in a response. Clients continue from `nextKey`.
 const MAX_SLOTS: u64 = 10_000;
 
-/// Maximum number of an account's stored slot keys that one request hashes.
+/// Maximum number of stored slot keys that are hashed for one request.
 ///
 /// A response contains the key of each slot, but the trie holds only the hashes of the keys. To find the
-/// keys, the handler hashes the account's stored keys and compares the results. If it finds no match for a
-/// slot, it returns that slot with a null `key`.
+/// keys, the handler hashes the account's stored keys and compares the results with the hashes in the trie. A
+/// slot without a match is returned with a null `key`.
 const MAX_HASHED_SLOTS: usize = 50_000;
 
 impl Api {

@@ -21,7 +21,7 @@ use crate::tx::Sent;
 /// Maximum number of subscriptions per connection.
 const MAX_SUBSCRIPTIONS: usize = 100;
 
-/// Maximum number of undelivered notifications. The connection is closed if a client lags further.
+/// Maximum number of undelivered notifications. The connection is closed if a slow client exceeds this limit.
 const MAX_NOTIFICATIONS: usize = 1_000;
 
 /// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
@@ -143,7 +143,7 @@ struct Feed {
 
 impl Feed {
     /// Queues a notification. If the client reads too slowly, returns `false` and closes the connection, so
-    /// that the client notices the gap.
+    /// that the client notices that it has missed notifications.
     fn send(&self, result: &Value) -> bool {
         let params = json!({ "subscription": self.id, "result": result });
         let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });

@@ -26,8 +26,8 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 impl Api {
     /// Submits a signed transaction.
     ///
-    /// On success, the transaction is durable on a member. That member forwards it to each new leader until
-    /// it is in a block.
+    /// On success, the transaction is durable on a member. That member forwards the transaction to each new
+    /// leader until a block contains it.
     pub(super) async fn send(&self, raw: Bytes) -> Result<B256, RpcError> {
         self.send_all(vec![raw]).await.pop().expect("one answer for each")
     }
@@ -90,9 +90,9 @@ impl Api {
             // The member already knows the transaction, so an earlier attempt succeeded and only its response
             // was lost.
             Err(error) if answer.repeated && error.message == Refusal::Known.to_string() => {}
-            // An earlier attempt may have succeeded, and the transaction may already be in a block. In that
-            // case the retry failed only because the nonce is now used. Look the transaction up, and report
-            // success if a member has it.
+            // The response to an earlier attempt was lost, and that attempt may have put the transaction into
+            // a block. The retry then fails only because the nonce is already used. Look the transaction up,
+            // and report success if a member has it.
             Err(error) if answer.repeated => {
                 let found = members.send_request("eth_getTransactionByHash", json!([hash])).await;
                 if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
@@ -112,9 +112,9 @@ impl Api {
     fn show_pending(&self, sent: Sent, id: Hash) -> Result<(), RpcError> {
         let (sender, nonce, hash) = (sent.signer(), sent.nonce(), *sent.tx_hash());
         self.shared.pool.note(PendingTx { tx: sent.into(), id, since: pending::time(self) });
-        // The engine removes a transaction from the pool when it executes that transaction. The engine may
-        // have executed this one before the insertion above, and the new entry would then stay in the pool.
-        // The account's nonce reveals that case, so check it and remove the entry here.
+        // The engine removes a transaction from the pool when it executes the transaction. If the engine
+        // executed this transaction before the insertion above, nothing removes the new entry. Detect that
+        // case from the account's nonce, and remove the entry here.
         let account = state::account(self.backend.as_ref(), sender)?.unwrap_or(Account::EMPTY);
         if nonce < account.nonce {
             self.shared.pool.forget(&hash);

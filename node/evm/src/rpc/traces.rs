@@ -139,8 +139,8 @@ pub(super) fn run_again(sandbox: &mut Sandbox<'_>, tx: &TxEnv) -> Result<(), Rpc
 
 /// Adds code hashes to a prestate trace, because clients cache code by hash.
 ///
-/// In diff mode, the trace also shows the state after the transaction. In that part, an account gets a code
-/// hash only if the transaction changed the account's code.
+/// In diff mode, the trace has a second part, `post`, with the state after the transaction. An account in
+/// `post` gets a code hash only if the transaction changed the account's code.
 fn add_code_hashes(
     frame: &mut PreStateFrame,
     sandbox: &Sandbox<'_>,

@@ -2,8 +2,9 @@
 //!
 //! `scripts/ethereum-tests.sh` downloads a release of ethereum/execution-spec-tests and runs this module.
 //!
-//! Test transactions take the production path: decoding, sender recovery, then `Builder::block`, which
-//! executes them and writes state, tries and receipts. Each test ends by reverting its blocks.
+//! The tests' transactions pass through the same code as in production: decoding, sender recovery, then
+//! `Builder::block`. That function executes them and writes state, tries and receipts. Each test ends by
+//! reverting its blocks.
 
 mod blocks;
 mod rig;

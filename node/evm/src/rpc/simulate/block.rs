@@ -44,7 +44,7 @@ struct ExecutedCall {
     sender: Address,
     result: ExecutionResult,
     logs: Vec<Event>,
-    /// Whether the call's gas limit was lowered to the simulation's remaining budget.
+    /// Whether the call's gas limit was lowered to the gas that the whole simulation has left.
     capped: bool,
 }
 

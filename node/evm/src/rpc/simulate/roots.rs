@@ -24,9 +24,11 @@ pub(super) struct Change {
 pub(super) struct Roots<'a> {
     backend: &'a dyn Backend,
     base: Header,
-    /// The tries, or `None` until they are first needed. A failed read resets them to `None`, and they are
-    /// then rebuilt. A read can fail if the engine executes a real block meanwhile, because that changes the
-    /// stored trie nodes.
+    /// The tries, or `None` until they are first needed.
+    ///
+    /// The engine may execute a real block during the simulation. That block changes the stored trie nodes,
+    /// so reading a node can fail. After a failed read, this field is reset to `None` and the tries are
+    /// rebuilt.
     trees: Option<State<'a>>,
     blocks: Vec<Change>,
 }
@@ -43,8 +45,8 @@ impl<'a> Roots<'a> {
         Self { backend, base, trees: None, blocks: vec![] }
     }
 
-    /// Applies the next block's changes and returns the state root. Returns zero if the base block is too old
-    /// for its tries to be rebuilt.
+    /// Applies the next block's changes and returns the state root. Returns zero if the tries cannot be
+    /// rebuilt because `base`, the block on which the simulation builds, is too old.
     pub(super) fn next(&mut self, change: Change) -> Result<B256, StoreError> {
         self.blocks.push(change);
         match self.trees.is_some() || has_trees(self.backend, &self.base)? {

@@ -1,8 +1,8 @@
 //! Runs Ethereum's blockchain tests, which contain both valid and invalid blocks.
 //!
-//! The engine only builds blocks and cannot import them. The runner therefore rebuilds each fixture block
-//! from its transactions. If the fixture block is valid, the rebuilt block must be identical to it. If it is
-//! invalid, the engine must not reproduce it.
+//! The engine only builds blocks and cannot import them. The runner therefore rebuilds each block of a
+//! fixture from the block's transactions. A valid block must be reproduced exactly. An invalid block must not
+//! be reproduced.
 
 use std::collections::BTreeMap;
 
@@ -127,8 +127,8 @@ fn run_one(test: &Test) -> Result<Outcome, String> {
     Ok(Outcome::Passed)
 }
 
-/// Builds a fixture block's transactions on top of the latest block. The engine computes the base fee, blob
-/// fee and roots itself.
+/// Builds a block from the transactions in `parts`, on top of the latest block. The engine computes the base
+/// fee, blob fee and roots itself.
 fn build(rig: &mut Rig, parts: &Parts) -> Result<Built, String> {
     let (header, parent) = (&parts.header, rig.last());
     let attributes = NextEvmEnvAttributes {
@@ -163,8 +163,8 @@ fn take(rig: &mut Rig, parts: Parts) -> Result<(), String> {
 /// Checks that the engine does not reproduce an invalid block. `exception` is the validation error that the
 /// fixture expects.
 ///
-/// If the error concerns the block, the build must fail or produce a different header. If it concerns a
-/// transaction, the engine must skip a transaction.
+/// For a `BlockException`, the build must fail or produce a different header. For a `TransactionException`,
+/// the engine must skip a transaction.
 fn refuse(rig: &mut Rig, parts: &Parts, exception: &str) -> Result<(), String> {
     let Ok(built) = build(rig, parts) else {
         return match exception.contains("BlockException") {

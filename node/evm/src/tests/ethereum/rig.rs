@@ -25,7 +25,8 @@ const FORKS: [&str; 8] = ["Cancun", "Prague", "Osaka", "BPO1", "BPO2", "BPO3", "
 /// Skip reason for tests with blob transactions, which the engine rejects during decoding.
 pub const BLOBS: &str = "blob transactions, which a chain of Baton refuses";
 
-/// Skip reason for tests whose genesis has accounts with storage but neither code nor a nonce.
+/// Skip reason for tests whose genesis has a storage-only account: one with storage, but without code or a
+/// nonce.
 pub const ONLY_STORAGE: &str = "accounts with storage alone, which a genesis may not have";
 
 /// The accounts of a state.

@@ -1,4 +1,5 @@
-//! Tests the fixture runner itself: correct fixtures pass, and fixtures with a changed value fail.
+//! Tests the code that runs Ethereum's test fixtures: correct fixtures pass, and fixtures with a changed
+//! value fail.
 
 use std::collections::BTreeMap;
 
