@@ -16,7 +16,8 @@ use bytes::Bytes;
 pub enum Sender {
     /// A sitting: a client's session with one node. Each sitting has a unique number.
     Sitting(u64),
-    /// The client that checks, at the end of a run, that the node with this index accepts transactions.
+    /// The client that runs at the end of a simulation. It checks that the node with this index accepts
+    /// transactions.
     Asking(usize),
     /// The client that forces transactions through DA.
     Forcing,

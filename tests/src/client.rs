@@ -28,8 +28,9 @@ struct Attempt {
     /// Whether the transaction was submitted more than once. If so, its order is not checked, because any of
     /// the submissions may be the committed one.
     repeated: bool,
-    /// Whether the transaction was both posted and forced. The forced copy is owed even if an earlier block has the
-    /// posted one, so the chain may contain it in two blocks.
+    /// Whether the transaction was both posted to a node and forced through DA. The chain must include the
+    /// forced copy even if an earlier block has the posted copy. The transaction may therefore be in two
+    /// blocks.
     also_forced: bool,
 }
 
@@ -131,7 +132,8 @@ impl Oracle {
     ///
     /// # Panics
     ///
-    /// Panics if an earlier execution had other results. A client's result would then depend on the member that replies.
+    /// Panics if an earlier execution of the block had other results. All members must give a client the same
+    /// result.
     pub(crate) fn record_results(&self, Executed { height, hash, results, .. }: &Executed) {
         let first = self.lock().results.entry(*hash).or_insert_with(|| results.clone()).clone();
         assert!(first == *results, "P3: two executions of block {height} gave {first:?} and {results:?}");
@@ -142,7 +144,7 @@ impl Oracle {
         self.lock().attempt(tx).also_forced = true;
     }
 
-    /// Returns the transactions that a node has accepted, and whose commit no client has seen yet.
+    /// Returns the transactions that `node` has accepted and that no client has seen committed yet.
     pub(crate) fn accepted_by(&self, node: usize) -> Vec<Hash> {
         let is_open = |attempt: &Attempt| attempt.ack == Ack::Accepted && attempt.accepted_by.contains(&node);
         self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()

@@ -118,7 +118,7 @@ pub struct ClusterPlan {
     pub weather: Weather,
     /// Number of log entries between two Raft snapshots.
     pub snapshot_after: u64,
-    /// Number of log entries that are kept although a snapshot covers them.
+    /// Number of log entries that are kept after a Raft snapshot has covered them.
     pub keep_entries: u64,
     /// A function that changes each node's wiring before the node starts.
     pub adjust: Option<AdjustNode>,
@@ -126,8 +126,9 @@ pub struct ClusterPlan {
     pub fsync: Duration,
     /// Index of the initial member that is a witness.
     pub witness: Option<usize>,
-    /// Whether the nodes get the instrumentation that histories need. Each engine is then controlled by a
-    /// script, proposals and acknowledgements are checked, and each disk is copied whenever its node starts.
+    /// Whether the nodes get the instrumentation that histories need. A `Script` can then inject faults into
+    /// each engine. Proposals and Raft acknowledgements are checked, and each disk is copied whenever its
+    /// node starts.
     pub observed: bool,
     /// The newest command version that each node supports, by node index. This simulates other releases of
     /// Baton.
@@ -150,7 +151,7 @@ pub struct ClusterPlan {
     pub snapshots_every: Option<u64>,
     /// Number of recent blocks that each member keeps. `None` keeps all blocks.
     pub keep_blocks: Option<u64>,
-    /// Unusual settings of all members.
+    /// Settings that select rarely used code paths in all members.
     pub tuning: Tuning,
     /// Whether replies of Raft and the signer can be delayed.
     pub delays_replies: bool,
@@ -527,8 +528,8 @@ impl Cluster {
         self.restart_with(index, Cut::Never);
     }
 
-    /// Like `restart`, but schedules a power failure for the node. `cut` selects the operation, such as a
-    /// disk write, before which the power fails. `lost_power` lists the node once the power has failed.
+    /// Like `restart`, but schedules a power failure for the node. The power fails just before the effect
+    /// that `cut` selects, such as a disk write. From then on, `lost_power` lists the node.
     pub fn restart_with(&mut self, index: usize, cut: Cut) {
         let host = self.hosts[index].clone();
         host.prepare(Power::new(cut));
@@ -623,7 +624,8 @@ impl Cluster {
         answer
     }
 
-    /// Returns why each running node is ineligible or does not produce, for failure messages. Lets time pass.
+    /// Returns each running node's reasons for being ineligible or for not producing. The text is for failure
+    /// messages. Advances virtual time.
     pub(crate) fn obstacles(&mut self) -> String {
         let ask = |node: Rc<Node>| async move { node.ports().supervisor.send(GetSupervisorView).await };
         let up: Vec<usize> = self.up().collect();

@@ -260,8 +260,8 @@ impl Execution for FakeEngine {
     }
 
     /// Executes a block, using a hint if there is one. A hint is the block as the leader's engine built it.
-    /// Without a matching hint, this engine pretends to build the block itself, so the call takes twice as
-    /// long.
+    /// Without a matching hint, this engine first pretends to build the block itself. The call then takes
+    /// twice as long as with a hint.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,

@@ -32,7 +32,8 @@ use crate::run::SimClock;
 /// Start-up options of a full or light node.
 #[derive(Clone, Debug)]
 pub struct FollowPlan {
-    /// The machine to run on. Create it with `Machine::another`, so that it shares the producer's DA layer.
+    /// The machine to run on. Create it with `Machine::another`, so that it shares the DA layer with the node
+    /// that makes the blocks.
     pub machine: Machine,
     /// The machine's power switch.
     pub power: Power,
@@ -293,10 +294,11 @@ fn settings(plan: &FollowPlan) -> Settings {
     }
 }
 
-/// Checks the follower's chain against the producer's.
+/// Checks the chain of a full node (`follower`) against the chain of the node that made the blocks
+/// (`producer`).
 ///
-/// The follower must have the same headers and data at every height, with valid signatures and no gaps. Every
-/// block that it counts as included must be on DA.
+/// The full node must have the same headers and data at every height, with valid signatures and no gaps.
+/// Every block that the full node counts as included must be on DA.
 ///
 /// # Panics
 ///

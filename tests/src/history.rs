@@ -81,14 +81,14 @@ pub struct Shape {
     pub learners: usize,
     /// Whether the last voter is a witness.
     pub witness: bool,
-    /// Voters that start as an older release of Baton. The other nodes also support a newer command version.
-    /// If the list is empty, all nodes run the version of this build.
+    /// Voters that start as an older release of Baton. The other nodes support a newer command version than
+    /// these voters do. If the list is empty, all nodes run the version of this build.
     pub older: Vec<usize>,
     /// Time between two blocks.
     pub block_time_ms: u64,
     /// Number of log entries between two Raft snapshots.
     pub snapshot_after: u64,
-    /// Number of log entries that are kept although a snapshot covers them.
+    /// Number of log entries that are kept after a Raft snapshot has covered them.
     pub keep_entries: u64,
     /// The network conditions while no fault is active.
     pub weather: Storm,
@@ -113,7 +113,7 @@ pub struct Shape {
     /// The limits of each node.
     #[serde(default)]
     pub limits: Limits,
-    /// Unusual settings of all members.
+    /// Settings that select rarely used code paths in all members.
     #[serde(default)]
     pub tuning: Tuning,
 }
@@ -121,7 +121,8 @@ pub struct Shape {
 /// Settings that select rarely used paths in all members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tuning {
-    /// Whether leaders sign one block ahead, as with very short block times.
+    /// Whether a leader signs a block before the previous block's signature is in the log. Real leaders do
+    /// this at very short block times.
     pub signs_ahead: bool,
     /// Size limit of one append request. A leader splits larger requests.
     pub append_bytes: Option<u64>,
@@ -256,7 +257,7 @@ pub enum What {
     Rejected { node: Who },
     /// A client posts a transaction to a node and also forces it through DA. Applies only to the key-value app.
     PostedAndForced { node: Who },
-    /// A node's disk watch reports low free space for a while. Writes still succeed.
+    /// A node's disk watch, which monitors free space, reports low space for a while. Writes still succeed.
     LowSpace { node: Who, for_ms: u64 },
 }
 
@@ -406,10 +407,11 @@ impl History {
         Self::with(Form::USUAL, seed)
     }
 
-    /// Returns the outcome of a seed's history, which is run only once per process and then cached.
+    /// Returns the outcome of a seed's history. The history runs only once per process, and its outcome is
+    /// cached.
     ///
-    /// The events are kept only if a promise was broken. The calling thread must not have a planted bug
-    /// (mutation) enabled.
+    /// The events are kept only if a promise was broken. The calling thread must have no mutation enabled. A
+    /// mutation is a bug that is planted on purpose.
     #[must_use]
     pub fn outcome_of(seed: u64) -> Arc<Outcome> {
         cache::outcome(seed)

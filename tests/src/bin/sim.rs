@@ -168,9 +168,9 @@ fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
     let version = version();
     let mut campaign = match Campaign::take_up(&state, &version, run.shape, run.seeds.clone()) {
         saved if run.state.is_some() => saved?,
-        // Without `--state`, a saved run is resumed only if it is unfinished and the sources have no
-        // uncommitted changes. Such changes may have been edited since the progress was saved, so the saved
-        // results may be for other code.
+        // Without `--state`, resume a saved run only if it is unfinished. The sources must also be free of
+        // uncommitted changes. The version string does not identify such changes, so the saved results may be
+        // for other code.
         Ok(saved) if !saved.is_done() && !version.ends_with("-dirty") => saved,
         Ok(_) | Err(CampaignError::Other { .. }) => Campaign::new(&version, run.shape, run.seeds.clone()),
         Err(error) => return Err(error.into()),

@@ -34,8 +34,8 @@ struct Connection {
     replay_window: u64,
 }
 
-/// How long a client waits for an outcome. The timeout is longer than a history. If a reply never comes, the
-/// client is therefore still waiting at the end of the run, and a check notices that.
+/// How long a client waits for an outcome. The timeout is longer than a history. A client that never gets a
+/// reply is therefore still waiting at the end of the run, where a check detects it.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Connection {
@@ -66,8 +66,8 @@ impl Connection {
             }
         }
         // The regular checks cannot see the queue of a sequencer that the test has replaced, so the queue
-        // limit is checked here instead. Posts without a sitting are not checked. They may repeat a known
-        // transaction, which needs no room in the queue.
+        // limit is checked here instead. Posts without a sitting are skipped. Such a post may repeat a known
+        // transaction, and a node accepts a repeat even if its queue is full.
         if self.is_sequencer_replaced
             && sitting.is_some()
             && let Ok(view) = node.ports().sequencer.view.send(GetQueueView).await
@@ -121,9 +121,8 @@ impl Cluster {
     pub(crate) fn serve(&mut self, index: usize, tx: Tx) -> Rc<RefCell<Option<Place>>> {
         let connection = self.connection(index);
         connection.oracle.attempt(&tx);
-        // Every retry carries the height that the chain had at the first attempt. A late retry may arrive
-        // when the original has already left the replay window. The node needs the height to recognise that
-        // case.
+        // Every retry carries the chain's height at the first attempt. A late retry may arrive after the
+        // original has left the replay window. The node uses the height to recognise such a retry.
         let since = Some(self.hosts[index].tip().height);
         self.begin(index, move |node| async move {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));

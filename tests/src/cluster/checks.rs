@@ -77,7 +77,7 @@ pub(super) struct Checks {
     pub(super) notes: Recorder,
 }
 
-/// A leader at the moment of its election.
+/// The state of a leader at the moment of its election.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Elected {
     /// The index of the leader.
@@ -188,7 +188,8 @@ impl Checks {
         self.may_roll_back.insert(index);
     }
 
-    /// Checks that no member with an intact disk is treated as rolled back (A11). Its votes would be ignored.
+    /// Checks that no member with an intact disk is treated as rolled back (A11). The other members ignore
+    /// the votes of a rolled-back member.
     fn rollback_reports(&self, hosts: &[Rc<Host>]) {
         for intact in
             hosts.iter().map(|host| host.index()).filter(|index| !self.may_roll_back.contains(index))
@@ -268,12 +269,13 @@ impl Checks {
         }
         if tracked.starts != starts {
             tracked.starts = starts;
-            // After a restart, the guard knows only the term in its file, so the expected term is reset to
-            // that one.
+            // After a restart, the guard knows only the term in its file. Reset the expected term to the
+            // file's term.
             //
             // The previous boot may have seen a newer term without saving it, because repeating a known
-            // signature does not write the file. It is safe to forget that term. The guard remembers terms in
-            // order to refuse the producers of older terms, and those producers ended with the process.
+            // signature does not write the file. It is safe to forget the newer term. The guard remembers
+            // terms in order to refuse the producers of older terms, and those producers ended with the
+            // process.
             tracked.signed_under = host.with_machine(|machine| match slot::judge(&machine.guard.slots()) {
                 Verdict::Rules { record, .. } => record.term,
                 _ => Term(0),
@@ -355,8 +357,9 @@ impl Checks {
         self.notes.note(Some(index), || EventKind::Leads { term });
     }
 
-    /// Checks that a full queue does not grow (P9). The size alone is not checked: a crash undoes unsynced
-    /// removals, so a restarted node's queue may exceed its limit.
+    /// Checks that a full queue does not grow (P9). A queue may exceed its limit after a restart, because a
+    /// crash undoes unsynced removals. The check therefore fails only if the queue grows to a size above the
+    /// limit.
     fn queue(&mut self, host: &Host) {
         let Some(metrics) = host.metrics() else { return };
         let tracked = self.tracked.entry(host.index()).or_default();
@@ -496,8 +499,9 @@ impl Checks {
                             || !host.uses_machine_guard(),
                         "I11: n{index} signed {height} while its guard is at {guarded:?}"
                     );
-                    // Skip this check for signatures of an earlier boot. The signer relied on the store's
-                    // contents at that time, and the crash may have lost some of them.
+                    // `up_to` is limited only when the signatures come from an earlier boot. Skip this check
+                    // for those signatures. The signer relied on the store's contents at that time, and the
+                    // crash may have lost some of the contents.
                     if up_to == usize::MAX {
                         check_recoverable(host, height);
                     }

@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    /// Cuts or restores these members' peer-to-peer links, if the plan has `partitions_cut_peers`.
+    /// Cuts or restores the peer-to-peer links of `members`, if `ClusterPlan::partitions_cut_peers` is set.
     pub(super) fn cut_from_peers(&self, members: &[usize], cut: bool) {
         let Some(net) = self.plan.p2p.as_ref().filter(|_| self.plan.partitions_cut_peers) else { return };
         for member in members {
@@ -181,8 +181,8 @@ impl Cluster {
         let host = self.hosts[index].clone();
         let machine = host.machine().twin(host.image()?);
         let addresses = (0..self.hosts.len()).map(address).collect();
-        // Skip an empty copy. A machine with an empty disk would not share the original's identity, only its
-        // name.
+        // Skip an empty copy. The second machine must have the original's identity, and an empty disk stores
+        // no identity.
         let holds = machine.disk.holds_anything();
         self.checks.expect_rollback(index);
         holds.then(|| self.start_guest(machine, Bootstrap::Join(addresses), Some(index)))
@@ -193,8 +193,8 @@ impl Cluster {
     pub(crate) fn start_stray(&mut self, like: usize) -> Option<usize> {
         let model = self.hosts[like].machine();
         let chain = ChainId { name: model.genesis.chain_id.clone(), genesis: model.genesis.hash() };
-        // Skip a guard that records no header yet. Such a guard could not prevent the standalone node from
-        // signing.
+        // Skip a guard that records no header yet. The test expects the guard to stop the standalone node
+        // from signing, and an empty guard cannot do that.
         Guard::open(&model.guard.slots(), &chain).ok()??.guarded()?;
         let machine = model.another(FIRST_GUEST + self.guests.len());
         machine.guard.replace(model.guard.slots());
@@ -210,7 +210,8 @@ impl Cluster {
         guest
     }
 
-    /// Sends a node the report of its disk watch: free space is low, or is sufficient again.
+    /// Sends a node's actors a report in the name of the disk watch, which monitors free space. `is_low`
+    /// selects whether the report is of low or of sufficient space.
     pub(crate) fn report_low_space(&mut self, index: usize, is_low: bool) {
         let trouble = is_low.then(|| format!("7 {LOW_DISK_MARKER}"));
         drop(self.begin(index, move |node| async move {
@@ -231,7 +232,8 @@ impl Cluster {
         self.net.gone(&address(index));
     }
 
-    /// Returns the script that controls a node's engine. It has an effect only if the plan has `observed`.
+    /// Returns the script that injects faults into a node's engine. The script works only if
+    /// `ClusterPlan::observed` is set.
     #[must_use]
     pub fn script(&self, index: usize) -> Script {
         self.hosts[index].script().clone()
@@ -287,7 +289,8 @@ impl Cluster {
         let ineligible = &metrics.supervisor.ineligible;
         !Part::ALL.into_iter().any(|part| {
             let gauge = ineligible.get(&ByPart { part: part.name() });
-            // A missing gauge means that the supervisor has not yet assessed this part.
+            // A part is one condition of eligibility, such as a healthy disk. A missing gauge means that the
+            // supervisor has not yet assessed this part.
             gauge.is_none_or(|gauge| gauge.get() != 0)
         })
     }
@@ -313,8 +316,8 @@ impl Cluster {
         self.hosts[index].id()
     }
 
-    /// Returns whether the node `who` has seen the current boot of the node `other`. Until then, `who` cannot
-    /// distinguish `other` from a machine that runs on a copy of `other`'s disk.
+    /// Returns whether the node `who` has seen the current boot of the node `other`. Before that, `who`
+    /// cannot distinguish `other` from a machine that runs on a copy of `other`'s disk.
     pub(crate) fn has_met(&self, who: usize, other: usize) -> bool {
         let (storage, life) = (self.hosts[other].storage(), self.hosts[other].boot());
         let seen = self.hosts[who].with_machine(|machine| {
@@ -331,7 +334,8 @@ impl Cluster {
     pub(crate) fn can_spare(&self, index: usize) -> bool {
         let Some(membership) = self.membership() else { return false };
         let voters: BTreeSet<MemberId> = membership.membership().voter_ids().collect();
-        // With two voters, the remaining voter would have no quorum to remove the lost one.
+        // At least three voters are needed. With two voters, the remaining voter has no quorum to remove the
+        // lost one.
         if voters.len() < 3
             || !voters.contains(&self.id_of(index))
             || membership.membership().get_joint_config().len() > 1

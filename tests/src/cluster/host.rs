@@ -58,7 +58,7 @@ pub(crate) struct Host {
     touched: Touched,
     /// Controls the duration of disk syncs.
     gate: SyncGate,
-    /// Controls the engine, if the plan has `observed`.
+    /// Injects faults into the engine, if `ClusterPlan::observed` is set.
     script: Script,
     /// Whether the connection to DA is cut.
     da_cut: Arc<AtomicBool>,
@@ -73,7 +73,8 @@ pub(crate) struct Host {
     delays: Delays,
     /// Whether the node uses the built-in sequencer, which keeps its queue in the store.
     uses_stored_queue: Cell<bool>,
-    /// Number of blocks in its replay window. A test may have changed it from the plan's value.
+    /// Number of blocks in the node's replay window. A test may have changed the number from the plan's
+    /// value.
     replay_window: Cell<u64>,
     /// Number of clients that wait for an outcome in this boot.
     open_waits: RefCell<Rc<Cell<usize>>>,
@@ -86,7 +87,8 @@ pub(crate) struct Host {
     damage_before: Cell<u64>,
     /// The store's boot counter at the most recent start.
     boot: Cell<u64>,
-    /// Whether the store may be damaged. If so, the node may refuse to start or require manual intervention.
+    /// Whether the store may be damaged. If so, the checks allow the node to refuse to start, or to require
+    /// manual intervention.
     damage_expected: Cell<bool>,
     refused_to_start: Cell<bool>,
     /// A copy of the disk from before the current boot.
@@ -263,7 +265,8 @@ impl Host {
         &self.executions
     }
 
-    /// Returns whether the node's signer uses the machine's guard. A replaced signer may have its own.
+    /// Returns whether the node's signer uses the guard file of the simulated machine. A test may replace the
+    /// signer with one that keeps its guard elsewhere.
     pub(super) fn uses_machine_guard(&self) -> bool {
         self.plan.adjust.is_none() || self.machine.borrow().guard.slots() != Slots::Missing
     }
@@ -290,7 +293,7 @@ impl Host {
         self.open_waits.borrow().clone()
     }
 
-    /// Delays the replies of a port from now on. Has an effect only if the plan has `delays_replies`.
+    /// Delays the replies of a port from now on. Works only if `ClusterPlan::delays_replies` is set.
     pub(crate) fn delay(&self, port: Port, by: Duration) {
         self.delays.of(port).set(by);
     }

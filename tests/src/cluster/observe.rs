@@ -38,19 +38,20 @@ pub(super) struct Observers {
     pub(super) oracle: Oracle,
     /// The log that receives every signature, from any signer.
     pub(super) audit: MemoryAudit,
-    /// Receives the relay's address when the node starts. The relay sits between Raft and the supervisor.
+    /// Slot for the relay's address, which is filled when the node starts. The relay sits between Raft and
+    /// the supervisor, and can delay leadership notifications.
     pub(super) relay: Rc<RefCell<Option<Addr<Relay>>>>,
 }
 
 impl Observers {
-    /// Observes the engine and the signer. Every simulated cluster needs these two.
+    /// Observes the engine and the signer. Every simulated cluster needs both observers.
     pub(super) fn attach(&self, wiring: &mut Wiring) {
         self.executions.observe(wiring, self.oracle.clone());
         signer::observe(wiring, &self.audit, &self.power);
     }
 
-    /// Observes proposals and acknowledgements, and lets a history delay leadership notifications. The test's
-    /// own interceptors stay in place.
+    /// Observes proposals and Raft acknowledgements, and lets a history delay leadership notifications. Any
+    /// interceptors that the test has put between the actors stay in place.
     pub(super) fn intercept(&self, wiring: &mut Wiring, append_bytes: Option<usize>) {
         let (slot, index, disk) = (self.relay.clone(), self.index, self.disk.clone());
         let inner = wiring.parts.transport.clone();
@@ -104,7 +105,7 @@ impl Delays {
     }
 }
 
-/// Adds an interceptor in front of the existing one.
+/// Adds the interceptor `outer` in front of any interceptor that `slot` already holds.
 fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 'static) {
     let inner = slot.take();
     *slot = Some(Between::new(move |ports| match inner {
@@ -116,8 +117,8 @@ fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 
 /// Lets a test adjust the wiring of a node in a history.
 ///
 /// This function first puts a running DA adapter into `wiring.da`, so that the test can wrap or replace it.
-/// If the test does neither, that adapter is discarded and the node starts its own. This is necessary because
-/// the test may have changed the DA layer or the DA settings, and only a new adapter uses these changes.
+/// If the test leaves the adapter as it is, the adapter is discarded and the node starts a new one. The test
+/// may have changed the DA layer or the DA settings, and only a new adapter uses these changes.
 ///
 /// If the test replaces the simulated engine, state snapshots are disabled. Snapshots require the engine's
 /// state to be in the node's store, and the test's engine does not keep its state there.

@@ -49,8 +49,8 @@ impl Handler<ProposeBlock> for Proposals {
         Box::pin(reply.map(move |answer, this, _| {
             let answer = answer.unwrap_or_else(|error| Err(ProposeError::Unknown(error.to_string())));
             if let Some((.., what)) = sibling {
-                // The sibling is allowed if Raft replies that the producer's term is over. A producer may
-                // learn of that late, and Raft appends nothing in this case.
+                // The sibling is allowed if Raft replies that the producer's term is over. Raft appends
+                // nothing in this case, and the producer may not have known yet that its term had ended.
                 let is_over =
                     matches!(&answer, Err(ProposeError::NotLeader { term, .. }) if *term > grant.term);
                 assert!(

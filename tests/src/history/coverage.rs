@@ -89,7 +89,7 @@ pub enum Situation {
     FullReopened,
     /// A light node caught up.
     LightLevel,
-    /// A leader without a connection to DA was replaced by a member that had one.
+    /// A leader without a connection to DA was replaced by a member with a connection.
     DaSucceeded,
     /// A removed member that kept running refused a client's transaction.
     RemovedRefused,

@@ -40,7 +40,7 @@ pub(super) const RESUME_AGAIN_MS: u64 = 200;
 
 /// A scheduled action, usually the end of a fault.
 pub(super) enum Action {
-    /// Applies a triggered fault.
+    /// Applies a fault that an event has triggered (`What::On`).
     Deed(What),
     /// Ends the delay of a node's port.
     Delay(usize, Port),
@@ -61,8 +61,8 @@ pub(super) enum Action {
     DaOf(usize),
     Guard(usize),
     Resume,
-    /// Polls a node's shutdown. Once the shutdown is complete, the node stays down for this many
-    /// milliseconds.
+    /// Polls a node's shutdown. Once the shutdown is complete, the node stays down. The last field is the
+    /// downtime in milliseconds.
     Stopped(usize, Stopping, u64),
     Guest(usize),
     WrongCluster(usize),
@@ -220,7 +220,8 @@ impl Driver {
                     Among::Da => "da.",
                 };
                 self.cluster.host(index).power().cut_at(prefix, *after);
-                // A guard record fills only the start of its slot. A tear behind it would damage nothing.
+                // A guard record fills only the first bytes of its slot in the guard file. Tear the write
+                // within those bytes, so that the record is damaged.
                 let torn_bytes = usize::try_from(self.now_ms() % GUARD_RECORD_BYTES).unwrap_or_default();
                 self.cluster.machine(index).guard.tear_at(torn_bytes);
                 self.pending_crashes.insert(index, (*left, *down_ms));
@@ -442,8 +443,8 @@ impl Driver {
         }
         let image = self.cluster.host(index).image();
         if let What::Restore { .. } = what {
-            // Skip an empty copy. With an empty disk, the node would not return with its old identity, only
-            // with its old name.
+            // Skip an empty copy. The node must return with its old identity, and an empty disk stores no
+            // identity.
             image.as_ref().filter(|image| image.holds_anything())?;
         }
         self.crash(index, Left::All, down_ms, "down");
@@ -464,9 +465,9 @@ impl Driver {
 
     fn members(&mut self, what: &What) -> Option<()> {
         let leader = self.cluster.leader()?;
-        // Do not change the membership while the nodes run different releases. A voter with the older release
-        // could become a learner. The remaining voters would then switch to the newer command version, and
-        // that learner would stop. This is correct behaviour, but it would fail the run.
+        // Do not change the membership while the nodes run different releases. A change can turn a voter with
+        // the older release into a learner. The remaining voters then switch to the newer command version,
+        // and that learner stops. The stop is correct behaviour, but the checks report it as a failure.
         if self.operator.is_busy() || !self.command_versions.is_empty() {
             return None;
         }
@@ -490,9 +491,9 @@ impl Driver {
         match what {
             What::Twin { node, for_ms } => {
                 let index = self.spare(*node)?;
-                // Start the twin only if every member has seen the original node. Otherwise a member could
-                // see the twin first. That member would then mistake the original for the copy until the
-                // original restarts (found by seed 2477).
+                // The twin is a second machine that runs on a copy of the node's disk. Start it only if every
+                // member has seen the original node. A member that sees the twin first mistakes the original
+                // for the copy, until the original restarts (found by seed 2477).
                 let mut others = (0..self.cluster.len()).filter(|other| *other != index);
                 if !others
                     .all(|other| self.operator.retired.contains(&other) || self.cluster.has_met(other, index))
@@ -626,7 +627,7 @@ impl Driver {
         self.start(index);
     }
 
-    /// Checks that a node has reported any damaged record that it has read (P8).
+    /// Checks that a node has reported the damage if it has read a damaged record (P8).
     fn check_damage_reported(&mut self, index: usize) {
         let host = self.cluster.host(index);
         if !host.has_read_damage() {

@@ -246,7 +246,7 @@ impl Driver {
         self.note(None, EventKind::RestEnds);
     }
 
-    /// Applies all due deeds and runs the background work. Then advances time until more work is due, or
+    /// Applies all due deeds and calls `run_background_work`. Then advances time until more work is due, or
     /// until a node has an effect such as a disk write or a signature.
     pub(super) fn turn(&mut self, deeds: &mut std::iter::Peekable<std::slice::Iter<'_, Deed>>, end_ms: u64) {
         let now = self.now_ms();
@@ -259,15 +259,16 @@ impl Driver {
         self.cluster.run_until(Duration::from_millis(next.max(now + 1)));
     }
 
-    /// Returns the next time at which background work is due.
+    /// Returns the next time at which a scheduled action, the operator, a client or a forcing user is due.
     fn next_background_work(&self) -> u64 {
         let later = self.scheduled.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
         let operator = if self.operator.is_busy() { self.operator.next_ms() } else { u64::MAX };
         later.min(operator).min(self.clients.next_ms()).min(self.users.next_ms())
     }
 
-    /// Runs the background work that is due. It crashes nodes whose power has failed, fires triggers, runs
-    /// scheduled actions, processes replies, and lets the clients and the operator act.
+    /// Runs the background work that is due. It crashes nodes whose power has failed, applies faults that
+    /// events have triggered, and runs scheduled actions. It then processes replies, and lets the clients and
+    /// the operator act.
     pub(super) fn run_background_work(&mut self) {
         for index in self.cluster.lost_power() {
             if let Some((left, down_ms)) = self.pending_crashes.remove(&index) {

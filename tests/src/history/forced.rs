@@ -54,8 +54,8 @@ impl Users {
         self.next_ms = u64::MAX;
     }
 
-    /// Posts a transaction if one is due. Returns `true` if the leader has changed since the previous post,
-    /// and the previously posted transaction is not in the chain yet.
+    /// Posts a transaction if one is due. Returns `true` if the previous transaction is still pending and the
+    /// leader has changed since it was posted.
     pub(super) fn step(&mut self, now_ms: u64, cluster: &Cluster) -> bool {
         if now_ms < self.next_ms {
             return false;
@@ -91,7 +91,8 @@ impl Users {
     fn next_blob(&mut self, cluster: &Cluster, text: impl FnOnce(u64) -> String) -> Blob {
         let (machine, number) = (cluster.machine(0), self.posted.len() as u64);
         let tx = machine.app.tx(Sender::Forcing, number, text(number));
-        // The oracle panics if the transaction appears in the chain twice.
+        // Record the transaction in the oracle, which tracks all submissions. The oracle's final check panics
+        // if the transaction appears in the chain twice.
         machine.oracle.attempt(&tx);
         self.posted.push(tx.hash());
         Blob { namespace: Namespace::of("forced"), data: tx.0 }

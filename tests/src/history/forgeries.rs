@@ -145,8 +145,8 @@ impl Forger {
         let known = self.known();
         let newest = known.headers.last_key_value().map_or(0, |(height, _)| *height);
         let (from, amount) = match request {
-            // Reply with the real newest header. If that header were forged, the full node would send no
-            // further requests to this peer.
+            // Reply with the real newest header, so that the full node keeps sending requests to this peer. A
+            // forged newest header ends those requests.
             HeaderRequest::Head if lie == Lie::Forged => return answer_true(&known, service, newest),
             HeaderRequest::Head => (newest, 1),
             HeaderRequest::Range { .. } if matches!(lie, Lie::Withheld | Lie::Ahead) => {
@@ -157,7 +157,8 @@ impl Forger {
         };
         let amount = if lie == Lie::TooMuch { amount.saturating_mul(3).saturating_add(3) } else { amount };
         let heights = from..from.saturating_add(amount.min(2_000));
-        // Only the last header is forged, so that the range still links up.
+        // Only the last header is forged, so that each header in the range still names the hash of the header
+        // before it.
         let last = newest.min(heights.end.saturating_sub(1));
         let items: Vec<HeaderResponse> = heights
             .filter_map(|height| {

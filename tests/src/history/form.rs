@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum number of voters.
 const MOST: usize = 7;
-/// Minimum number of voters in a cluster with a witness. A smaller cluster would have only one engine, and
-/// could not fail over.
+/// Minimum number of voters in a cluster with a witness. A witness has no engine, and a failover needs two
+/// members with engines.
 const LEAST_WITH_WITNESS: usize = 3;
 
 /// A cluster size, written as `5` for five voters, or as `3+w` for three voters of which one is a witness.

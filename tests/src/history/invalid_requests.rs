@@ -1,8 +1,8 @@
 //! Sends invalid requests to the leader's signer, DA adapter, peer-to-peer actor and Raft, and checks that
-//! each is refused.
+//! each request is refused.
 //!
 //! The requests carry an outdated grant, an uncommitted block or a forged signature. Real producers are
-//! rarely late enough to send an outdated grant, so these defences would otherwise be untested.
+//! rarely late enough to send an outdated grant, so ordinary runs do not test these refusals.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

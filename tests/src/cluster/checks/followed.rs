@@ -15,12 +15,13 @@ use crate::cluster::full::{FULL, Full};
 use crate::cluster::host::Host;
 use crate::history::{EventKind, Situation};
 
-/// Minimum lag, in blocks, that the full node must have at startup for its catch-up to count in the coverage.
+/// Minimum lag of the full node at startup, in blocks. With a smaller lag, catching up is not counted as a
+/// situation.
 const MIN_CATCH_UP_BLOCKS: u64 = 10;
 /// How long the full node may have a block that the checks have not seen committed on any member.
 ///
-/// This can happen for a short time: a member can commit a block, gossip it and lose power, all between two
-/// checks.
+/// A member can commit a block, gossip it and lose power, all between two checks. For a short time, the
+/// checks then see the block only on the full node.
 const COMMIT_OBSERVED_MS: u64 = 5_000;
 
 /// The state of the full node at its last check.
@@ -30,8 +31,8 @@ pub(super) struct FullNodeChecks {
     tip: Height,
     included: Height,
     executed: u64,
-    /// Heights whose blocks have not yet been compared with the cluster's, with the time when each first
-    /// appeared.
+    /// Heights whose blocks have not yet been compared with the cluster's blocks. Each value is the time at
+    /// which the full node first had the block.
     open: BTreeMap<Height, u64>,
     /// Whether the node has lost blocks in a crash or when its store was reopened.
     lost: bool,

@@ -160,9 +160,9 @@ impl Logs {
         if since == index {
             self.changing = Some((index, starts.clone()));
         }
-        // The final entry may have existed without being visible now: a host may have held it only in memory,
-        // and then stopped. So if any host has stopped or restarted since the joint entry, the new voters
-        // alone are accepted as a quorum.
+        // The checks may have missed the final entry: a host may have held it only in memory, and then
+        // stopped. So if any host has stopped or restarted since the joint entry, a quorum of the new voters
+        // alone is accepted.
         let is_known = self.changing.as_ref() == Some(&(since, starts));
         let may_be_over = index > since && (!is_known || Self::is_change_over(hosts, since));
         let enough = held.iter().all(decided) || (held.last().is_some_and(decided) && may_be_over);

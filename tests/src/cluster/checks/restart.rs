@@ -26,8 +26,8 @@ pub(super) struct Progress {
     count: usize,
     /// Height up to which all blocks are verified and durable.
     verified: Height,
-    /// Two counts from the last check: how often the store had been reopened, and how many gaps its chain
-    /// had. If either count changes, the member is checked immediately.
+    /// Two counts from the last check: the number of times that the store was reopened, and the number of
+    /// gaps in the chain. If either count changes, the member is checked immediately.
     epoch: (u64, usize),
 }
 
@@ -39,7 +39,8 @@ pub(super) struct TxIndex {
 }
 
 impl TxIndex {
-    /// Adds the blocks of `reader`. Returns whether the index now covers its tip.
+    /// Adds the transactions of the new blocks in `reader`. Returns whether the index now reaches the tip of
+    /// `reader`.
     fn extend(&mut self, reader: &Reader) -> bool {
         while self.tip < reader.tip().height {
             let Ok(Some(block)) = reader.block(self.tip.next()) else { return false };

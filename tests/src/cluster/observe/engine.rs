@@ -1,7 +1,7 @@
-//! Records the replies of any engine, and checks the requests that it receives (P5, P7).
+//! Records the replies of any engine, and checks the requests that the engine receives (P5, P7).
 //!
-//! For the built-in engine actor, the observer wraps its `Execution`. For a replaced actor, the observer taps
-//! its ports.
+//! If the node runs the built-in engine actor, the observer wraps that actor's `Execution`. If a test has
+//! replaced the actor, the observer watches the messages on the replacement's ports.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -94,7 +94,8 @@ impl Executions {
         if place.height > state.reached {
             return Some(format!("its engine has executed up to {}", state.reached));
         }
-        // Results are not recorded across restarts. If this block has none, there is nothing to compare.
+        // The recorded results are cleared at each restart. If this block has no recorded results, there is
+        // nothing to compare.
         let results = state.results.get(&place.height)?;
         let own = usize::try_from(place.index).ok().and_then(|index| results.get(index));
         (own != result.as_ref()).then(|| format!("the result was {result:?}, the engine's is {own:?}"))

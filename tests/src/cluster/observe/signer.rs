@@ -16,8 +16,8 @@ pub(super) fn observe(wiring: &mut Wiring, audit: &MemoryAudit, power: &Power) {
         wiring.parts.signer = Some(parts);
     }
     let Some(ports) = &mut wiring.signer else { return };
-    // A replaced signer ignores the simulated power state, so its replies are dropped here after a power
-    // loss.
+    // A replaced signer keeps running when the simulated power fails. Drop its replies here once the power is
+    // off.
     let record = |audit: &MemoryAudit, power: &Power| {
         let (audit, power) = (audit.clone(), power.clone());
         move |is_signed: bool, event: Event| {
@@ -63,7 +63,8 @@ impl Log {
     }
 }
 
-/// Copies each line to the machine's audit log, unless `inner` writes there itself.
+/// An audit log that passes each line to `inner`, and copies the line to the machine's audit log. No copy is
+/// made if `inner` has already written the line there.
 struct Tee {
     inner: Box<dyn Audit>,
     log: Log,

@@ -18,9 +18,9 @@ const PERCENT: u64 = 16;
 /// The value that is mixed into the seed of this module's generator. It determines which seeds get a history
 /// that reaches limits.
 ///
-/// The value was chosen so that this module leaves two groups of seeds unchanged. One group is the seeds that
-/// were already listed in `tests/seeds.txt`. The other is the seeds that find those planted bugs that few
-/// histories reach.
+/// The value was chosen so that this module leaves the histories of two groups of seeds unchanged. The first
+/// group was already listed in `tests/seeds.txt`. The second group finds planted bugs (mutations) that only a
+/// few histories detect.
 const SALT: u64 = 0x006c_696d_6975_46a9;
 
 /// The settings and deeds that make a history reach limits.
@@ -90,8 +90,8 @@ fn paused_while_away(rng: &mut SeededRng) -> Vec<Deed> {
     ]
 }
 
-/// Draws a period in which all disks are slow. The fastest choice for a sync is a fifth of the block time,
-/// and the slowest is longer than an election timeout.
+/// Draws a period in which all disks are slow. The duration of a sync ranges from a fifth of the block time
+/// to more than an election timeout.
 fn slow_disks(rng: &mut SeededRng, form: Form) -> Vec<Deed> {
     let (at_ms, for_ms) = (rng.between(CALM_MS, SPAN_MS / 2), rng.between(2_000, 8_000));
     let each = rng.pick(&[20, 30, 50, 80, 200]);

@@ -59,7 +59,7 @@ impl Draw<'_> {
         super::who(&mut self.rng, self.shape)
     }
 
-    /// Arms a random fault for the next occurrence of `trigger`.
+    /// Schedules a random fault that is applied when the event `trigger` next occurs after `at_ms`.
     fn arm(&mut self, at_ms: u64, trigger: Trigger) {
         let rng = &mut self.rng;
         let strike = match rng.below(10) {
@@ -144,7 +144,8 @@ fn late_replies(draw: &mut Draw<'_>) {
     }
 }
 
-/// Draws bursts with more transactions than a block, an append request or the engine can take.
+/// Draws bursts of transactions. A burst can exceed the capacity of a block, of a Raft append request or of
+/// the engine.
 fn bursts(draw: &mut Draw<'_>) {
     if draw.rng.percent(60) {
         draw.shape.tuning.append_bytes = Some(SMALL_APPEND_BYTES);
@@ -233,7 +234,7 @@ fn failed_hand_off(draw: &mut Draw<'_>) {
     draw.add(at_ms, What::Partition { away: vec![Who::Leader], for_ms: 400 });
 }
 
-/// Free space runs low on some members, at overlapping times.
+/// Draws overlapping periods in which some members are low on free space.
 fn low_space(draw: &mut Draw<'_>) {
     let at_ms = draw.time(3_000);
     for node in (0..draw.shape.voters).map(Who::Node) {
@@ -244,16 +245,19 @@ fn low_space(draw: &mut Draw<'_>) {
     }
 }
 
-/// Members lose power while they write their guards.
+/// Draws power failures that occur while a member writes its guard.
 fn torn_guards(draw: &mut Draw<'_>) {
     for _ in 0..draw.rng.between(2, 5) {
         let (at_ms, node, left) = (draw.time(1_000), draw.member(), left(&mut draw.rng));
-        // The second effect of a guard write is the one that tears it.
+        // A guard write consists of several effects. A power failure at the second effect tears the write.
         draw.add(at_ms, What::CrashAt { node, among: Among::Guard, after: 2, left, down_ms: 50 });
     }
 }
 
-/// A deposed leader keeps its uncommitted entries over a restart, while the other members already receive its messages.
+/// Draws restarts of a deposed leader whose log still ends in uncommitted entries.
+///
+/// The other members already receive the deposed leader's messages again. Their messages to it are held back
+/// until after the restart.
 fn stale_tail(draw: &mut Draw<'_>) {
     let deposed = draw.rng.index(draw.shape.voters);
     let node = Who::Node(deposed);
@@ -270,7 +274,8 @@ fn stale_tail(draw: &mut Draw<'_>) {
     }
 }
 
-/// During a pause, clients post transactions and also force them, so that both copies are due for the same block.
+/// Draws a pause of block production in which clients post transactions and also force them through DA. Both
+/// copies of a transaction are then due for the same block.
 fn posted_and_forced(draw: &mut Draw<'_>) {
     if draw.shape.forced_ms == 0 {
         return;
@@ -281,7 +286,8 @@ fn posted_and_forced(draw: &mut Draw<'_>) {
         let node = draw.member();
         draw.add(at_ms + later_ms, What::PostedAndForced { node });
     }
-    // Each forced transaction adds a DA block. These complete the epoch while nothing else is posted.
+    // Complete the epoch, so that the forced copies become due. Nothing else is posted to DA during the
+    // pause, so force more transactions: each one adds a DA block.
     for block in 0..draw.shape.limits.epoch {
         draw.add(at_ms + 500 + 20 * block, What::ForcedBurst { txs: 1, bytes: 0 });
     }
