@@ -1,11 +1,11 @@
 //! The timekeeper compares block timestamps with this node's clock (hazard A19).
 //!
 //! It runs on every node and warns the operator about clock skew. It also estimates the chain's current time
-//! and passes the estimate to `World`. `World` needs the estimate to detect a clock that was already fast at
-//! startup. If such a node becomes leader, its block timestamps are held back, which means that they stay
-//! behind its clock.
+//! and passes the estimate to `World`, the node's source of time. `World` needs the estimate to detect a
+//! clock that was already fast at startup. If a node with a fast clock becomes leader, it *holds back* its
+//! block timestamps: they stay behind its clock.
 //!
-//! The timekeeper never affects how blocks are applied. That depends only on the log.
+//! The timekeeper never affects how blocks are applied. Applying a block depends only on the log.
 
 mod alarm;
 mod chain_clock;
@@ -69,8 +69,8 @@ impl Timekeeper {
         self.metrics.held_back.set(held_back.as_secs_f64());
         let offset = ahead.unwrap_or_default().as_secs_f64() - behind.unwrap_or_default().as_secs_f64();
         self.metrics.chain_offset.set(offset);
-        // A leader that holds back its block times also sees the chain behind its own clock, so `HeldBack`
-        // and `ChainBehind` both apply. Report only `HeldBack`, because it is the cause.
+        // When a leader holds back its block times, the chain is also behind the leader's clock. Both
+        // `HeldBack` and `ChainBehind` then apply. Report only `HeldBack`, because it is the cause.
         let off = if held_back > Duration::ZERO {
             Some(Skew::HeldBack(held_back + self.world.limit()))
         } else if ahead > behind {

@@ -52,8 +52,8 @@ impl World {
         Self::bounded(clock, seed, Duration::MAX)
     }
 
-    /// Like `new`, but limits how far [`World::now`] can jump ahead (hazard A19). All clones share the
-    /// limit's state.
+    /// Like `new`, but a forward jump of the wall clock moves [`World::now`] by only about `limit` at once
+    /// (hazard A19). All clones share the state that tracks such jumps.
     #[must_use]
     pub fn bounded(clock: Arc<dyn Clock>, seed: u64, limit: Duration) -> Self {
         let pace = Pace::new(limit, clock.now(), clock.elapsed().unwrap_or_default());
@@ -79,7 +79,8 @@ impl World {
         self.clock.elapsed().unwrap_or_else(|| self.started.elapsed())
     }
 
-    /// Returns the clock skew beyond which block times are held back and a warning is logged.
+    /// Returns the tolerated clock skew. With a larger skew, the node logs a warning and keeps its block
+    /// timestamps behind a fast wall clock.
     #[must_use]
     pub fn limit(&self) -> Duration {
         self.with_pace(|pace, _, _| pace.limit())
@@ -94,8 +95,8 @@ impl World {
     /// Checks the wall clock against `chain`, the chain's current time as estimated from newly produced
     /// blocks.
     ///
-    /// If the wall clock is more than the limit ahead of `chain`, `World::now` is set back to at most
-    /// `chain` plus the limit. If it is at most half the limit ahead, `World::now` returns the wall clock
+    /// If the wall clock is more than the limit ahead of `chain`, `World::now` is set back to at most `chain`
+    /// plus the limit. If the wall clock is at most half the limit ahead, `World::now` returns the wall clock
     /// time again.
     pub fn follow(&self, chain: Timestamp) {
         self.with_pace(|pace, wall, elapsed| pace.follow(chain, wall, elapsed));

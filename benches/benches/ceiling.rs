@@ -1,6 +1,6 @@
-//! Measures how close block production comes to its ceiling. The ceiling is the block rate if each block took
-//! only its commit time and its execution time: 1/(commit + execute). Also shows where the rest of a block's
-//! time goes.
+//! Measures how close block production comes to its ceiling. The ceiling is the block rate that counts only
+//! the commit time and the execution time of each block: 1/(commit + execute). The benchmark also shows where
+//! the rest of a block's time goes.
 //!
 //! The block rate and the ceiling are measured in the same run, so their ratio is largely independent of the
 //! machine's speed.

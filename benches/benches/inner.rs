@@ -114,7 +114,7 @@ fn execution(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Measures one write and fsync of a slot in the guard file.
+/// Measures one write and fsync of a record in the guard file.
 fn guard(criterion: &mut Criterion) {
     let directory = place::directory();
     let mut file = FileGuard::open(&directory.path().join("guard")).expect("a new guard");

@@ -271,7 +271,7 @@ fn parts(directory: Option<&TempDir>, store: &Store, key: FileKey) -> Parts {
     }
 }
 
-/// Returns the node's default settings, except for the pace and the queue capacity.
+/// Returns the node's settings. They are the defaults, except for `pace` and the queue capacity.
 fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
     let identity = store.identity();
     Settings {

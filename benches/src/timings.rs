@@ -14,7 +14,7 @@ const PRODUCTION: executor::Operation = executor::Operation { operation: "block_
 pub struct Timings {
     /// Number of blocks produced.
     pub blocks: u64,
-    /// Seconds from the batch request until the block is executed.
+    /// Seconds from the executor's request for transactions until the block is executed.
     pub production: f64,
     /// Seconds from the proposal until the commit.
     pub commit: f64,

@@ -20,7 +20,7 @@ pub struct Version {
     pub app: u64,
 }
 
-/// Header fields 5, 7 and 9, which exist only on chains older than ev-node 1.0.
+/// The header's protobuf fields 5, 7 and 9, which exist only on chains older than ev-node 1.0.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LegacyHeaderFields {
     /// Field 5.
@@ -49,7 +49,7 @@ pub struct Header {
     /// Empty unless an application sets it.
     pub validator_hash: Bytes,
     pub chain_id: String,
-    /// Set only on headers of old chains.
+    /// Set only on chains older than ev-node 1.0.
     pub legacy: Option<LegacyHeaderFields>,
 }
 

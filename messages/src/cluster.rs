@@ -80,8 +80,8 @@ pub struct ConditionReceived {
     /// Whether the reporting member is currently acting as leader. True if this node has recently accepted a
     /// message that the member sent as leader. "Recently" means within the maximum election timeout.
     ///
-    /// This node's stored vote is not enough to identify the leader, because the member that it voted for may
-    /// have restarted as a follower.
+    /// This node's stored vote is not enough to identify the leader. The member named in the vote may have
+    /// restarted as a follower.
     pub leads: bool,
 }
 
@@ -207,8 +207,8 @@ pub struct ForwardTxs {
     /// The member that the sequencer considers the leader. That member has already received all transactions
     /// that this node accepted earlier.
     ///
-    /// The field exists because leadership may change before the sequencer is notified. The new leader does
-    /// not have the earlier transactions yet, and must not receive these ones first (hazard B7).
+    /// The field exists because leadership may change before the sequencer is notified. A new leader does not
+    /// have the earlier transactions yet. It must receive them before it receives `txs` (hazard B7).
     pub leader: MemberId,
     pub txs: Vec<Tx>,
     /// The height up to which the sender has checked that no block contains these transactions.
@@ -340,8 +340,8 @@ pub struct ChangeMembers {
     pub change: MemberChange,
     /// The config version that the operator expects. `None` skips the check.
     pub version: Option<LogIndex>,
-    /// Allows a change that results in two voters or involves a lagging member. The quorum check still
-    /// applies.
+    /// Allows a change that results in two voters or involves a lagging member. A change that would lose the
+    /// quorum is still refused.
     pub force: bool,
 }
 
@@ -464,7 +464,7 @@ pub enum HandOffError {
 ///
 /// Sent by the admin socket to Raft on any member. The leader records the pause in the log, so the pause
 /// survives restarts and leader changes. The reply is the entry's log index, sent once the leader has applied
-/// the entry. A block that is already in flight may still be committed after the pause, but no other block.
+/// the entry. Only a block that is already in flight may still be committed after the pause.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<LogIndex, ChangeError>")]
 pub struct Pause {

@@ -70,8 +70,8 @@ pub struct BlockEntry {
 
 /// A contiguous range of blocks whose blobs the DA layer has accepted.
 ///
-/// This entry has a second use. If an earlier entry has already recorded the same heights, this entry carries
-/// a `DaNote` instead of a new range. The note is encoded in `da_height`.
+/// This entry has a second use. If an earlier entry has already recorded the same heights, the later entry
+/// carries a `DaNote` instead of a new range. The note is encoded in `da_height`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submitted {
     pub lane: Lane,
@@ -90,12 +90,14 @@ pub struct Submitted {
 /// notes need no new command version. Versions that predate notes ignore them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DaNote {
-    /// The leader is starting to submit the blocks above this range. The value is the current DA height.
+    /// The leader is starting to submit the blocks above the entry's range. The value is the current DA
+    /// height.
     ///
-    /// The submission is pending until the log records the next range in this lane. A new leader waits for
-    /// the outcome of a pending submission (hazard D1).
+    /// The submission is pending until the log records the next range in the same lane. A new leader waits
+    /// for the outcome of a pending submission (hazard D1).
     Submitting(DaHeight),
-    /// Like `Submitting`, but the leader submits the blocks in this range, because the DA layer lost them.
+    /// Like `Submitting`, but the leader submits the blocks in the entry's range again, because the DA layer
+    /// lost them.
     SubmittingAgain(DaHeight),
     /// The DA layer accepted the range but does not hold it. The range must be posted again.
     Lost,
@@ -109,7 +111,7 @@ impl Submitted {
     /// The bit in `da_height` that, together with `NOTE_BIT`, marks a resubmission.
     const RESUBMIT_BIT: u64 = 1 << 62;
 
-    /// Creates a range that carries `note`. The heights must already be recorded.
+    /// Creates an entry that carries `note`. The log must already have recorded the heights `from..=to`.
     #[must_use]
     pub const fn noting(lane: Lane, (from, to): (Height, Height), note: DaNote) -> Self {
         let da_height = match note {
@@ -206,7 +208,7 @@ pub enum Refusal {
     Parent,
     /// The block's time is not later than its parent's.
     Time,
-    /// The entry's term differs from the term of its grant.
+    /// The entry was appended in a term other than the term of its grant.
     Term,
     /// The block belongs to another chain.
     Chain,

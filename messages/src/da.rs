@@ -170,8 +170,8 @@ impl DaError {
     /// limit.
     #[must_use]
     pub fn limit(&self) -> Option<usize> {
-        // The text that precedes the limit in an error message. The three prefixes come from celestia-app,
-        // from its mempool and from gRPC.
+        // The texts that precede the limit in an error message. They come from celestia-app, from
+        // celestia-app's mempool and from gRPC.
         const LIMIT_PREFIXES: [&str; 3] = ["MaxTxSize of ", "Max size is ", " vs. "];
         let Self::TooBig(text) = self else { return None };
         let rest = LIMIT_PREFIXES.iter().find_map(|prefix| Some(text.split_once(prefix)?.1))?;

@@ -50,7 +50,7 @@ pub enum FilterStatus {
     /// included.
     Later,
     /// Include the transaction, and use this value as its sort key. The block's transactions are sorted by
-    /// key in ascending order. A transaction with status `Ok` has its index in the request as its key.
+    /// key in ascending order. For a transaction with status `Ok`, the key is its index in the request.
     At(u32),
 }
 

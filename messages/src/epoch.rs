@@ -78,7 +78,8 @@ impl Epochs {
         self.size
     }
 
-    /// Returns the position recorded in the log, or the start of the first epoch if the log has none yet.
+    /// Returns the position of the next forced transaction. This is `logged`, the position from the Raft log,
+    /// but never earlier than the start of the first epoch.
     #[must_use]
     pub fn position(&self, logged: ForcedPosition) -> ForcedPosition {
         let first = ForcedPosition { da_height: self.at(self.start).start, tx_index: 0 };

@@ -15,6 +15,6 @@ pub struct ProductionChanged {
     /// Whether a block is due.
     ///
     /// False while the executor waits for transactions (lazy mode), for the DA layer or for the genesis time.
-    /// In these cases a different leader would not produce a block either.
+    /// These waits apply to any leader, so a change of leader cannot end them.
     pub due: bool,
 }

@@ -47,8 +47,8 @@ impl fmt::Display for Origin {
 pub enum Piece {
     /// A signed header that has not been validated yet.
     Header(Arc<SignedHeader>),
-    /// A header that passed [`CheckHeaders`]: it is well-formed and correctly signed. The signature does not
-    /// use the legacy encoding of chains older than ev-node 1.0.
+    /// A header that passed [`CheckHeaders`]: it is well-formed and correctly signed. The signature covers
+    /// the current header encoding, not the legacy encoding from before ev-node 1.0.
     ///
     /// The syncer still has to check that the signer is the chain's proposer.
     Checked(Arc<SignedHeader>),
@@ -66,7 +66,8 @@ pub struct Candidate {
 /// The progress of reading the DA layer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DaRead {
-    /// The next DA height to read. All lower heights have been offered, in this offer or an earlier one.
+    /// The next DA height to read. The pieces from all lower DA heights have been sent to the syncer, in this
+    /// `Offer` or an earlier one.
     pub next: DaHeight,
     /// The newest known DA height.
     pub head: DaHeight,
@@ -80,8 +81,8 @@ pub struct DaRead {
 /// Run the stateless checks on headers: structure, time and signature.
 ///
 /// Sent by the peer sync actor to the checker. The checker has its own thread, so signature verification runs
-/// in parallel with storing and executing blocks. The reply has one result per header, in order: the payload
-/// that the signature covers, or the validation error.
+/// in parallel with storing and executing blocks. The reply has one result per header, in order. A result is
+/// either a validation error or the header encoding that the signature covers.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<Result<Payload, Invalid>>")]
 pub struct CheckHeaders(pub Vec<Arc<SignedHeader>>);
@@ -167,7 +168,8 @@ pub struct ForcedLeftOut {
     pub reason: String,
 }
 
-/// The reasons why a sequencer that is catching up cannot produce blocks yet.
+/// The reasons why this node cannot produce blocks yet. Applies to a sequencer node that first has to catch
+/// up with the chain.
 ///
 /// The node checks repeatedly whether it has caught up, and sends this message to the observer after every
 /// check.

@@ -18,8 +18,8 @@ pub struct NextForced {
     pub max_bytes: usize,
 }
 
-/// Wait until the inbox has read every completed epoch. An epoch is a fixed-size range of DA heights. Once
-/// all are read, [`Forced::behind`] is `None`.
+/// Wait until the inbox has read every completed epoch. An epoch is complete once DA has reached its last
+/// height. After the wait, [`Forced::behind`] is `None`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AwaitForced;
@@ -42,10 +42,10 @@ pub struct Forced {
     /// The position after all of `txs`. If the following DA heights have no forced transactions, the position
     /// is past those heights too.
     pub end: ForcedPosition,
-    /// The reason why the inbox may not have read all completed epochs yet. `None` if it has read them all.
+    /// The reason why the inbox may be behind DA. `None` if the inbox has read all completed epochs.
     ///
-    /// While this is set, a block may contain only forced transactions. If there are none, no block is
-    /// produced.
+    /// While this field is set, a block may contain only forced transactions. If no forced transaction is
+    /// waiting, no block is produced.
     pub behind: Option<String>,
 }
 

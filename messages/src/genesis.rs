@@ -92,7 +92,8 @@ pub enum Rule {
     Text,
     #[error("it must be a time like \"2025-01-02T03:04:05Z\", with its zone")]
     Time,
-    /// The value is a number but must be a time string. Contains the equivalent string.
+    /// The value is a number but must be a time string. The variant holds the number formatted as a time
+    /// string.
     #[error("write it as {0:?}")]
     TimeNot(String),
     #[error("it must be a whole number from zero, without quotes")]

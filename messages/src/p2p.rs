@@ -59,7 +59,7 @@ pub enum Item {
 }
 
 impl Item {
-    /// Returns the service that carries the item.
+    /// Returns which of the two p2p services, headers or data, carries the item.
     #[must_use]
     pub const fn service(&self) -> Service {
         match self {
@@ -131,7 +131,7 @@ pub enum NotPublished {
     /// A message exceeds the gossip size limit. Peers can get the block only through the exchange protocol.
     #[error("not gossiped: {bytes} bytes exceed the limit of {limit}; peers can request the block")]
     TooLarge {
-        /// The size of the larger of the two messages.
+        /// The size of the header message or the data message, whichever is larger.
         bytes: usize,
         limit: usize,
     },
@@ -162,11 +162,11 @@ pub enum Verdict {
 ///
 /// The actor has already checked that the item decodes, belongs to this chain, is new, and is not too far in
 /// the future. For a header, it has also verified the signature, but only against the key that the header
-/// itself contains. Anyone could have made that key. The syncer must therefore check the proposer. It must
-/// also check the order, and everything else that depends on the chain.
+/// itself contains. Anyone could have made that key. The syncer must therefore check that the key is the
+/// proposer's. The syncer must also check the order of items, and everything else that depends on the chain.
 ///
 /// The syncer must reply quickly. While [`MAX_PENDING_GOSSIP`] requests are pending, further items are
-/// ignored. An item is also ignored if its reply takes more than a few seconds.
+/// ignored. An item is also ignored if the syncer's reply takes more than a few seconds.
 ///
 /// An honest publisher sends a header before its data, but the messages may arrive in either order.
 #[derive(Clone, Debug, Message)]
@@ -174,8 +174,9 @@ pub enum Verdict {
 pub struct Gossiped {
     /// The peer that forwarded the item to this node. It may differ from the publisher.
     pub peer: PeerId,
-    /// The peer that published the item. ev-node does not check for certain defects before it forwards an
-    /// item. An honest peer may thus forward such an item, so the publisher is penalised instead.
+    /// The peer that published the item. ev-node forwards items without checking for certain defects, so an
+    /// honest peer may forward a defective item. For such defects, the publisher is penalised instead of
+    /// `peer`.
     pub publisher: PeerId,
     /// The item. Its encoding has at most [`crate::wire::p2p::MAX_PUBSUB_RPC`] bytes.
     pub item: Item,
@@ -254,7 +255,7 @@ pub const MAX_FETCHED_BYTES: usize = 64 << 20;
 /// Request the newest header from up to [`MAX_HEADS`] peers.
 ///
 /// The reply has the headers that arrived within a few seconds, highest first. They have passed the same
-/// checks as a [`Gossiped`] item. Treat a head as a hint until the range up to it has been verified.
+/// checks as a [`Gossiped`] item. Do not rely on such a header until all headers below it have been verified.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Fetched<P2pSignedHeader>, FetchError>")]
 pub struct FetchHead;

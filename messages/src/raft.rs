@@ -13,13 +13,13 @@ use crate::types::{Grant, LogIndex, Member, MemberId, Role, Term, Tip};
 
 /// Replicate a block, and reply once it is committed and applied on this node.
 ///
-/// Sent by the executor to Raft, one proposal at a time. After `Unknown` or a timeout the block may still be
-/// committed. The caller must then read the tip. If the height is still free, the caller may propose the same
-/// block again, but never a different one.
+/// Sent by the executor to Raft, one proposal at a time. After the error `Unknown` or a timeout, the block
+/// may still be committed. The caller must then read the tip. If no block is committed at that height, the
+/// caller may propose the same block again, but never a different one.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Committed, ProposeError>")]
 pub struct ProposeBlock {
-    /// The proposer's grant.
+    /// The executor's grant.
     pub grant: Grant,
     pub block: Arc<Block>,
     /// The signature of the previous block, if it is not in the log yet.
@@ -72,7 +72,7 @@ pub enum ProposeError {
 
 /// Append an entry other than a block to the log, and reply once it is applied on this node.
 ///
-/// Repeating a record has no effect.
+/// Sending the same command again has no further effect.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), ProposeError>")]
 pub struct Record {

@@ -58,8 +58,8 @@ const MAX_GRACE_EPOCHS: u64 = 4;
 /// Number of DA heights read concurrently.
 const IN_FLIGHT: usize = 16;
 /// Stop condition for the backward search in `scan_chain`. The search ends after this many consecutive blocks
-/// that reached DA before the epoch began. One such block is not enough, because blocks are only roughly in
-/// order on DA.
+/// that reached DA before the epoch began. One such block is not enough, because blocks reach DA only roughly
+/// in height order.
 const OUT_OF_ORDER: u32 = 256;
 /// Number of blocks scanned before yielding to other tasks on the thread.
 const YIELD_INTERVAL: u32 = 64;
@@ -165,7 +165,8 @@ impl Check {
         let included = reader.da_progress().included;
         let at = reader.da_heights(included)?.map(|(header, data)| header.max(data));
         let mut progress = Progress::new(Epochs::of(reader.genesis()), included, at);
-        // The operator allowed the node to continue past a violation in this epoch, so do not check it again.
+        // The store holds a violation, but the operator has allowed the node to continue. Do not check that
+        // violation's epoch again.
         if let Some(passed) = reader.left_out().filter(|_| reader.held_by().is_none()) {
             progress.judged = progress.judged.max(Some(passed.to));
         }
@@ -178,7 +179,8 @@ impl Check {
         Ok(())
     }
 
-    /// Returns whether a violation has stopped the node from accepting blocks.
+    /// Returns whether the node has stopped accepting blocks because the proposer omitted forced
+    /// transactions.
     pub(super) const fn is_halted(&self) -> bool {
         self.left_out
     }
@@ -408,7 +410,7 @@ impl Syncer {
     }
 }
 
-/// Returns the operator-facing description of a violation, including the recommended action.
+/// Describes omitted forced transactions for the operator, and recommends an action.
 #[must_use]
 pub fn describe(left_out: &LeftOut) -> String {
     let LeftOut { from, to, height, da_height, count, txs, found: Timestamp(_) } = left_out;

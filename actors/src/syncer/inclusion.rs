@@ -3,7 +3,7 @@
 //!
 //! A block received from a peer appears on DA only later. Such blocks can appear in any order, but their
 //! inclusion is recorded in height order. If the chain has a fork, only the blocks below the fork are
-//! recorded. The others may be reverted, so they must never become final.
+//! recorded. Blocks from the fork upwards may be reverted, so they must never become final.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +37,8 @@ impl Inclusion {
 
     /// Records that a block's header or data was seen on DA.
     ///
-    /// Returns `false` if the tracker is full. [`Self::reread`] returns the skipped DA height once there is
-    /// room again.
+    /// If the tracker is full, it skips the blob and returns `false`. Once there is room again,
+    /// [`Self::reread`] returns the DA height of the skipped blob.
     pub fn saw(&mut self, lane: Lane, height: Height, at: DaHeight, empty: bool) -> bool {
         if self.seen.len() >= self.most && !self.seen.contains_key(&height) {
             self.refused = Some(self.refused.map_or(at, |refused| refused.min(at)));
@@ -108,8 +108,8 @@ impl Inclusion {
     }
 }
 
-/// Number of tracked blocks that `lowest_da` examines, starting at the lowest block. The remaining blocks
-/// would change the result only if one of them had reached DA before all examined blocks.
+/// Number of tracked blocks that `lowest_da` examines, starting at the lowest block. The result is exact
+/// unless a higher block reached DA before all examined blocks.
 const SCAN_LIMIT: usize = 1024;
 
 #[cfg(test)]

@@ -21,8 +21,8 @@ pub struct Links {
     pub queue: QueueStore,
     /// Prunes the engine's undo data and its records of old blocks.
     pub engine: Option<Recipient<Prune>>,
-    /// The local snapshots. A new member imports the newest snapshot and executes the blocks above it, so
-    /// those blocks are kept. `None` if no members can join.
+    /// The state snapshots on this node's disk. A new member imports the newest snapshot and executes the
+    /// blocks above it, so those blocks are kept. `None` if no members can join.
     pub snapshots: Option<Snapshots>,
     /// Whether pruning waits for the first complete snapshot.
     pub needs_snapshot: bool,
@@ -44,7 +44,8 @@ struct Watermarks {
 /// Returns the height up to which blocks can be pruned, or `None` if there are too few to justify a write.
 fn prune_to(keep: u64, now: &Watermarks) -> Option<Height> {
     let old = Height(now.tip.0.checked_sub(keep)?);
-    // Also keep the block at the lowest of these heights. Its header is needed to check the next block.
+    // Pruning stops one block below the lowest watermark. The header at that watermark is needed to check the
+    // next block.
     let needed = now.executed.min(now.included).min(now.snapshot).previous();
     let to = old.min(needed);
     let worth = (keep / 16).max(1);

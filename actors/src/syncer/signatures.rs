@@ -1,14 +1,13 @@
-//! Repair of header signatures that a member missed because it resumed from a snapshot.
+//! Repair of header signatures that a member missed because it resumed from a Raft snapshot.
 //!
 //! A signature is replicated through the Raft log, either in the entry of a later block or as a separate
 //! record. A member that resumes from a snapshot skips the earlier log entries. Instead, it fetches the
-//! blocks and their signatures from another member. That other member may not have applied a signature yet,
-//! and then sends the block without it. The fetching member thus gets the signature neither from the log nor
-//! with the block.
+//! blocks and their signatures from another member. If the sender has not applied a signature yet, it sends
+//! the block unsigned. The fetching member thus gets the signature neither from the log nor with the block.
 //!
-//! Without the signature, this member could never post the block to DA (P7), and its peers could not sync
-//! past the block (L1). The syncer therefore requests the signature from other members. If no member has it,
-//! the signer signs the header again.
+//! A member needs the signature to post the block to DA (P7). Its peers need the signature to sync past the
+//! block (L1). The syncer therefore requests the signature from other members. If no member has it, the
+//! signer signs the header again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +51,7 @@ pub(super) fn passed_over(reader: &Reader) -> Result<Option<(Height, Hash)>, Sto
     Ok(None)
 }
 
-/// Returns whether `signature` is the chain signer's signature of `header`. A witness knows only the signer's
+/// Returns whether `signature` is the proposer's signature of `header`. A witness knows only the proposer's
 /// address and cannot verify signatures, so it accepts any signature.
 pub(super) fn fits(source: &Source, header: &Header, signature: &Bytes) -> bool {
     if source.signer.pub_key.is_empty() {
@@ -188,7 +187,7 @@ impl RepairTask {
         Ok(self.source.filler.sign(&signature).await?)
     }
 
-    /// Requests the signature from several members, because the first to reply may lack it too.
+    /// Requests the signature from up to `MEMBERS` members in turn, because another member may lack it too.
     async fn fetch_from_members(&self) -> Result<Bytes, Error> {
         let Self { height, hash, .. } = *self;
         for attempt in 0..MEMBERS {

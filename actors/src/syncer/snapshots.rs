@@ -2,9 +2,10 @@
 //! every block.
 //!
 //! The snapshot is fetched from other nodes in chunks. Chunks are saved to disk, so the download resumes
-//! after a restart, even from another source. The engine verifies the state root against the snapshot's
-//! manifest. The syncer verifies the manifest against the header of the block that follows the snapshot. On a
-//! mismatch, the snapshot is discarded and the engine keeps its old state.
+//! after a restart, even from another source. A manifest describes the snapshot: its block, its state root
+//! and its chunks. The engine verifies the imported state against the manifest. The syncer verifies the
+//! manifest against the header of the block that follows the snapshot. On a mismatch, the snapshot is
+//! discarded and the engine keeps its old state.
 //!
 //! A cluster member reads that header from its own chain. A full node does not have the header, so the peer
 //! that offers the snapshot sends it along, with the proposer's signature. The full node then continues the
@@ -132,7 +133,7 @@ impl Error {
         matches!(self, Self::Import(ImportError::Refused(_)) | Self::Files(SnapshotError::Wrong { .. }))
     }
 
-    /// Returns whether the engine failed to import a part, or whether the outcome is unknown.
+    /// Returns whether a request to the engine failed, or whether a request got no reply.
     const fn is_of_engine(&self) -> bool {
         matches!(self, Self::Import(ImportError::Engine(_)) | Self::NoReply(_))
     }
@@ -175,7 +176,7 @@ pub(super) struct State {
     empty_searches: u32,
     /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
-    /// The time and the tip when this process first considered an import.
+    /// The time at which this process first considered an import, and the tip at that time.
     began: Option<(Instant, Height)>,
 }
 
@@ -185,11 +186,11 @@ impl State {
         self.download.is_some()
     }
 
-    /// Returns the height up to which the stored blocks count as history. An import would discard this
-    /// history, so a full node with enough history imports no snapshot.
+    /// Returns the height up to which the stored blocks count as *history*: blocks that are worth keeping. An
+    /// import discards the stored blocks, so a full node with a long history imports no snapshot.
     ///
     /// During `NEW_NODE_PERIOD`, only the blocks from before startup count. A new node may read some blocks
-    /// from DA before it finds a peer that offers a snapshot, and those blocks must not prevent the import.
+    /// from DA before it finds a peer that offers a snapshot. Those blocks must not prevent the import.
     fn history(&mut self, tip: Height) -> Height {
         let now = Instant::now();
         let (since, began) = *self.began.get_or_insert((now, tip));
@@ -404,8 +405,8 @@ impl Syncer {
             None => (None, tip),
         };
         let (own_tip, pruned) = (self.reader.tip().height, self.reader.pruned());
-        // After an import, all blocks below the snapshot count as pruned. A full node that is meant to keep
-        // every block would lose its history, so it skips the import.
+        // After an import, all blocks below the snapshot count as pruned. A full node without pruning is
+        // meant to keep every block. Such a node skips the import if it already has a long history.
         let history = self.snapshot.history(own_tip);
         let has_history =
             history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();

@@ -6,12 +6,12 @@ use baton_messages::types::Timestamp;
 
 /// Bounds the wall clock using a monotonic clock.
 ///
-/// Without a bound, a forward jump of the wall clock would move the chain's time into the future. That would
-/// cause two problems. Timestamps must rise, so later leaders with a correct clock could advance them by only
-/// one nanosecond per block. Also, engines reject blocks from the future.
+/// A forward jump of the wall clock must not move the chain's time into the future, for two reasons. First,
+/// timestamps must rise. A later leader with a correct clock could then advance them by only one nanosecond
+/// per block. Second, engines reject blocks from the future.
 ///
-/// A jump of up to `limit` takes effect immediately. After a larger jump, block times catch up with the
-/// remainder at up to twice the real rate. If the clock is wrong, this gives an operator time to fix it. If
+/// A jump of up to `limit` takes effect immediately. After a larger jump, block times catch up with the wall
+/// clock at up to twice the real rate. If the clock is wrong, the delay gives an operator time to fix it. If
 /// the clock is right, block times eventually reach it without intervention.
 ///
 /// A backward jump takes effect immediately. It needs no bound here, because the rules for applying a block
@@ -19,14 +19,15 @@ use baton_messages::types::Timestamp;
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     limit: Duration,
-    /// The wall clock time, excluding the part of a jump that is not trusted yet.
+    /// The *trusted time*: a copy of the wall clock time that follows forward jumps only gradually. Block
+    /// times are at most `limit` ahead of it.
     trusted: Timestamp,
     /// Monotonic time of the last update.
     at: Duration,
 }
 
 impl Pace {
-    /// Creates a bound that trusts the current wall clock time.
+    /// Creates a bound whose trusted time starts at the current wall clock time.
     #[must_use]
     pub const fn new(limit: Duration, wall: Timestamp, elapsed: Duration) -> Self {
         Self { limit, trusted: wall, at: elapsed }
@@ -50,10 +51,11 @@ impl Pace {
         Duration::from_nanos(wall.0 - bounded.0)
     }
 
-    /// Adjusts the trusted time using the chain's current time, as estimated from live blocks.
+    /// Adjusts the trusted time using the chain's current time, as estimated from newly produced blocks.
     ///
-    /// If the wall clock is far ahead of the chain, the trusted time is lowered. This catches a clock that
-    /// was already wrong at startup. If the chain confirms the wall clock, the clock is trusted again.
+    /// If the wall clock is far ahead of the chain, the trusted time is lowered. This rule catches a clock
+    /// that was already wrong at startup. If the chain's time is close to the wall clock, the trusted time is
+    /// set to the wall clock time.
     pub fn follow(&mut self, chain: Timestamp, wall: Timestamp, elapsed: Duration) {
         self.advance(wall, elapsed);
         if chain.plus(self.limit) < wall {
@@ -69,8 +71,8 @@ impl Pace {
     fn advance(&mut self, wall: Timestamp, elapsed: Duration) {
         let passed = elapsed.saturating_sub(self.at);
         self.at = self.at.max(elapsed);
-        // Advance the trusted time at twice the real rate, but limit the extra time to `limit` per call.
-        // Without that limit, one call after a long pause would add enough extra time to trust a whole jump.
+        // Advance the trusted time at twice the real rate, but add at most `limit` of extra time per call.
+        // The cap keeps a single call after a long pause from covering a whole jump.
         let faster = passed.saturating_add(passed.min(self.limit));
         self.trusted = wall.min(self.trusted.plus(faster));
     }

@@ -111,7 +111,7 @@ fn group_commit(mut log: File) -> mpsc::Sender<(Vec<u8>, oneshot::Sender<Vec<u8>
             bytes.clear();
             group.iter().for_each(|(request, _)| bytes.extend_from_slice(request));
             append(&mut log, &bytes);
-            // Wake the server only once for the whole group.
+            // Send all replies from one task, so that the server's runtime is woken only once per group.
             runtime.spawn(async { group.into_iter().for_each(|(request, done)| _ = done.send(request)) });
         }
     });

@@ -18,7 +18,7 @@ const BLOB_BYTES: &str = "52428800";
 
 #[derive(Clone, Copy)]
 struct Case {
-    /// The load. All of its keys are written before the measurement starts.
+    /// The transactions to post. Every key in their key space is written once before the measurement starts.
     load: Load,
     /// Number of transactions in the measurement.
     txs: u64,

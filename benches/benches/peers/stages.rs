@@ -9,7 +9,7 @@ use crate::{Options, client, floor};
 const BLOCK_TIME: Duration = Duration::from_millis(10);
 const LOAD: Load = Load { txs_per_request: 100, ..Load::SINGLE };
 
-/// A node's metrics before and after a measurement.
+/// The text of a node's `/metrics` page before and after a measurement.
 struct Scrapes(String, String);
 
 impl Scrapes {

@@ -44,7 +44,8 @@ const ROWS: [Row; 9] = [
 ];
 
 impl Row {
-    /// Returns the unit of each line. Higher is better for rates per second, and lower for the other units.
+    /// Returns the unit of each table line of this row. For rates per second, higher is better. For the other
+    /// units, lower is better.
     const fn units(&self) -> &'static [&'static str] {
         match self.work {
             Work::Blocks(_) => &["blocks/s", "CPU us/block"],

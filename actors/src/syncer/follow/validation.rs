@@ -1,5 +1,5 @@
-//! Validation of offered pieces (headers and block data). Each piece is buffered, ignored, rejected, or kept
-//! as evidence of a fork.
+//! Validation of the pieces (headers and block data) that the syncer receives from DA or from peers. Each
+//! piece is buffered, ignored, rejected, or kept as evidence of a fork.
 
 use std::sync::Arc;
 
@@ -129,9 +129,10 @@ impl Following {
 
     /// Ignores a twin: a second encoding of a known header, with the same signature but a different hash.
     ///
-    /// Legacy fields exist only on chains older than ev-node 1.0. If a header has such fields, or could have
-    /// them, anyone can build its twin. The proposer signed only once, so a twin is not a fork. The parent
-    /// hash in the next header determines which encoding belongs to the chain.
+    /// Twins arise from legacy header fields, which exist only on chains older than ev-node 1.0. Anyone can
+    /// build the twin of a header that has such fields or could have them. The proposer signed only once, so
+    /// a twin is not a fork. The parent hash in the next header determines which encoding belongs to the
+    /// chain.
     fn twin(&self) -> PieceStatus {
         self.metrics.refuse("twin");
         PieceStatus::Ignored
