@@ -37,7 +37,7 @@ pub struct Config {
     pub pause: Duration,
     /// Timeout for requests to peers and to the checker.
     pub reply_within: Duration,
-    /// Timeout for an offer. The syncer delays its reply while its buffer is full.
+    /// Timeout for offering pieces to the syncer. The syncer delays its reply while its buffer is full.
     pub taken_within: Duration,
 }
 
@@ -333,9 +333,9 @@ impl RoundTask {
                 Ok(Payload::Wire | Payload::Custom) => {
                     good.push(Candidate { piece: Piece::Checked(signed), origin });
                 }
-                // Mark these headers as unchecked, so that the syncer checks them itself. The signature of a
-                // header in the legacy format may also be valid for a second encoding (hazard H21). A header
-                // with a future timestamp may become valid later.
+                // Mark these headers as unchecked, so that the syncer checks them itself. In the legacy
+                // format, two different encodings of a header may share one valid signature (hazard H21). A
+                // header with a future timestamp may become valid later.
                 Ok(Payload::Legacy) | Err(Invalid::FromTheFuture { .. }) => {
                     good.push(Candidate { piece: Piece::Header(signed), origin });
                 }

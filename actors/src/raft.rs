@@ -159,9 +159,11 @@ pub struct Raft {
     store: Store,
     pub(crate) shared: Arc<ClusterState>,
     raft: Option<Openraft>,
-    /// Token that shows whether a state machine is still alive: each state machine holds a clone. A state
-    /// machine may still be applying entries after its openraft instance has shut down, so the next instance
-    /// waits until that clone is dropped.
+    /// Token that shows whether a state machine is still alive. Each state machine holds a clone of the
+    /// token.
+    ///
+    /// A state machine may still apply entries after its openraft instance has shut down. The next instance
+    /// therefore waits until the old state machine has dropped its clone.
     machine: Arc<()>,
     /// The reason why no instance is running.
     trouble: Option<String>,
@@ -192,7 +194,7 @@ pub struct Raft {
     maintenance: maintenance::Maintenance,
     /// Members that have not yet replied to this node's last status report.
     pub(crate) reports_in_flight: BTreeSet<MemberId>,
-    /// State of the build hints sent to other members' engines.
+    /// State of the hints that this node sends to other members' engines.
     pub(crate) hints: crate::members::hints::Hints,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
@@ -374,8 +376,8 @@ impl Raft {
         self.links.health.do_send(RaftHealthChanged { trouble: Some(trouble.clone()) });
         self.trouble = Some(trouble);
         if let Some(trouble @ (StoreError::Corrupt(_) | StoreError::Newer(_))) = self.store.trouble() {
-            // Do not reopen the store. Reopening would hide corruption, and it cannot fix data that a newer
-            // version wrote.
+            // Do not reopen the store. A reopen can hide corruption. It also cannot make data from a newer
+            // version of Baton readable.
             let reason = match trouble {
                 StoreError::Corrupt(reason) => reason,
                 other => other.to_string(),

@@ -4,8 +4,8 @@
 //! submits it again. The sequencer ignores these duplicates.
 //!
 //! When the sequencer finds that a transaction is already in the chain, the reaper reports this to the pool
-//! in the next round. The pool can then drop the transaction. This must happen before the transaction leaves
-//! the replay window, because the sequencer would no longer recognise it as a duplicate.
+//! in the next round. The pool can then drop the transaction. The pool must do so before the transaction
+//! leaves the replay window. After that, the sequencer no longer recognises the transaction as a duplicate.
 
 use std::time::Duration;
 

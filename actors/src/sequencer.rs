@@ -201,8 +201,8 @@ impl Sequencer {
     ///
     /// After a reopen, the queue on disk may differ from the queue in memory. An append that reported failure
     /// may have been stored, and a removal may have been lost. In both cases the disk holds an extra
-    /// transaction. Without a reload, that transaction would reappear at the next restart. By then, the
-    /// replay window might no longer recognise it as a duplicate.
+    /// transaction. The reload finds that transaction now. The next restart may be too late, because the
+    /// replay window may no longer recognise the transaction as a duplicate by then.
     ///
     /// Scanning restarts from the height stored with the queue, even if that height is below the replay
     /// window.
@@ -219,8 +219,8 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
-        // If the store has recorded where the replay window begins, do not scan earlier blocks to rebuild the
-        // window. The window would evict them anyway, and reading a thousand full blocks takes many seconds.
+        // If the store has recorded where the replay window begins, rebuild the window from there. Earlier
+        // blocks do not fit into the window, and reading a thousand full blocks takes many seconds.
         let begin = self.window_start().max(self.store.window_begin()?.unwrap_or_default().previous());
         self.scanned = match checked {
             Some(checked) if !queue.is_empty() => {
@@ -300,9 +300,9 @@ impl Sequencer {
             self.store.remove(&done);
             self.scanned = self.scanned.next();
         }
-        // Storing `scanned` asserts that no transaction in the on-disk queue is in a block up to that height.
-        // This may not hold during an append, because a transaction being appended may be in a block that was
-        // just scanned. So store the height only while no append is running.
+        // The stored value of `scanned` guarantees that no transaction in the on-disk queue is in a block up
+        // to that height. A running append can break the guarantee, because one of its transactions may be in
+        // a block that was just scanned. So store the height only while no append is running.
         if self.scanned > self.scanned_on_disk && !self.queue.is_empty() && !self.appending {
             self.store.note_checked(self.scanned);
             self.scanned_on_disk = self.scanned;

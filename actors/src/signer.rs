@@ -1,9 +1,9 @@
 //! The signer actor, which signs committed headers and DA blobs with the sequencer key.
 //!
 //! Before the signer signs a header, it records the header's height and hash in the guard file and syncs that
-//! file (P2). After any crash, the same header gets the same signature, and no other header at that height
-//! can be signed. If the guard is missing, damaged or inconsistent with the chain, the signer refuses to sign
-//! and reports the reason.
+//! file (P2). The recorded header is called the *guarded* header. After any crash, the same header gets the
+//! same signature, and no other header at that height can be signed. If the guard is missing, damaged or
+//! inconsistent with the chain, the signer refuses to sign and reports the reason.
 //!
 //! Signing and syncing are blocking operations, so the signer runs on its own thread.
 
@@ -82,8 +82,8 @@ pub struct Signer {
     refusal: Option<String>,
     /// The last failure of the guard storage, the audit log or the key. It may be transient.
     trouble: Option<String>,
-    /// Whether the refusal may be temporary. This is the case after an I/O error, if the guard was behind the
-    /// chain, or if the store was behind the guard.
+    /// Whether the refusal may be temporary. There are three such causes: an I/O error, a guard that is
+    /// behind the chain, and a store that is behind the guard.
     recoverable: bool,
     /// Whether this process started with an empty chain and no guard. If so, this node has never signed
     /// before.
@@ -249,8 +249,8 @@ impl Signer {
         self.expect_own_signature(signed)?;
         if self.refusal.is_some() && self.recoverable {
             // The chain is now known to reach at least this header, so repeat the failed guard check. Pass no
-            // `last_signed`, because the check would treat a guard below that height as an outdated copy.
-            // Here a lower guard is legitimate: another member may have signed the header.
+            // `last_signed`, because the check treats a guard below `last_signed` as an outdated copy. Here a
+            // lower guard is legitimate: another member may have signed the header.
             let last_block = self.progress.last_block.max(height).max(last_block);
             self.check(&Progress { last_block, last_signed: None })?;
         }
@@ -389,8 +389,9 @@ impl Signer {
             self.last_refused = None;
             return answer;
         };
-        // Do not report `NotFollowed` as a refusal, because it is expected on a new leader. The DA submitter
-        // there may request a signature before the executor has updated the guard.
+        // Do not report `NotFollowed` (the header is above the guard) as a refusal, because it is expected on
+        // a new leader. The new leader's DA submitter may request a signature before the executor has updated
+        // the guard.
         if matches!(reason, SignError::NotFollowed { .. }) {
             return answer;
         }

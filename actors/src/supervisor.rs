@@ -93,7 +93,7 @@ pub struct Config {
     pub disk_limit: Duration,
     /// Maximum time that a due block may remain unproduced before the leader counts as stalled (hazard L3).
     pub stalled_after: Duration,
-    /// Duration of a DA stall after which the leader polls the other members for their DA heights.
+    /// Time without DA progress after which the leader polls the other members for their DA heights.
     pub da_limit: Duration,
     /// Interval between those polls.
     pub da_every: Duration,
@@ -201,7 +201,7 @@ pub struct Supervisor {
     links: Links,
     metrics: Metrics,
     sources: Sources,
-    /// Producers in start order: the last pipeline stage comes first.
+    /// Producers in start order. The producer that handles a block last is started first.
     producers: Vec<Producer>,
     running: Vec<Child>,
     began: Instant,
@@ -268,8 +268,8 @@ struct StatusSummary {
     producing: bool,
     closing: bool,
     silent: bool,
-    /// Whether the leader has stopped producing. The leader may then be waiting for this node to catch up, in
-    /// order to hand off to it.
+    /// Whether the leader has stopped producing. The leader may then be waiting to hand off to this node,
+    /// once this node has caught up.
     leader_stopped: bool,
     /// This node's last log index. Set only if the leader has stopped producing and this node has executed
     /// the tip. A leader that is handing off thus learns immediately that this node has caught up.
@@ -277,7 +277,8 @@ struct StatusSummary {
 }
 
 impl Supervisor {
-    /// Creates a supervisor. `producers` lists the pipeline stages from last to first.
+    /// Creates a supervisor. `producers` is in start order: the producer that handles a block last comes
+    /// first.
     #[must_use]
     pub fn new(
         config: Config,

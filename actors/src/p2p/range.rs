@@ -1,8 +1,9 @@
 //! Scheduler that fetches one long range of items, such as headers, from several peers in parallel.
 //!
-//! The range is split into pieces, each small enough for one request. Pieces are assigned to the best peers,
-//! with a limit on the requests in flight. If a peer is slow, its piece is also requested from a second peer.
-//! If a peer fails or has nothing, other peers are tried, up to a limit.
+//! The range is split into pieces. In this module, a piece is a sub-range that is small enough for one
+//! request. Pieces are assigned to the best peers, with a limit on the requests in flight. If a peer is slow,
+//! its piece is also requested from a second peer. If a peer fails or has nothing, other peers are tried, up
+//! to a limit.
 //!
 //! The result starts at the first height of the range and ends before the first missing item. This module
 //! does no I/O: the p2p actor sends the requests and validates the replies.

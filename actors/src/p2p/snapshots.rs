@@ -1,7 +1,7 @@
 //! Transfer of engine state snapshots between peers, in chunks.
 //!
-//! The protocol is specific to Baton, so ev-node peers do not support it. Once a request has failed for that
-//! reason, the peer receives no further requests.
+//! The protocol is specific to Baton, so ev-node peers do not support it. If a request shows that a peer
+//! lacks support, that peer receives no further requests.
 //!
 //! A serving node limits its concurrent disk reads and the bytes that it sends per second. This leaves disk
 //! and network capacity for block production, gossip and block requests. A request above these limits gets
@@ -255,8 +255,9 @@ fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     }
 }
 
-/// Sends a request to one peer. The tasks `find` and `fetch` cannot borrow the actor's state, so they send it
-/// this message.
+/// Sends a request to one peer.
+///
+/// The tasks `find` and `fetch` cannot borrow the actor's state, so they send this message to the actor.
 #[derive(Message)]
 #[rtype(result = "Outcome")]
 struct AskPeer {

@@ -116,8 +116,7 @@ pub enum WaitReason {
     /// Two nodes have the same name.
     #[error("two nodes are called {0}")]
     SameName(String),
-    /// Every listed address replied, but none of the replying nodes has one of these names from the peer
-    /// list.
+    /// These names are in the peer list, but no node reported them, although every listed address replied.
     #[error("no listed address belongs to {0:?}: check names and addresses")]
     NotFound(Vec<String>),
     /// Two nodes have the same storage UUID.

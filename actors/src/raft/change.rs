@@ -104,8 +104,10 @@ pub(crate) async fn carry_out(
     Ok(version)
 }
 
-/// Waits until this node's view reflects the change. A client that reads the membership after the reply then
-/// sees the new one. If the wait times out, the change is still in effect.
+/// Waits until this node's view reflects the change.
+///
+/// The wait ensures that a client sees the new membership once the client has the reply. If the wait times
+/// out, the change is still in effect.
 async fn wait_until_visible(shared: &ClusterState, raft: &Openraft, version: LogIndex) {
     let shown = raft.wait(Some(shared.times.request_timeout));
     let shown = shown.metrics(|view| shared::version(view) >= version, "the change is shown");
@@ -244,7 +246,7 @@ fn replaces_another(view: &View, own: MemberId) -> bool {
     !before.is_subset(after) && !after.is_subset(before) && after.contains(&own)
 }
 
-/// Waits for any running membership change to end, then completes an interrupted change. If no change was
+/// Completes an interrupted membership change, after any running change has ended. If no change was
 /// interrupted, updates this leader's own membership entry instead.
 ///
 /// A change of voters has two steps: the cluster enters a joint configuration, then leaves it. The change is
@@ -252,8 +254,8 @@ fn replaces_another(view: &View, own: MemberId) -> bool {
 /// second step. The cluster then stays in the joint configuration, which blocks all other changes and all
 /// hand-offs.
 ///
-/// If the change was a replacement, the replaced voter leaves the cluster. Otherwise the change may have been
-/// a removal or a demotion, so the outgoing voter stays as a learner.
+/// If the change was a replacement, the replaced voter leaves the cluster. Otherwise the joint configuration
+/// does not show whether the change was a removal or a demotion. The outgoing voter then stays as a learner.
 pub(crate) async fn finish(shared: Arc<ClusterState>) {
     let _lock = shared.changing.lock().await;
     let Ok((raft, view)) = leading(&shared) else { return };

@@ -1,9 +1,9 @@
 //! Combines a commit index update and the next log entries into one append request.
 //!
-//! openraft sends each new commit index immediately. If there is no new entry, it sends a request without
-//! entries. At high block rates, the next entry arrives within a millisecond and would have to wait for that
-//! request to finish. This module therefore delays the update briefly, so that it can be sent together with
-//! the entry.
+//! openraft sends each new commit index immediately. If there is no new entry, openraft sends an empty
+//! request. At high block rates, the next entry arrives within a millisecond, and must then wait until the
+//! empty request has finished. This module avoids that wait: it delays the update briefly, so that one
+//! request carries both the update and the entry.
 
 use std::time::Duration;
 

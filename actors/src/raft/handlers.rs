@@ -65,8 +65,8 @@ impl Handler<Heartbeats> for Raft {
             debug!(enabled = message.enabled, "switched heartbeats");
         }
         self.heartbeats = message.enabled;
-        // Log entries reset the followers' election timers just as heartbeats do. They must therefore be
-        // paused and resumed together with heartbeats, which `check_lease` does.
+        // Log entries reset the followers' election timers just as heartbeats do. `check_lease` therefore
+        // pauses and resumes log entries together with heartbeats.
         self.check_lease();
         if let Some(raft) = &self.raft {
             raft.runtime_config().heartbeat(message.enabled);
@@ -154,9 +154,9 @@ async fn fetch(shared: &Arc<ClusterState>, message: FetchBlocks) -> Result<Vec<F
     for member in sources(shared, &message) {
         let name = member.name.clone();
         let request = Request::Fetch { from, hash, max_bytes, down_to };
-        // A reply contains at least one block, which may be very large. A timeout long enough for the largest
-        // possible block would detect a lost reply late. The timeout therefore starts short. It grows with
-        // each failed attempt, and with the size of the largest block fetched so far.
+        // A reply contains at least one block, which may be very large. But a long timeout delays the
+        // detection of a lost reply. The timeout therefore starts short. It grows with each failed attempt,
+        // and with the size of the largest block fetched so far.
         let known = shared.largest_fetched.load(Ordering::Relaxed).saturating_mul(2);
         let expected = (1_usize << 20).max(known).saturating_mul(4usize.saturating_pow(attempt));
         let within = shared.times.request_timeout + transfer_time(expected.min(MAX_BLOCK_BYTES));
@@ -190,8 +190,8 @@ fn sources(shared: &ClusterState, message: &FetchBlocks) -> Vec<Member> {
                 condition.first_body <= message.from && condition.tip >= message.from
             });
             let age = report.map(|(_, age)| *age);
-            // A member without a report has an `age` of `None`, which would sort first. Such a member is
-            // still not preferred, because `!has` is compared before `age`.
+            // For a member without a report, `age` is `None`, the lowest value. That member still sorts after
+            // the members that have the block, because `!has` is compared before `age`.
             ((!has, leader == Some(*id), age), member.clone())
         })
         .collect();

@@ -312,8 +312,8 @@ impl Raft {
     }
 }
 
-/// How long this node honours a member's report that this node's disk was rolled back. The unit is the
-/// maximum election timeout. A running member repeats the report every heartbeat interval.
+/// Time for which a rejection because of a rolled-back disk stays in effect, in maximum election timeouts.
+/// While the rejecting member runs, it repeats the rejection every heartbeat interval.
 const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
 
 /// Returns whether a member rejected the request because this node's disk was rolled back or copied.

@@ -218,11 +218,11 @@ impl Situation {
 
     fn remove(&self, name: &str, force: bool) -> Result<Option<Change>, Refusal> {
         // Succeed if the name is unknown. The member may already have been removed, and this request may be a
-        // retry after a lost reply. A name that never belonged to a member is detected by the CLI command
-        // instead.
+        // retry after a lost reply. The CLI command detects names that never belonged to a member.
         let Ok(id) = self.id(name) else { return Ok(None) };
         self.check_queue_empty(name, force)?;
-        // Even a learner can be the leader, if it was elected while its removal was in progress.
+        // Learners need this check too. A member may be elected while a change removes it from the voters,
+        // and is then both learner and leader.
         self.not_the_leader(id, name)?;
         if !self.is_voter(id) {
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([id]));

@@ -78,8 +78,8 @@ crate::metrics! {
             pub forwarded_here: Counter
                 => "txs_forwarded_here", "Transactions accepted from other members while leading";
             pub blocks_served: Counter => "blocks_served", "Blocks served to other members";
-            /// Besides the case in the help text, this counts status reports that were dropped because the
-            /// receiving actor was busy.
+            /// Also counts status reports that were dropped because the receiving actor was busy. The help
+            /// text below omits this case.
             pub conditions_dropped: Counter
                 => "conditions_dropped", "State reports dropped because the previous one was still in flight";
             pub commit: Histogram = latency() => "commit" in Seconds,

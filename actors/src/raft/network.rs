@@ -147,8 +147,8 @@ const MAX_BATCH: usize = MAX_ENTRIES as usize;
 /// Returns the entry limit for the next request. The limit shrinks after a timeout, and grows after a full
 /// batch succeeds.
 ///
-/// Without shrinking, a batch that timed out would time out on every retry, and a member on a slow link would
-/// never catch up.
+/// A batch that is too large for a slow link times out on every retry. A smaller batch lets the member on
+/// that link catch up.
 fn next_batch_limit<T>(batch_limit: usize, sent: usize, appended: &Result<T, CallError>) -> usize {
     match appended {
         Err(CallError::TimedOut(_)) if sent > 1 => sent / 2,
@@ -217,8 +217,8 @@ impl MemberClient {
         }
     }
 
-    /// Rejects a vote with an implausibly high term. Without this check, openraft would adopt that term from
-    /// the reply.
+    /// Rejects a vote with an implausibly high term, because openraft adopts any higher term that it finds in
+    /// a reply.
     fn plausible(&self, vote: VoteRecord) -> Result<VoteRecord, CallError> {
         let term = self.network.store.log().vote().map_or(0, |vote| vote.leader_id.term);
         validate::vote(&vote, term).map_err(|fault| CallError::Denied(fault.to_string()))?;
@@ -307,8 +307,8 @@ impl MemberClient {
         let within = match self.append {
             Class::Urgent => option.hard_ttl(),
             // openraft's append timeout is one heartbeat interval, which may be too short to transfer and
-            // sync a block. Use a longer timeout. This does not delay heartbeats, because they use a separate
-            // connection.
+            // sync a block. Use a longer timeout. The longer timeout does not delay heartbeats, because they
+            // use a separate connection.
             Class::Append | Class::Bulk => {
                 self.network.append_within.max(option.soft_ttl()) + transfer_time(request.len())
             }
@@ -349,8 +349,8 @@ impl MemberClient {
 
 /// Returns the time needed to transfer and store `bytes` at about 4 MiB per second.
 ///
-/// Callers add this time to their timeouts. Otherwise a large block would time out on every attempt, and no
-/// later entry could be committed.
+/// Callers add this time to their timeouts, so that a large block can arrive in time. A block that times out
+/// on every attempt prevents the commit of all later entries.
 pub(crate) fn transfer_time(bytes: usize) -> Duration {
     let units = u64::try_from(bytes >> 16).unwrap_or(u64::MAX);
     Duration::from_millis(units.saturating_mul(16))

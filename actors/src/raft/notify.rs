@@ -168,15 +168,16 @@ impl Raft {
 /// Returns whether a leader should withhold appends, given the time since a quorum last acknowledged it.
 ///
 /// In a one-way partition, the leader receives no replies, but the followers still receive its heartbeats.
-/// They would never elect a new leader (hazard S9). A leader without a quorum therefore alternates between
-/// pausing and sending. Each pause is followed by a sending phase of the same length.
+/// These heartbeats keep the followers from electing a new leader (hazard S9). A leader without a quorum
+/// therefore alternates between pausing and sending. Each pause is followed by a sending phase of the same
+/// length.
 ///
 /// Followers wait up to two maximum election timeouts before they start an election, so the first pause lasts
-/// three. Later pauses double in length, because the followers may have extended their timeouts (see
-/// `election_backoff`).
+/// three such timeouts. Later pauses double in length, because the followers may have extended their timeouts
+/// (see `election_backoff`).
 ///
 /// openraft's `quorum_loss_probe_interval` is not enough, because it pauses only heartbeats. Retried log
-/// entries would still reset the followers' election timers.
+/// entries also reset the followers' election timers.
 fn should_pause(since_ack: Duration, longest: Duration) -> bool {
     let Some(mut since) = since_ack.checked_sub(longest) else { return false };
     for phase in (0..MAX_DOUBLINGS).map(|phase| longest * 3 * 2u32.pow(phase)) {

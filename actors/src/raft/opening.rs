@@ -16,8 +16,10 @@ use super::{Bootstrap, Config, Error, Openraft};
 use crate::members::joining;
 use crate::members::shared::ClusterState;
 
-/// Waits until the previous instance's state machine has been dropped. That state machine may still be
-/// applying entries, and a new one would apply the same entries a second time.
+/// Waits until the previous instance's state machine has been dropped.
+///
+/// The old state machine may still be applying entries. The wait keeps a new state machine from applying the
+/// same entries a second time.
 pub(crate) async fn released(machine: &Arc<()>) {
     // Once the state machine has dropped its reference, only two remain: the caller's and the actor's.
     while Arc::strong_count(machine) > 2 {
@@ -56,9 +58,9 @@ pub(crate) async fn open(
     let start = |error: Fatal<TypeConfig>| Error::Start(error.to_string());
     let raft = Openraft::new(id, settings, network, log, state_machine).await.map_err(start)?;
     let initialised = raft.is_initialized().await.map_err(start)?;
-    // A store that was created before cluster ids were introduced has a membership but no cluster id. It gets
-    // an id below. The missing id alone does not identify such a store: a new node that has only voted has no
-    // id either. That node also has no membership, and receives both from its leader.
+    // A store that was created before cluster ids were introduced has a membership but no cluster id. Such a
+    // store gets an id below. Check the membership too, because a new node that has only voted also lacks an
+    // id. That new node has no membership yet. It receives the id and the membership from its leader.
     let legacy = shared.reader().is_sole_voter() && shared.store.cluster().is_none();
     // If a leader has already added this node to a cluster, the node must wait for that leader instead of
     // forming its own cluster. `joining` reports that the node is waiting.

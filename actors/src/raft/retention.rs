@@ -88,8 +88,8 @@ fn is_complete_on_a_majority(now: &Situation) -> bool {
     good > all / 2
 }
 
-/// Number of blocks that a voter may lag the tip and still count as having all block bodies. Such a lag is
-/// harmless: the missing blocks are at the end of the log, far from the entries that are purged.
+/// Number of blocks by which a voter may lag behind the tip and still count as having all block bodies. Such
+/// a lag is harmless: the missing blocks are at the end of the log, far from the entries that are purged.
 const MAX_TIP_LAG: u64 = 64;
 
 #[cfg(test)]

@@ -52,10 +52,10 @@ pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
     })
 }
 
-/// Returns whether this voter grants a pre-vote.
+/// Returns whether this voter grants a pre-vote. `answer` is openraft's reply to the pre-vote.
 ///
-/// openraft refuses pre-votes while the leader's lease lasts. If the leader's process has ended, this
-/// function ignores the lease: it grants a pre-vote that openraft's `answer` refuses for that reason alone.
+/// openraft refuses pre-votes while the leader's lease lasts. This function overrides such a refusal if the
+/// leader's process has ended. The candidate still needs an up-to-date log and a higher term.
 pub(crate) fn grants(
     ballot: &Ballot,
     answer: &VoteResponse<TypeConfig>,

@@ -1,7 +1,7 @@
 //! Transfers leadership to another voter.
 //!
 //! A hand-off can be aborted until openraft's transfer starts. From then on this leader accepts no more
-//! entries, because openraft never clears its transfer flag. If no member takes over, the actor therefore
+//! entries, and openraft offers no way to cancel the transfer. If no member takes over, the actor therefore
 //! restarts the openraft instance. The node can then follow a new leader or win an election as usual.
 
 use std::time::Duration;
@@ -133,8 +133,8 @@ impl Raft {
         self.notify_no_leader();
         let store = self.store.clone();
         // Sync the store before the restart (hazard B13). The next instance assumes that the existing log is
-        // durable: if a leader resends entries that are already in the log, it acknowledges them without a
-        // sync.
+        // durable. If a leader resends entries that are already in the log, that instance acknowledges them
+        // without a sync.
         let ended = async move {
             drop(raft.shutdown().await);
             store.sync().await

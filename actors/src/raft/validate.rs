@@ -80,7 +80,8 @@ pub enum Fault {
     },
 }
 
-/// Validates a call. The head of a snapshot is validated separately, by [`snapshot`].
+/// Validates a call. For a snapshot call, this checks only the vote; [`snapshot`] checks the last log entry
+/// that the snapshot covers.
 ///
 /// # Errors
 ///

@@ -4,9 +4,9 @@
 //! preserves the order (hazard B7). Forwarded transactions stay queued until they are committed, and each new
 //! leader receives all of them again (hazards E23 and B6).
 //!
-//! Every few seconds, the follower resends one batch that the leader has already accepted. This has two
-//! purposes. The leader's receipts show which transactions its engine has permanently rejected. And if the
-//! leader has lost a transaction, it receives it again.
+//! Every few seconds, the follower resends one batch that the leader has already accepted. A resend has two
+//! purposes. First, the leader's receipts show which transactions its engine has permanently rejected.
+//! Second, the resend restores any transaction that the leader has lost.
 
 use std::time::Duration;
 
@@ -62,12 +62,12 @@ pub enum Next {
 /// A batch of transactions for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// The forwarder's generation when the batch was created.
+    /// The value of `Forwarder::generation` when the batch was created.
     generation: u64,
     /// The leader for which the batch was created. The batch must not go to another leader, which may not
     /// have received the preceding transactions (hazard B7).
     pub leader: MemberId,
-    /// Sequence number of the last transaction.
+    /// Sequence number of the last transaction. Sequence numbers give the order of the queue.
     last: u64,
     /// Whether the leader has already accepted these transactions.
     pub repeated: bool,

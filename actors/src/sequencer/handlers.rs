@@ -168,7 +168,8 @@ impl Handler<NextBatch> for Sequencer {
 
     fn handle(&mut self, message: NextBatch, ctx: &mut Context<Self>) -> Self::Result {
         self.catch_up_or_report(ctx);
-        // Return a batch only if the queue has been checked against all earlier blocks (P3).
+        // Return a batch only if the transactions of all earlier blocks have been removed from the queue
+        // (P3).
         let current = self.scanned.next() == message.height;
         let txs = if current { self.queue.next(message.max_bytes) } else { Vec::new() };
         if planted(Mutation::DrainEarly) {
@@ -190,7 +191,7 @@ impl Handler<AwaitTxs> for Sequencer {
         }
         let (reply, available) = oneshot::channel();
         self.idle.push(reply);
-        // Without a timeout, this future would leak if the caller has gone away.
+        // The timeout ends this future even if the caller has gone away.
         let waiting = tokio::time::timeout(self.config.longest_wait, available);
         Box::pin(async move {
             let _ = waiting.await;
@@ -242,8 +243,8 @@ impl Handler<BlockExecuted> for Sequencer {
 impl Handler<ExecutionFollowed> for Sequencer {
     type Result = ();
 
-    /// Replies to clients whose transaction is in a block that was executed before this node restarted. No
-    /// `BlockExecuted` arrives for such a block, so these clients would otherwise keep waiting.
+    /// Replies to clients whose transaction is in a block that was executed before this node restarted. These
+    /// clients need this handler, because no `BlockExecuted` arrives for such a block.
     fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
         self.waiters.followed(message.height);
         self.review_leaving();
@@ -284,7 +285,7 @@ impl Handler<AwaitTx> for Sequencer {
             }
         }
         self.gauge();
-        // Without a timeout, this future would leak if the caller has gone away.
+        // The timeout ends this future even if the caller has gone away.
         let waiting = tokio::time::timeout(self.config.longest_wait, outcome);
         Box::pin(async move {
             match waiting.await {

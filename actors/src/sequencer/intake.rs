@@ -1,6 +1,10 @@
 //! Transaction intake: validate, write to disk, then accept.
 //!
-//! A *post* is one request's list of transactions, which is accepted or refused as a whole.
+//! A *post* is one request's list of transactions, which is accepted or refused as a whole. A post is *too
+//! old* if blocks after its `since` height have already left the replay window.
+//!
+//! The sequencer *scans* committed blocks in order: it removes their transactions from the queue and adds
+//! them to the replay window.
 
 use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
@@ -153,7 +157,7 @@ impl Sequencer {
         // A transaction that is already queued or in the replay window needs no queue space. Its post still
         // counts towards `max_waiting`.
         let is_new = |tx: &Tx| !self.is_known(&tx.hash());
-        // If the post is too old, do not report `QueueFull`, because that error would invite the client to
+        // Do not report `QueueFull` for a post that is too old, because that error invites the client to
         // retry. `examine` reports `TooOld` instead.
         let is_too_old = since.is_some_and(|since| self.is_too_old(since));
         let has_no_room = || !is_too_old && !self.has_room(1, 0) && txs.iter().any(is_new);
@@ -189,8 +193,8 @@ impl Sequencer {
         Ok(())
     }
 
-    /// Returns whether any block above height `since` has already left the replay window. A duplicate in such
-    /// a block would go undetected.
+    /// Returns whether any block above height `since` has already left the replay window. The sequencer
+    /// cannot detect duplicates of the transactions in such a block.
     fn is_too_old(&self, since: Height) -> bool {
         since < self.window_begins().previous()
     }
@@ -226,8 +230,10 @@ impl Sequencer {
         since.map_or(Height(u64::MAX), |since| Height(since.0.saturating_add(window)))
     }
 
-    /// Returns the chain position of a submitted transaction, if it is in a block. The replay window was
-    /// searched when the submission arrived, so it is searched again only if blocks were scanned since then.
+    /// Returns the chain position of a submitted transaction, if it is in a block.
+    ///
+    /// The replay window was searched when the submission arrived. The search is repeated only if blocks were
+    /// scanned since then.
     fn place_of(&self, submission: &Submission, hash: &Hash) -> Option<Place> {
         let since = || if self.scanned > submission.checked { self.window.place(hash) } else { None };
         submission.found.get(hash).copied().or_else(since)

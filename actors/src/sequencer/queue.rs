@@ -136,7 +136,7 @@ impl Queue {
     ///
     /// Returns the hashes of all its transactions, and the sequence numbers of those that were queued.
     pub fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
-        // A block mostly has its transactions in queue order. If a transaction equals the next queued one,
+        // A block's transactions are usually in queue order. If a transaction equals the next queued one,
         // reuse the stored hash, because comparing bytes is cheaper than hashing them.
         let mut queued = self.by_order.from(0).map(|(_, queued)| queued).peekable();
         let hash =

@@ -79,7 +79,7 @@ impl Waiters {
         }
     }
 
-    /// Records that all blocks up to `height` are executed. Used when their results are not available.
+    /// Records that all blocks up to `height` are executed, without results for their transactions.
     pub fn followed(&mut self, height: Height) {
         self.executed(height, Results::default());
     }

@@ -92,8 +92,8 @@ pub fn judge(file: &Facts, process: &Process) -> Verdict {
     let Facts { mode, owner, group, .. } = *file;
     let is_own = owner == process.user;
     let is_member = process.groups.contains(&group);
-    // If this process is in the file's group, the file was presumably shared with it on purpose. That
-    // reasoning does not apply to root, which can read any file anyway.
+    // If this process is in the file's group, the file was presumably shared with this process on purpose.
+    // Root is an exception, because root can read any file without the group's help.
     let is_shared_with_us = is_member && process.user != 0;
     if is_mounted_secret(file) {
         return Verdict::Private;

@@ -2,7 +2,7 @@
 //!
 //! The logs of all runs and members, taken together, must show at most one signed header per height (hazard
 //! I1). Each line is written before the signer hands out the signature. A line survives a process crash, but
-//! may be lost in a power failure. Only the guard is guaranteed to survive that.
+//! may be lost in a power failure. Only the guard is guaranteed to survive a power failure.
 //!
 //! The file is rotated when it grows large. An operator may also move the file while the node is stopped, or
 //! copy and truncate it at any time.
@@ -39,7 +39,7 @@ pub enum Event {
         /// The term of the grant.
         term: Term,
     },
-    /// A header below the guard was signed again, because its signature was lost.
+    /// A header below the guard's height was signed again, because its signature was lost.
     SignedAgain {
         height: Height,
         #[serde(with = "hex_hash")]

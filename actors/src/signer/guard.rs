@@ -1,7 +1,10 @@
 //! The double-sign guard, which decides whether a header may be signed (P2, hazards I1, A14, A15).
 //!
-//! The guard records the last header that the key was authorised to sign. The record is synced to disk before
-//! the header is signed. This module only makes the decisions. The signer actor writes the guard and signs.
+//! The guard records the last header that the key was authorised to sign: the *guarded* header. The record is
+//! synced to disk before the header is signed. The storage has two *slots*, and successive records alternate
+//! between them.
+//!
+//! This module only makes the decisions. The signer actor writes the guard and signs.
 
 use std::fmt;
 
@@ -60,8 +63,8 @@ pub struct Progress {
     pub last_block: Height,
     /// The highest block that this node is known to have signed itself.
     ///
-    /// A sole voter made every signature in the log, so this is the last signed block in the log. If there
-    /// are other voters, any of them may have signed, so this is `None`.
+    /// On a sole voter, this is the last signed block in the log, because the node made every signature
+    /// there. With other voters, this is `None`, because any voter may have made a signature.
     pub last_signed: Option<(Height, Hash)>,
 }
 
@@ -216,8 +219,8 @@ impl Guard {
 
     /// Checks the guard against the chain (P2).
     ///
-    /// The guard may lag the last block, because the newest blocks may be unsigned. It must not lag this
-    /// node's own signatures, and must not be ahead of the last block.
+    /// The guard may be behind the last block, because the newest blocks may be unsigned. The guard must be
+    /// at or above this node's own last signature, and at or below the last block.
     ///
     /// # Errors
     ///
@@ -320,9 +323,9 @@ impl Guard {
 
     /// Caches the signature of the guarded header, so that a repeated request returns the same bytes.
     ///
-    /// The signature is not written to disk, because that would add an unsynced write to one slot. A crash
-    /// during the next guard write, which goes to the other slot, could then damage both slots. Losing the
-    /// cached signature is harmless: signing is deterministic, so the key can produce it again.
+    /// The signature stays in memory only. An unsynced write of the signature is unsafe: the next guard write
+    /// goes to the other slot, so one crash can then damage both slots. Losing the cached signature is
+    /// harmless: signing is deterministic, so the key can produce it again.
     pub fn signed(&mut self, signature: Bytes) {
         self.record.signature = Some(signature);
     }

@@ -8,15 +8,16 @@ use super::files::{self, Overwrite};
 use super::guard::{GuardIo, GuardStore};
 use super::slot::{SLOT_BYTES, Slots};
 
-/// A guard file with two slots at fixed offsets, locked against other processes.
+/// A guard file that is locked against other processes.
 ///
-/// The space is allocated when the file is created, so later writes succeed even on a full disk.
+/// The file has two slots at fixed offsets, each with room for one guard record. The space is allocated when
+/// the file is created, so later writes succeed even on a full disk.
 #[derive(Debug)]
 pub struct FileGuard {
     path: PathBuf,
     file: Option<File>,
-    // Lock file, held while the guard is open. The guard file itself is not locked, because recreating the
-    // guard replaces that file, which would lose the lock.
+    // Lock file, held while the guard is open. The lock needs a separate file, because recreating the guard
+    // replaces the guard file, and a lock does not pass to the replacement.
     lock: File,
 }
 

@@ -11,7 +11,8 @@ pub type Effects = Arc<dyn Fn(&'static str) -> bool + Send + Sync>;
 
 /// A simulated guard disk that survives node restarts. Clones share the same disk.
 ///
-/// The power can be cut at three steps:
+/// The disk has two slots, each with room for one guard record. The power can be cut at three steps of a
+/// write to a slot:
 ///
 /// - `guard.write`: nothing has reached the disk.
 /// - `guard.tear`: a part of the slot has reached the disk.
@@ -102,7 +103,7 @@ impl MemoryGuard {
         if self.disk().fails {
             return Err(GuardIo("the disk fails".into()));
         }
-        // Call the hook without holding the lock, because it may inspect the disk.
+        // Call the hook without holding the lock, because the hook may inspect the disk.
         match ((self.effects)("guard.write"), (self.effects)("guard.tear")) {
             (true, true) => {
                 whole(&mut self.disk());

@@ -507,10 +507,10 @@ fn signing_resumes_when_the_log_catches_up_with_the_guard() {
 
 /// Regression test for simulation seed 51097.
 ///
-/// A leader signed the last block and failed before the signature reached the log. Its store was then wiped,
-/// and it caught up again. No other node could produce the next block. But this node's guard was above the
-/// last signature in the log, so the signer considered the guard to be ahead of the chain and refused
-/// forever. The guard must be compared with the last block instead.
+/// A leader signed the last block and failed before the signature reached the log. That node's store was then
+/// wiped, and the node caught up again. No other node could produce the next block. But the node's guard was
+/// above the last signature in the log. The signer therefore considered the guard to be ahead of the chain,
+/// and refused forever. The signer must compare the guard with the last block, not with the last signature.
 #[test]
 fn l1_a_guard_at_the_tip_is_not_ahead_without_a_log_signature() {
     let (bench, chain) = (Bench::default(), blocks(5));

@@ -12,8 +12,8 @@ use super::{QueueLength, Refusal, Situation};
 /// Maximum number of log entries that a learner may lag and still be promoted.
 pub(super) const MAX_LOG_LAG: u64 = 256;
 
-/// Maximum number of stored blocks that a learner may not have executed yet when it is promoted. The limit
-/// exists because a voter that has not executed the chain cannot take over.
+/// Maximum number of blocks by which a learner's execution may lag behind its own tip at promotion. The limit
+/// exists because a voter must execute the chain before it can take over.
 const MAX_EXECUTION_LAG: u64 = 32;
 
 impl Situation {
@@ -55,9 +55,8 @@ impl Situation {
 
     /// Refuses to remove a member whose queue still holds accepted transactions (P3).
     ///
-    /// After the removal, the leader would refuse the transactions that this node forwards, so they would be
-    /// stranded on its disk. A member that is down passes the check, because its transactions cannot be
-    /// recovered anyway.
+    /// The leader refuses transactions that a removed node forwards, so they stay stranded on that node's
+    /// disk. A member that is down passes the check, because its transactions cannot be recovered anyway.
     pub(super) fn check_queue_empty(&self, name: &str, force: bool) -> Result<(), Refusal> {
         match &self.holds {
             _ if force => Ok(()),
@@ -69,8 +68,8 @@ impl Situation {
         }
     }
 
-    /// Returns the height of the lowest block body on any reachable member. The leader's own lowest body is
-    /// not enough, because the leader may still be fetching old blocks.
+    /// Returns the height of the lowest block body on any reachable member. Other members may have lower
+    /// bodies than the leader, because the leader may still be fetching old blocks.
     fn lowest_body(&self) -> Height {
         let answer = self.conditions.iter().filter(|(id, _)| self.reachable.contains(id));
         answer.map(|(_, condition)| condition.first_body).chain([self.first_body]).min().unwrap_or_default()
