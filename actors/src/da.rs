@@ -34,7 +34,8 @@ pub mod json;
 mod rpc;
 mod socket;
 
-/// The operations that a sequencer needs from a data availability layer. `World` provides the implementation.
+/// The operations that a sequencer needs from a data availability layer. The node passes an implementation to
+/// `Da::new`.
 ///
 /// The blobs may have been stored even if [`DaLayer::submit`] returns an error (hazard D4).
 #[async_trait(?Send)]

@@ -59,8 +59,8 @@ pub struct Config {
     pub taken_within: Duration,
 }
 
-/// Maximum number of queued hints. Dropping further hints is harmless, because every height is eventually
-/// read in order.
+/// Maximum number of queued DA height hints. Dropping further hints is harmless, because every height is
+/// eventually read in order.
 const MAX_HINTS: usize = 1024;
 /// Hints more than this many DA blocks above the known head are ignored.
 const MAX_HINT_AHEAD: u64 = 200;
@@ -122,7 +122,8 @@ enum Error {
 /// The outcome of a round.
 #[derive(Debug)]
 enum Round {
-    /// Reading continues at `next`. `reread` is set if the syncer requested that height.
+    /// The round read DA heights in order. Reading continues at `next`. `reread` is set if the syncer
+    /// requested that DA be read again from `next`.
     Read { next: DaHeight, decoder: Decoder, reread: bool, large: bool, held: Option<Held> },
     /// All heights below `next` were read. The DA node does not have height `next` yet, although an earlier
     /// reply reported a head at least that high.
@@ -215,7 +216,8 @@ impl DaRetriever {
         self
     }
 
-    /// Sets the DA height of the proposer's first signed header envelope, if an earlier run found one.
+    /// Sets the DA height of the proposer's first signed envelope, if an earlier run found one. Above that DA
+    /// height, the retriever ignores headers without an envelope.
     #[must_use]
     pub fn strict_from(mut self, height: Option<DaHeight>) -> Self {
         self.decoder = self.decoder.remember(height);
@@ -345,9 +347,11 @@ impl DaRetriever {
         self.update_gauges();
     }
 
-    /// Handles a DA head that is below a height that was already read. Either the DA layer was reset, or the
-    /// reply came from a lagging DA node behind the same address. To find out which, schedules a check that
-    /// DA still has the header in `held`.
+    /// Schedules a check that DA still has the header in `held`, if `head` is below a height that was already
+    /// read.
+    ///
+    /// Such a head has two possible causes, which the check tells apart. The DA layer may have been reset. Or
+    /// the DA address may serve several DA nodes, and a lagging node replied.
     fn recheck_if_head_dropped(&mut self, head: DaHeight) {
         if head.0.saturating_add(1) < self.next.0 {
             self.recheck.get_or_insert(0);
@@ -538,8 +542,8 @@ impl Reading {
         while let Some(answer) = all.next().await {
             let (height, blobs) = match answer {
                 Ok(answer) => answer,
-                // This DA node does not have the height yet. The known head came from another DA node, which
-                // is further ahead.
+                // The DA node that replied does not have this height yet. The DA address may serve several
+                // nodes, and a node that is further ahead reported the head.
                 Err(Error::Da(DaError::FromTheFuture(_))) => {
                     return Ok(Round::Short { next, decoder: self.decoder });
                 }

@@ -98,7 +98,8 @@ pub struct Links {
     pub record: Recipient<Record>,
     /// Notified when the DA status changes.
     pub state: Recipient<DaStateChanged>,
-    /// Sends reports to every member's journal. `None` if reports are not kept.
+    /// Sends a report of each submission and status change to every member's journal. `None` if reports are
+    /// not kept.
     pub report: Option<Recipient<DaReport>>,
 }
 
@@ -112,7 +113,7 @@ pub struct FailureLabel {
 /// The label of the batch metric.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct BatchLabel {
-    /// The trigger of the batch, from [`Reason::name`].
+    /// The reason why the batch became due, from [`Reason::name`].
     pub reason: &'static str,
 }
 
@@ -367,8 +368,8 @@ impl DaSubmitter {
                     let longest = progress.copies.longest(head, block_time);
                     if !open.is_over(head, to, longest, block_time) {
                         // Search again at once only if this search advanced and has not reached the DA head.
-                        // A search can stall below the head, because DA nodes behind one address may be at
-                        // different heights.
+                        // A search can stall below the head: the DA address may serve several DA nodes, and
+                        // some of them may lag.
                         let pause = if to < head && has_advanced { Duration::ZERO } else { block_time / 4 };
                         return self.resume_after(pause, lane, ctx);
                     }
@@ -510,8 +511,8 @@ impl DaSubmitter {
             self.lane(lane).repost_suspended = true;
             return self.resume_after(Duration::ZERO, lane, ctx);
         }
-        // DA's limit also covers the DA transaction that wraps the blob, so a refused blob may be slightly
-        // smaller than the limit.
+        // DA's limit applies to the whole DA transaction that wraps the blob. DA may therefore refuse a blob
+        // that is slightly smaller than the limit.
         let limit = limit.filter(|limit| *limit < sent.bytes + BLOB_OVERHEAD);
         let room = limit.map_or(sent.bytes / 2, |limit| limit - limit / 16);
         let max_block = room.saturating_sub(BLOB_OVERHEAD).max(MIN_BLOCK_LIMIT);

@@ -84,8 +84,9 @@ pub trait Execution: 'static {
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError>;
 
     /// Executes a block with a hint, which is the block as the leader's engine built it: see [`Sharing`].
-    /// Intended for engines that verify a built block faster than they build one. Replaces `execute_block` if
-    /// [`Config::hints`] is set.
+    ///
+    /// This method is for engines that verify a built block faster than they build one. The actor calls it
+    /// instead of `execute_block` if [`Config::hints`] is set.
     async fn execute_shared(
         &mut self,
         block: Arc<Block>,
@@ -145,7 +146,8 @@ pub trait Execution: 'static {
     }
 }
 
-/// Call name of client submissions. They have a lower priority than the node's own requests.
+/// Name of the call that submits clients' transactions. Such calls have a lower priority than the node's own
+/// requests.
 const SUBMIT: &str = "submit_txs";
 
 /// Settings of the engine actor.
@@ -193,8 +195,8 @@ pub struct Engine {
     health: Health,
     /// Snapshot settings. `None` if this node has no snapshots.
     snapshots: Option<SnapshotPlan>,
-    /// `Some` while a background task completes a written snapshot (see `exporting.rs`). Holds the height of
-    /// the latest final block.
+    /// `Some` while a background task completes a state snapshot whose data is already written (see
+    /// `exporting.rs`). Holds the height of the latest final block.
     completing: Option<Height>,
     /// The snapshot import in progress, if any.
     importing: Importing,
@@ -455,8 +457,10 @@ impl Engine {
         }
     }
 
-    /// Drops cached results above the engine's position. A restarted engine may have lost its last blocks.
-    /// With their results still cached, those blocks would not be executed again.
+    /// Drops the cached results of blocks above the engine's last executed block.
+    ///
+    /// A restarted engine may have lost its last blocks and must execute them again. A cached result would
+    /// prevent that execution.
     fn end_position(&mut self, answer: &Answer<EnginePosition>) {
         if let Ok(position) = answer {
             self.record.keep_to(position.height);
@@ -464,8 +468,8 @@ impl Engine {
         }
     }
 
-    /// Updates the height gauge. Also called with the engine's position, so that the gauge is correct after a
-    /// restart, before any block is executed.
+    /// Updates the height gauge. The actor also calls this method when the engine reports its position. The
+    /// gauge is thus correct after a restart, even before a block is executed.
     fn set_height_gauge(&self, height: Height) {
         self.metrics.height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
     }

@@ -69,13 +69,13 @@ pub struct Config {
     pub reply_within: Duration,
     /// Retry delay after a failure, and the polling interval while production is blocked.
     pub retry_after: Duration,
-    /// If no block is produced for this long, a pending signature is written in a log entry of its own.
-    /// Normally the next block's entry carries the signature.
+    /// Time without a new block after which a signature gets its own log entry. Normally a block's signature
+    /// is logged as part of the next block's entry.
     pub record_signature_after: Duration,
     /// Whether a block may be signed before its parent's signature is in the log.
     ///
     /// If set, one block is signed while the next block is being committed. Each signature then reaches the
-    /// log one block later than it otherwise would. See [`signs_ahead`].
+    /// log one block later. See [`signs_ahead`].
     pub signs_ahead: bool,
     /// Whether each block's timestamp must be in a later second than its parent's, as most Ethereum clients
     /// require.
@@ -96,12 +96,14 @@ const BACKLOG_SCAN_LIMIT: (usize, usize) = (256, 8 << 20);
 /// block's log entry carries it, which saves a separate entry.
 const MAX_SIGNATURE_WAIT: Duration = Duration::from_millis(5);
 /// Maximum delay that the executor compensates for. If a block starts late, the following blocks start
-/// sooner, by up to this amount. Timers fire up to 2 ms late, so without compensation very short block times
-/// would be noticeably longer than configured.
+/// sooner, by up to this amount.
+///
+/// Timers fire up to 2 ms late. Without compensation, that delay would noticeably lengthen very short block
+/// times.
 const MAX_TIMER_SLIP: Duration = Duration::from_millis(5);
 /// Maximum number of unsigned blocks before production pauses.
 const MAX_UNSIGNED: usize = 4;
-/// Time that a hand-off is assumed to need at most, regardless of the block time.
+/// Assumed maximum duration of a hand-off, regardless of the block time.
 const HAND_OFF_ALLOWANCE: Duration = Duration::from_secs(1);
 
 /// The executor's outgoing messages.
@@ -242,8 +244,8 @@ pub struct Executor {
     signing_since: Instant,
     /// Whether the guard has been compared with the chain under this grant.
     guard_checked: bool,
-    /// The guard's height at the time of the guard check. Set only if more than one block was unsigned at
-    /// that time.
+    /// The height in the guard at the time of the guard check. Set only if more than one block was unsigned
+    /// at that time.
     guarded: Option<Height>,
     /// Error from the last signing attempt.
     signing_error: Option<String>,
@@ -259,8 +261,8 @@ pub struct Executor {
     failover: Span,
     last_block_at: Option<Instant>,
     pause: Option<String>,
-    /// Whether a block is due, as reported to the supervisor. During a pause, it is false if a different
-    /// leader would have to pause too, so that the supervisor does not attempt a useless hand-off.
+    /// Whether a block is due, as reported to the supervisor. The value is false during a pause that would
+    /// also stop any other leader. The supervisor then attempts no hand-off, which would be useless.
     due: bool,
     /// Whether the executor is between rounds.
     between_rounds: bool,
@@ -605,12 +607,13 @@ impl Executor {
         let _in_round = self.round.clone().entered();
         let failure = match reply {
             Ok(Ok(_)) => return self.committed(&proposal.block, ctx),
-            // This attempt appended nothing. The outcome of an earlier attempt remains unknown.
+            // This attempt appended nothing to the log. If an earlier attempt had an unknown outcome, that
+            // outcome is still unknown, so `in_doubt` stays unchanged.
             Ok(Err(error @ (ProposeError::NotLeader { .. } | ProposeError::NoQuorum))) => {
                 Error::Propose(error)
             }
-            // Report the block as not due, because a hand-off would not help: another leader would find the
-            // same members out of disk space. Existing blocks are still posted to DA.
+            // Too many members are low on disk space. Report the block as not due, because a hand-off would
+            // not help: another leader would have the same problem. Existing blocks are still posted to DA.
             Ok(Err(error @ ProposeError::NoRoom(_))) => {
                 self.pause(Some(error.to_string()), false);
                 return self.schedule_round(self.config.retry_after, ctx);
@@ -666,8 +669,8 @@ impl Executor {
         match reply {
             Ok(Ok(executed)) => {
                 fail::fail_point!("executor.after_execute");
-                // The engine actor already logs each block. Log it here too, because only this event is
-                // linked to the failover span.
+                // The engine actor already logs each block. Log the block here too, because only this event
+                // is linked to the tracing span in `failover`.
                 trace!(height = executed.height.0, root = %executed.root, "produced a block");
                 let ready = self.publish_queue.executed(executed.height);
                 self.begin_publishing(ready, ctx);
@@ -744,7 +747,8 @@ impl Executor {
         let every = self.links.inbox.as_ref().map_or(Duration::MAX, |inbox| inbox.every);
         let at_most = at_most.min(every).max(Duration::from_millis(1));
         let available = self.links.await_txs.send(AwaitTxs).timeout(at_most);
-        // The minimum delay prevents a busy loop when queued transactions keep yielding an empty batch.
+        // The queue may hold only transactions that cannot go into a block yet. `AwaitTxs` then replies at
+        // once, and the minimum delay prevents a busy loop.
         let not_before = self.config.block_time.saturating_sub(idle).max(Duration::from_millis(5));
         let waiting = async move {
             let _ = available.await;
@@ -787,9 +791,9 @@ impl Handler<StopProducing> for Executor {
 
     /// Stops production at a block boundary.
     ///
-    /// The next leader needs time to take over without missing a slot (hazard L4). The executor allows half a
-    /// block time or `HAND_OFF_ALLOWANCE` for that, whichever is shorter. If the next block is due sooner,
-    /// the executor produces that block before it stops.
+    /// The next leader needs time to take over before the next block is due (hazard L4). The executor
+    /// reserves half a block time or `HAND_OFF_ALLOWANCE` for the hand-off, whichever is shorter. If the next
+    /// block is due within the reserved time, the executor produces that block before it stops.
     fn handle(&mut self, message: StopProducing, _: &mut Context<Self>) -> Self::Result {
         debug!(reason = %message.reason, "finishing the last block");
         let (stopped, done) = oneshot::channel();

@@ -6,8 +6,8 @@
 //! stopped (hazards E7, I8).
 //!
 //! An unreadable DA height is retried, never skipped. When an epoch ends, blocks may omit its transactions
-//! for another half epoch. The epoch is then *due*. Full nodes enforce a later deadline, which leaves time
-//! for the block with those transactions to reach DA. As long as this node has not read a due epoch, it puts
+//! for another half epoch. After that time the epoch is *due*. Full nodes enforce a later deadline, which
+//! leaves time for the block with those transactions to reach DA. While a due epoch is unread, this node puts
 //! only forced transactions into blocks.
 
 pub mod stream;
@@ -88,8 +88,8 @@ crate::metrics! {
             pub waiting_bytes: Gauge => "waiting_bytes", "Bytes of forced transactions waiting for a block";
             pub skipped: Counter => "skipped", "Forced transactions too large for a block";
             pub failures: Counter => "failures", "Failed attempts to read forced transactions";
-            /// The value is also 1 if this node cannot rule out that an unread epoch is due. While the value
-            /// is 1, blocks contain only forced transactions.
+            /// The value is also 1 if an unread epoch may be due, according to the estimated DA height. While
+            /// the value is 1, blocks contain only forced transactions.
             pub behind: Gauge => "behind", "1 while an epoch is due that this node has not read";
         }
     }
@@ -244,8 +244,8 @@ impl Inbox {
                 let pause = if self.to_read().is_some() { Duration::ZERO } else { self.config.da_block_time };
                 self.pause_for(pause, ctx);
             }
-            // The DA node that replied does not have this height yet. The known head came from another DA
-            // node, which is further ahead.
+            // The DA node that replied does not have this height yet. The DA address may serve several nodes,
+            // and a node that is further ahead reported the head.
             Some(Error::Da(DaError::FromTheFuture(_))) => {
                 let last = DaHeight(self.stream.next().0.saturating_sub(1));
                 self.head = self.head.map(|head| Head { height: last, ..head });
@@ -282,8 +282,8 @@ impl Inbox {
     /// error. The estimate therefore starts at the reported head and adds the number of DA block times that
     /// have passed since that block.
     ///
-    /// This chain's submissions may still succeed while the reported head is stale. In that case the estimate
-    /// is at least the DA height that the log records for those submissions.
+    /// This chain's submissions may still succeed while the reported head is stale. The log records the DA
+    /// height of those submissions. With a stale head, the estimate is at least that recorded height.
     fn estimated(&self, head: Head) -> DaHeight {
         let age = match head.time {
             Timestamp(0) => head.at.elapsed(),
@@ -292,8 +292,8 @@ impl Inbox {
         let block_time = self.pace.block_time().unwrap_or(self.config.da_block_time);
         let passed = age.as_nanos() / block_time.as_nanos().max(1);
         let estimated = head.height.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
-        // Ignore the DA height in the log while the head is fresh. If the DA layer was reset, the height in
-        // the log is too high.
+        // Ignore the DA height in the log while the reported head is recent. The height in the log may be too
+        // high, because the DA layer may have been reset since.
         let is_fresh = passed <= MAX_HEAD_AGE_BLOCKS;
         DaHeight(if is_fresh { estimated } else { estimated.max(self.reader.da_progress().da_height.0) })
     }
@@ -404,7 +404,8 @@ impl Handler<AwaitForced> for Inbox {
         if self.behind().is_none() {
             return Box::pin(std::future::ready(()));
         }
-        // The executor repeats this request, so drop the abandoned ones.
+        // The executor repeats this request after a timeout. Drop the reply channels of requests that have
+        // timed out.
         self.waiting.retain(|waiting| !waiting.is_closed());
         let (reply, read) = oneshot::channel();
         self.waiting.push(reply);

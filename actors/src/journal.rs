@@ -4,8 +4,10 @@
 //! refused connections. On a full or light node, it records applied blocks and detected forks.
 //!
 //! The file is meant for operators, for example to compare members after an incident. Node behaviour does not
-//! depend on it. Written lines survive a process crash. Blocks missed because of a restart or a full mailbox
-//! are backfilled from the store, without their log term and index.
+//! depend on it. Written lines survive a process crash.
+//!
+//! The journal can miss blocks because of a restart or a full mailbox. It then *backfills* them: it writes
+//! their lines later, from the store. Such lines lack the log term and index.
 
 mod recent;
 
@@ -31,7 +33,8 @@ use crate::serde_formats::{hex_hash, rfc3339};
 use self::recent::Recent;
 pub use self::recent::{GetRecent, Leadership, Lists, Posted, RecentView, Takeover};
 
-/// Maximum number of blocks backfilled from the store for one gap.
+/// Maximum number of consecutive missed blocks that are backfilled. A longer range gets one `Unrecorded`
+/// line.
 const MAX_BACKFILL_BLOCKS: u64 = 1_000;
 
 /// Number of bytes read from the end of a journal file at startup.

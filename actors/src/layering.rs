@@ -1,8 +1,8 @@
 //! Checks the import rule of ADR 10: outside test code, an actor's module may be imported only by that
 //! actor's own files.
 //!
-//! An actor is a top-level module that implements `Actor`. Modules without an actor may not import from an
-//! actor either, so that they cannot re-export a part of it. The scan is textual and assumes rustfmt's
+//! An actor is a top-level module that implements `Actor`. The rule also binds modules without an actor, so
+//! that they cannot re-export a part of an actor. The check scans the source text and assumes rustfmt's
 //! layout.
 
 use std::collections::BTreeSet;

@@ -298,7 +298,7 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     // Do not follow redirects. A redirect would turn the POST into a GET, or send the blobs to a host that
     // was not configured.
     let builder = reqwest::Client::builder().default_headers(headers).redirect(Policy::none());
-    // As in Go, proxy settings from the environment do not apply to local addresses.
+    // Bypass the environment's proxy settings for local addresses, as Go's HTTP client does.
     let builder = if is_local(url) { builder.no_proxy() } else { builder };
     // Close idle connections before the server does: a POST on a connection that the server just closed would
     // fail.

@@ -137,8 +137,8 @@ struct CommitJson {
 }
 
 impl HeaderJson {
-    /// Returns the height and the time. Uses the values in the nested `header` if they are present and
-    /// nonzero. The returned time is zero if the header has none.
+    /// Returns the height and the time of the DA block. Prefers the values in the nested `header` field,
+    /// unless they are missing or zero. The returned time is zero if no field has a time.
     #[must_use]
     pub fn head(&self) -> DaHead {
         let inner = self.header.clone().unwrap_or_default();

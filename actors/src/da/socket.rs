@@ -35,13 +35,14 @@ use crate::da::rpc;
 pub const DIAL_WITHIN: Duration = Duration::from_secs(10);
 /// Initial reconnect backoff. Doubles after each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
-/// Maximum reconnect backoff. After a fallback to HTTP, ev-node retries the WebSocket at the same interval.
+/// Maximum reconnect backoff. It equals the interval at which ev-node retries the WebSocket after a fallback
+/// to HTTP.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// Interval between pings. The server uses the same interval.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// The connection is considered dead after this time without incoming bytes.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Capacity of the queue of outgoing requests. Callers wait when it is full.
+/// Capacity of the outbox, the queue of outgoing requests. Callers wait when the outbox is full.
 const OUTBOX: usize = 16;
 /// Number of events buffered per subscriber. New events are dropped when the buffer is full.
 const EVENT_BUFFER: usize = 16;

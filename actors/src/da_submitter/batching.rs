@@ -20,8 +20,8 @@ pub use crate::da_backlog::{PendingSizes, bytes_in_time};
 /// The condition on which a lane posts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Strategy {
-    /// Post at once. Blobs accumulate only while a submission is in flight, or for a twentieth of the DA
-    /// block time if DA replies sooner.
+    /// Post at once. Blobs accumulate only between the starts of two submissions. The next submission waits
+    /// until the previous one has ended, and normally at least a twentieth of the DA block time.
     #[default]
     Immediate,
     /// Post when `enough_bytes` are pending.

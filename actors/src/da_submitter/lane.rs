@@ -26,11 +26,11 @@ pub(super) struct LaneState {
     /// A submission with an unknown outcome. The lane searches for it before posting anything else.
     pub(super) open: Option<Unconfirmed>,
     pub(super) copies: Copies,
-    /// The last DA height searched for that submission.
+    /// The last DA height that was searched for the submission in `open`.
     pub(super) searched: DaHeight,
     pub(super) loss_monitor: LossMonitor,
-    /// Whether the reposting of lost blocks is suspended until the next timer tick. New blocks are still
-    /// posted.
+    /// Whether the lane has stopped reposting the blocks that DA has lost. The submitter's next timer tick
+    /// clears the flag. New blocks are still posted.
     pub(super) repost_suspended: bool,
     /// Cached sizes of the pending blobs.
     pub(super) pile: PendingSizes,
@@ -171,9 +171,10 @@ impl LossMonitor {
         self.next = Instant::now() + block_time * CHECK_RETRY_BLOCKS;
     }
 
-    /// Schedules an immediate check because the DA height has decreased. `was` is the DA height of the
-    /// previous range of blocks, and the new range was included at a lower DA height. Returns `false` if this
-    /// decrease was already handled.
+    /// Schedules an immediate check of the blocks up to `up_to`, because the DA height has decreased.
+    ///
+    /// The lane posts blocks in ranges. `was` is the DA height of the previous range, which is higher than
+    /// the DA height of the newest range. Returns `false` if this decrease was already handled.
     pub(super) fn went_back(&mut self, up_to: Height, was: DaHeight) -> bool {
         if self.below == Some(was) {
             return false;

@@ -127,9 +127,9 @@ pub enum Posted {
         blobs: usize,
         /// Total size of the blobs.
         bytes: usize,
-        /// The commitments of the first few blobs, for the report.
+        /// The commitments of the first few blobs, for the submission's report in the journal.
         commitments: Vec<Hash>,
-        /// Whether a submission limit cut the range short. More blocks may be ready.
+        /// Whether the range ended at one of the size limits of a submission. More blocks may then be ready.
         full: bool,
         /// The DA height of the previous range. Set only if this range has a lower DA height, which means
         /// that DA was reset or rolled back.
@@ -140,7 +140,7 @@ pub enum Posted {
 /// The blocks that an attempt covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The blocks after the last recorded one.
+    /// The blocks that follow the last block recorded as posted.
     Next,
     /// A range that DA has lost.
     Lost(Height, Height),
@@ -227,9 +227,9 @@ impl Posting {
     /// Records the start of a submission and the current DA height in the log, so that the next leader waits
     /// for the submission's outcome. Returns that DA height.
     ///
-    /// The start of a lane's first submission is not recorded. The log entry must refer to a block that is
-    /// already recorded as posted, and no such block exists yet. A new leader that finds no entry therefore
-    /// assumes that a submission is in flight.
+    /// The start of a lane's first submission cannot be recorded. The log entry must refer to a block that is
+    /// already recorded as posted, and no such block exists yet. To be safe, a new leader assumes that a
+    /// submission is in flight if the log has no entry for the lane.
     async fn announce(&self) -> Result<Option<DaHeight>, Error> {
         let done = self.done();
         if self.what == Target::Next && done < self.reader.initial_height() {

@@ -1,5 +1,5 @@
-//! The two lane steps that read from DA. `search` finds the blobs of a submission with an unknown outcome.
-//! `verify` checks that DA still has the blobs that it accepted.
+//! The two steps in which a lane of the DA submitter reads from DA. `search` finds the blobs of a submission
+//! with an unknown outcome. `verify` checks that DA still has the blobs that it accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -53,8 +53,8 @@ impl Posting {
         let mut answers = pin!(futures::stream::iter(heights).map(fetch).buffered(IN_FLIGHT));
         let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
         while let Some((da_height, blobs)) = answers.next().await {
-            // This DA node does not have the block yet: the head came from another DA node that is further
-            // ahead. A later search covers the remaining heights.
+            // Stop if the DA node does not have this block yet. The DA address may serve several nodes, and a
+            // node that is further ahead reported the head. A later search covers the remaining heights.
             let Some(blobs) = blobs? else { break };
             to = da_height;
             for blob in blobs {
@@ -164,9 +164,10 @@ impl Posting {
         Ok(Some((self.reader.range_begins(self.lane, gone)?.unwrap_or(gone), up_to)))
     }
 
-    /// Takes the lane's last blob for a block at or below `height`, and returns whether DA has that blob at
-    /// the DA height recorded in the log. Returns `None` if there is no such blob or the check is
-    /// inconclusive.
+    /// Returns whether DA still has one of the lane's blobs, at the DA height recorded in the log.
+    ///
+    /// The checked blob is that of the highest block at or below `height` that has a blob. Returns `None` if
+    /// there is no such block, or if the check is inconclusive.
     async fn is_there(
         &self,
         mut height: Height,

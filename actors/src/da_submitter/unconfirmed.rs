@@ -45,8 +45,8 @@ impl Unconfirmed {
     ) -> bool {
         let over_at = *self.over_at.get_or_insert(DaHeight(head.0.saturating_add(self.pool_blocks)));
         // A head below `began` suggests that DA was reset. DA may then need years to reach the expiry height,
-        // so only the timer can end the wait. The timer is therefore not restarted while the head advances
-        // below `began`.
+        // so only the timeout can end the wait. The timeout counts from `since`. Therefore keep `since`
+        // unchanged while the head advances below `began`.
         let below = |at: DaHeight| self.began.is_some_and(|began| at < began);
         let since = match self.head {
             Some((known, since)) if known == head || (below(known) && below(head)) => since,
@@ -60,7 +60,7 @@ impl Unconfirmed {
 }
 
 /// Initial time to wait for a submission while the DA head does not advance, in DA block times. The wait
-/// needs a limit, because some DA layers produce blocks only for submissions.
+/// needs a time limit, because some DA layers produce a block only when they receive a submission.
 const STALL_WAIT_BLOCKS: u32 = 5;
 /// Maximum number of times that the wait doubles. With 6 s blocks, the longest wait is about half an hour.
 const MAX_DOUBLINGS: u32 = 6;

@@ -16,7 +16,7 @@ use super::hints::{HintOutcome, Sharing};
 use super::result_cache::BlockId;
 use super::{Answer, Engine, Execution};
 
-/// State shared by the `lookup`, `call` and `end` closures that one execution passes to `queue_call`.
+/// State of one block's execution. The three closures that `execute` passes to `queue_call` share it.
 struct Call {
     began: Cell<Instant>,
     /// `None` if hints are disabled.

@@ -1,7 +1,9 @@
 //! Takes snapshots of the engine's state.
 //!
 //! The state is captured between two blocks and written in the background. The written snapshot of height h
-//! stays pending until block h+1 is final. The actor then completes the snapshot.
+//! is *pending* until block h+1 is final, because the header of h+1 carries the state root after h. The actor
+//! then *completes* the snapshot: it checks the snapshot against that header and makes the snapshot
+//! available.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::engine::{EngineError, EnginePosition};

@@ -139,8 +139,8 @@ impl Handler<Shutdown> for Engine {
     }
 }
 
-/// Adds transactions to the engine's pool, if it has one. With such an engine, RPC submits here, and the
-/// reaper moves the transactions to the sequencer.
+/// Adds transactions to the engine's pool, if the engine has one. In that case the RPC server sends clients'
+/// transactions to this handler, and the reaper later moves them to the sequencer.
 impl Handler<SubmitTxs> for Engine {
     type Result = ResponseFuture<Result<Vec<Receipt>, SubmitError>>;
 

@@ -39,8 +39,8 @@ pub(super) struct Hints {
     expected: bool,
     /// Height and time of the last execution request.
     requested: Option<(Height, Instant)>,
-    /// Estimated delay between an execution request and its hint. On each new hint, the estimate is halved,
-    /// but never set below that hint's delay.
+    /// Estimated delay between an execution request and its hint. Each new hint sets the estimate to the
+    /// larger of two values: the hint's own delay, and half the old estimate.
     delay: Duration,
     waiting: Vec<(Height, oneshot::Sender<()>)>,
 }
@@ -82,13 +82,14 @@ impl Hints {
         Some(((self.delay * 2).clamp(MIN_HINT_TIMEOUT, MAX_HINT_TIMEOUT), receiver))
     }
 
-    /// Records a timeout. Later requests skip the wait, until the leader sends a hint again.
+    /// Records that the wait for a hint timed out. Later requests do not wait, until the leader sends a hint
+    /// again.
     pub(super) fn missed(&mut self, height: Height) {
         self.expected = false;
         self.waiting.retain(|(waiting, _)| *waiting != height);
     }
 
-    /// Builds the `Sharing` that is passed to the adapter with a block.
+    /// Builds the `Sharing` that the engine's adapter (`Execution`) receives with a block.
     pub(super) fn sharing(&self, block_id: BlockId, share: &Recipient<ShareHint>) -> Sharing {
         let BlockId { height, hash: block } = block_id;
         if self.leads {

@@ -1,9 +1,12 @@
-//! Imports a snapshot into the engine.
+//! Imports a state snapshot into the engine.
 //!
-//! Each chunk is checked against the manifest and written to a staging area. The staged state then replaces
-//! the engine's state. If the adapter can compute the root of the staged state, that root is compared with
-//! the manifest's before the replacement, so a bad snapshot leaves the old state intact. With any other
-//! adapter, the root is compared after the replacement, and a bad snapshot leaves the engine empty.
+//! Each chunk of the snapshot is checked against the snapshot's manifest and written to a staging area. The
+//! staged state then replaces the engine's state.
+//!
+//! The imported state root must equal the root in the manifest. Some engine adapters (`Execution`) can
+//! compute the root of the staged state. The roots are then compared before the replacement, so a bad
+//! snapshot leaves the old state intact. With any other adapter, the roots are compared after the
+//! replacement, and a bad snapshot leaves the engine empty.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,7 +25,7 @@ use tracing::info;
 
 use super::{Answer, Engine, Execution};
 
-/// Call name of the import steps.
+/// Name under which the engine actor queues the calls of an import.
 pub(super) const IMPORT: &str = "import_state";
 
 /// One step of a snapshot import, passed to the adapter.
@@ -41,8 +44,9 @@ pub enum ImportStep {
 pub enum ImportProgress {
     /// Ready for the next step.
     More,
-    /// The staged state is complete. Holds its position, with the root computed from the records. `None` if
-    /// the adapter cannot compute the root before it switches to the new state.
+    /// The staged state is complete. The value is the position of that state, with the root computed from the
+    /// records. The value is `None` if the adapter can compute the root only after it has switched to the new
+    /// state.
     Done(Option<EnginePosition>),
 }
 
@@ -72,8 +76,8 @@ fn failed(error: StoreError) -> EngineError {
     }
 }
 
-/// Converts an engine error to an import error. `Corrupt` refers to the snapshot here, because an import does
-/// not read the engine's own state.
+/// Converts an engine error to an import error. `Corrupt` means here that the snapshot is damaged, because an
+/// import does not read the engine's own state.
 fn refused(error: EngineError) -> ImportError {
     match error {
         EngineError::Corrupt(reason) => ImportError::Refused(reason),

@@ -1,12 +1,13 @@
 //! The built-in engine: a key-value app.
 //!
 //! A transaction is the bytes `key=value`, as in testapp, ev-node's example application. Every node skips
-//! malformed transactions in the same way, so no block can fail with `Poison` (P10). The state root comes
-//! from an incrementally updated hash tree (ADR 0004).
+//! malformed transactions in the same way, so no block can fail with `EngineError::Poison` (P10). The state
+//! root comes from an incrementally updated hash tree (ADR 0004).
 //!
-//! Executing a block writes one unsynced batch with the values, the tree nodes, the undo record and the
-//! position. The store's write-ahead log always holds the block before that batch. After a crash the engine
-//! can therefore be behind the stored blocks, but never ahead of them (P4). The missing blocks are replayed.
+//! Executing a block writes one unsynced batch. The batch holds the values, the tree nodes, the undo record
+//! and the app's *position*: its last executed block and state root. The block itself is always written to
+//! the store's write-ahead log first. After a crash the engine can therefore be behind the stored blocks, but
+//! never ahead of them (P4). The missing blocks are executed again.
 
 use std::sync::Arc;
 
@@ -121,8 +122,8 @@ pub enum OpenError {
     /// The state cannot be read.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The state was created with the other kind of roots. Continuing would corrupt both the state and the
-    /// chain.
+    /// The stored state was created with a different `Roots` setting. Continuing would corrupt both the state
+    /// and the chain.
     #[error(
         "the state in this store has roots of the kind {has}, but engine.kv_roots is {set}: it must stay as it was when the \
          chain began (in evnode.yaml, or given at every start)"
@@ -339,9 +340,10 @@ impl Kv {
         Ok(Executed { height, hash, root: self.state_root(root), results: Arc::new(results) })
     }
 
-    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call. After a
-    /// reopening, `self.head` may be outdated. The mismatch then looks like damage even if the store is
-    /// intact.
+    /// Turns `Corrupt` into the retryable `Unavailable` if the store was reopened during the call.
+    ///
+    /// After a reopening, `self.head` may differ from the stored state. That difference looks like damage
+    /// even if the store is intact.
     fn retry_if_reopened<T>(&self, answer: Result<T, EngineError>) -> Result<T, EngineError> {
         match answer {
             Err(EngineError::Corrupt(reason)) if self.backend.generation() != self.generation => {
@@ -437,9 +439,9 @@ impl Execution for Kv {
     /// Malformed transactions from the queue stay in the block, because the node has already acknowledged
     /// them to their clients (P3). Execution skips them.
     ///
-    /// That promise does not cover forced transactions, which come from DA. With `Roots::Testapp`, malformed
-    /// forced transactions are removed, as testapp does. Otherwise this node would wrongly accuse an ev-node
-    /// proposer of omitting them.
+    /// P3 does not cover forced transactions, which come from DA. With `Roots::Testapp`, malformed forced
+    /// transactions are removed, because ev-node's testapp removes them too. A node that kept them would
+    /// expect them in the chain, and would wrongly accuse an ev-node proposer of omitting them.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let mut left = Some(request.max_bytes);
         let strict = if self.testapp.is_some() { request.forced } else { 0 };

@@ -25,7 +25,7 @@ struct Script(Rc<ScriptState>);
 
 #[derive(Default)]
 struct ScriptState {
-    /// Each call waits for a permit while this is set.
+    /// While this flag is set, each call blocks until the test notifies `permit`.
     hang: Cell<bool>,
     permit: Notify,
     /// Errors that the next calls return.

@@ -26,10 +26,10 @@ pub const fn next_second(time: Timestamp) -> Timestamp {
     Timestamp((time.0 / SECOND + 1).saturating_mul(SECOND))
 }
 
-/// Returns the time until the clock reaches the second that follows the parent's timestamp.
+/// Returns how long to wait until the clock is in a later second than the parent's timestamp.
 ///
-/// Returns zero if the wait would exceed two seconds. Such a wait means that the parent's timestamp came from
-/// a skewed clock, and production does not wait for that clock.
+/// Returns zero instead of a wait of more than two seconds. Such a wait means that the parent's timestamp
+/// came from a skewed clock, and production must not be delayed by that skew.
 #[must_use]
 pub const fn until_later_second(parent: Timestamp, now: Timestamp) -> Duration {
     let wait = next_second(parent).0.saturating_sub(now.0);
@@ -90,8 +90,8 @@ pub fn batch(forced: &Forced, queued: Vec<Tx>) -> Vec<Tx> {
 
 /// Applies the engine's verdicts to `txs`, of which the first `forced` are forced transactions.
 ///
-/// A postponed transaction ends the batch, so that no later transaction overtakes it. A held transaction from
-/// the queue is skipped without ending the batch.
+/// The verdict `Postpone` ends the batch, so that no later transaction overtakes the postponed one. The
+/// verdict `Hold` skips a queued transaction without ending the batch.
 #[must_use]
 pub fn filtered(txs: Vec<Tx>, statuses: &[FilterStatus], forced: usize) -> Filtered {
     let (mut result, mut take) = (Filtered::default(), Vec::with_capacity(txs.len()));

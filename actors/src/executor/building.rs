@@ -133,8 +133,8 @@ impl BlockBuilder {
 
     /// Returns the next forced transactions.
     ///
-    /// Returns no transactions and an unchanged position if this node has no inbox, or if any voter runs a
-    /// version without forced inclusion.
+    /// Returns no transactions and an unchanged forced inclusion position in two cases: this node has no
+    /// inbox, or a voter runs a version without forced inclusion.
     async fn forced(&self) -> Result<Forced, Error> {
         let in_force = self.reader.command_version() >= FORCED_VERSION;
         let Some(inbox) = self.links.inbox.as_ref().filter(|_| in_force) else {
@@ -155,6 +155,6 @@ struct Batch {
     /// Whether the engine permanently rejected forced transactions.
     ///
     /// If so, a block is produced even if it is empty. Only a block can move the position past the rejected
-    /// transactions, and the forced transactions behind them have an inclusion deadline.
+    /// transactions. The position must move, because later forced transactions have an inclusion deadline.
     advances_forced: bool,
 }

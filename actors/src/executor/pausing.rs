@@ -3,8 +3,9 @@
 //! The grant remains valid. No blocks are built, but committed blocks are still signed, executed, published
 //! and posted to DA (P7).
 //!
-//! Each round reads the pause state from the applied log. The reply to the operator's command is based on the
-//! same state, so the reply and the executor agree on whether production is paused.
+//! The executor works in rounds, each of which normally builds one block. Each round reads the pause state
+//! from the applied log. The reply to the operator's command is based on the same state, so the reply and the
+//! executor agree on whether production is paused.
 
 use std::sync::Arc;
 

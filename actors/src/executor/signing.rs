@@ -46,8 +46,9 @@ impl Executor {
         let view = (self.unsigned.len() > 1).then(|| self.links.signer_view.clone());
         let checking = async move {
             if let Some(note) = note {
-                // If the signer refuses `NoteSigned`, stop only for an error that requires manual
-                // intervention. Log any other error: if its cause persists, `CheckGuard` below reports it.
+                // The signer may refuse `NoteSigned`. End the check here only if the error requires manual
+                // intervention. Log any other error and continue. If the cause of that error persists,
+                // `CheckGuard` below reports it.
                 match note.timeout(within).await? {
                     Err(error) if needs_operator(&error) => return Ok(Err(error)),
                     Err(error) => warn!(%error, "cannot update the guard"),
@@ -110,8 +111,8 @@ impl Executor {
     /// Returns the maximum number of signatures that may be missing from the log.
     ///
     /// A crash loses the signatures that are not in the log, so their headers must be signed again. The
-    /// signer allows that for only two headers: the header in the guard, and its parent. The signer
-    /// recognises the parent by the parent hash in the guarded header.
+    /// signer signs only two headers again: the header in the guard, and that header's parent. The signer
+    /// recognises the parent by its hash, which the header in the guard contains.
     fn max_unrecorded(&self) -> usize {
         1 + usize::from(self.config.signs_ahead)
     }
@@ -125,15 +126,15 @@ impl Executor {
     pub(super) fn awaits_signature(&self) -> Option<Duration> {
         let is_signing = self.signing || (self.recording && !self.unsigned.is_empty());
         let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signing_since.elapsed());
-        // The next block can be signed right after its commit only if at most `max_unrecorded` signatures are
-        // missing from the log. Wait only if proposing now would exceed that limit.
+        // The proposed block can be signed right after its commit only if the log then lacks at most
+        // `max_unrecorded` signatures. Wait for the pending signature only if this limit requires it.
         let is_needed = self.outstanding() + usize::from(self.unrecorded.is_empty()) > self.max_unrecorded();
         (is_signing && is_needed && self.signing_error.is_none() && !left.is_zero()).then_some(left)
     }
 
     /// Queues all committed blocks for signing without gaps, including blocks that another executor proposed.
     ///
-    /// An unreadable block is retried at the next tick.
+    /// If a block cannot be read, the executor's periodic timer causes a retry.
     fn queue_for_signing(&mut self) {
         while self.queued_to < self.committed_to {
             let height = self.queued_to.next();

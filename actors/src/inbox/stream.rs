@@ -1,8 +1,10 @@
 //! Buffer of forced transactions that have been read from DA but are not in a block yet.
 //!
 //! An epoch is a fixed range of DA heights. As in ev-node, an epoch's transactions become available once DA
-//! has reached the epoch's last height. A position consists of an epoch and the number of that epoch's
-//! transactions that have been consumed. That number includes transactions skipped as too large, so a
+//! has reached the epoch's last height.
+//!
+//! A *position* states how far the chain has consumed the forced transactions. It consists of an epoch and a
+//! count of consumed transactions in that epoch. The count includes transactions skipped as too large, so a
 //! position does not depend on a node's size limits.
 
 use std::collections::VecDeque;
@@ -143,7 +145,8 @@ impl Stream {
         Forced { from: self.base, txs, end, behind: None }
     }
 
-    /// Returns the first epoch that this node has not fully read, or that has not ended by DA height `head`.
+    /// Returns the first epoch that is not available yet. An epoch is available once this node has fully read
+    /// it, and `head` has reached its last DA height.
     #[must_use]
     pub fn waits_for(&self, head: DaHeight) -> Epoch {
         let next = if self.next <= head { self.next } else { DaHeight(head.0 + 1) };

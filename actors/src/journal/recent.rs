@@ -155,7 +155,8 @@ impl Recent {
         self.leads = Some(Leadership { term, leader, since, before, cause, takeover: None });
     }
 
-    /// Records an applied block, and measures the gap if it is the first of its term.
+    /// Records an applied block. If it is the first block of its term, also records the time since the
+    /// previous block.
     pub(super) fn block(&mut self, term: Term, height: Height, time: Timestamp) {
         if let Some((last, before)) = self.block.replace((term, time))
             && last < term
@@ -188,8 +189,8 @@ impl Recent {
     pub(super) fn view(&self, seen: Option<u64>) -> RecentView {
         let leadership = self.leads.clone().map(|leads| {
             let takeover = self.takeover.filter(|takeover| takeover.term == leads.term);
-            // A member that was offline learns of a new leader late, so its `since` is too late. Use the time
-            // of the term's first block if that is earlier.
+            // A member that was offline learns of a new leader late, so `since` is later than the real change
+            // of leader. Use the time of the term's first block if that time is earlier.
             let since = takeover.map_or(leads.since, |takeover| takeover.time.min(leads.since));
             Leadership { takeover, since, ..leads }
         });

@@ -171,8 +171,8 @@ pub fn admit(
         // Open to any node of the same chain. The handshake has already checked the chain.
         Request::Identify | Request::Join { .. } => Ok(()),
         Request::Condition(condition) if condition.member != caller => Err(Denial::Impostor),
-        // Open to all members. No stricter check is needed: a member could do the same things if it were the
-        // leader.
+        // Open to all members. No stricter check is needed, because these requests allow nothing that a
+        // member could not do as the leader.
         Request::Condition(_)
         | Request::Forward { .. }
         | Request::Fetch { .. }
@@ -214,7 +214,7 @@ fn admit_raft(
     match &call.call {
         // This node does not know the candidate as a voter, but this node's membership may be outdated. Admit
         // the candidate if its log extends beyond this node's latest membership entry, because that log may
-        // contain a newer membership. A removed member is not admitted, because it received no entries after
+        // contain a newer membership. A removed member fails this check, because its log has no entries after
         // its removal.
         Call::Vote(ballot) | Call::PreVote(ballot) => {
             let newer = ballot.last.map(|last| (last.term, last.index))

@@ -40,13 +40,14 @@ async fn heads(shared: &ClusterState) -> BTreeMap<MemberId, DaHeight> {
     });
     let mut heads: BTreeMap<MemberId, DaHeight> = join_all(pending).await.into_iter().flatten().collect();
     // Query this node's DA height last. A DA outage that affects all members may end while the requests are
-    // running. If this node had queried DA first, it could have a height from during the outage, and would
-    // wrongly seem to be behind the other members.
+    // running. An earlier query could return a height from during the outage. This node would then wrongly
+    // seem to be behind the other members.
     heads.extend(own(shared, answer_within(shared)).await.map(|head| (shared.id(), head)));
     heads
 }
 
-/// Serves another member's request for the DA height. Returns `None` if such a request is already running.
+/// Serves another member's request for the DA height. Returns `None` if this node is already serving such a
+/// request.
 pub(crate) async fn answer(shared: &ClusterState) -> Option<DaHeight> {
     let _one = shared.da_query_permit.try_acquire().ok()?;
     own(shared, answer_within(shared)).await

@@ -147,8 +147,8 @@ impl RollbackDetector {
         self.known().get_mut(&member).map_or(Ok(()), |known| known.check_log_end(boot, end))
     }
 
-    /// Returns whether the vote that a member casts in `term` counts. The vote does not count if the member
-    /// may already have voted in that term before restarting as `boot`.
+    /// Returns whether the vote that a member casts in `term` counts. `boot` is the member's current boot.
+    /// The vote is ignored if the member may already have voted in `term` during an earlier boot.
     pub fn may_vote(&self, member: MemberId, boot: u64, term: u64) -> bool {
         self.known().get(&member).is_none_or(|known| {
             let before = if boot > known.boot { known.term } else { known.before };
@@ -252,7 +252,8 @@ mod tests {
             assert_eq!(caught_up().on_vote(M, 2, end), Ok(()));
         }
         assert_eq!(caught_up().on_conflict(M, 2, 4, at(3, 10)), Ok(()));
-        // A log that ends in an older term need not contain the current leader's committed entries.
+        // The member's log ends in term 2, so it need not contain the committed entry of term 3. The member
+        // therefore gets no watermark, and its shorter log after the restart is no rollback.
         let detector = RollbackDetector::default();
         detector.on_status(M, 1, 3, at(2, 50), at(3, 9)).unwrap();
         assert_eq!(detector.on_status(M, 2, 3, at(2, 5), at(3, 9)), Ok(()));

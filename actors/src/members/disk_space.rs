@@ -17,8 +17,10 @@ pub(crate) fn is_full(report: &Condition) -> bool {
     report.reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER))
 }
 
-/// Returns the names of the live voters that are low on disk space, if the other live voters are too few for
-/// a quorum. Returns `None` if there is no quorum even with all live voters.
+/// Returns the names of the live voters that are low on disk space, if a quorum depends on them.
+///
+/// A quorum depends on them if the other live voters are too few. Returns `None` if all live voters together
+/// are too few for a quorum.
 ///
 /// Block production must stop if names are returned. More blocks would fill those disks completely, and a
 /// store on a full disk cannot be reopened. The cluster would then lose its quorum.

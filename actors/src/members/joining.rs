@@ -45,7 +45,7 @@ async fn form_or_join(shared: Arc<ClusterState>, raft: Openraft, bootstrap: Boot
         && shared.reader().has_belonged() == Ok(false)
     {
         // If a leader has contacted this node, give that leader time to send its log entries. Do not leave
-        // the loop yet: the leader may lose leadership before this node's addition is committed, and this
+        // the loop yet. The leader may lose leadership before it commits the entry that adds this node. This
         // node must then request to join again.
         if led {
             tokio::time::sleep(LONGEST_PAUSE).await;

@@ -23,8 +23,8 @@ impl Handler<ExchangePeerAddresses> for Raft {
             for (_, member) in membership.nodes().filter(|(id, _)| **id != own) {
                 let (shared, member, request) = (self.shared.clone(), member.clone(), request.clone());
                 let sent = async move {
-                    // Ignore failures, including those from older versions. The address is sent again in the
-                    // next round.
+                    // Ignore failures, such as a denial by a member with an older version. The next
+                    // `ExchangePeerAddresses` sends the address again.
                     let _ = shared
                         .send_request(member, Class::Bulk, &request, shared.times.request_timeout)
                         .await;

@@ -1,5 +1,5 @@
-//! Records in the log that the DA layer has lost blocks, so that the current or a later leader posts them
-//! again.
+//! Records in the log that the DA layer has lost blocks. The current leader or a later leader then posts
+//! those blocks again.
 
 use std::sync::Arc;
 

@@ -128,7 +128,7 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             shared.set_peer_address(caller.id, address);
             Ok(Answer::Taken)
         }
-        // Only a node without a membership admits this request from a non-member. It replies without querying
+        // A non-member's request gets this far only if this node has no membership. Reply without querying
         // the DA layer.
         Request::DaHead if caller_status == MemberStatus::Stranger => Ok(Answer::DaHead(None)),
         Request::DaHead => Ok(Answer::DaHead(da_heads::answer(shared).await)),
@@ -200,7 +200,7 @@ fn admit_disk(
     })
 }
 
-/// Returns the local state that calls are validated against.
+/// Returns this node's term and last committed entry, against which Raft calls are validated.
 fn known(view: &View) -> Known {
     Known { term: view.current_term, committed: record(view.local_committed) }
 }
@@ -246,9 +246,9 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
             shared.reader().check_head(&head).map_err(malformed)?;
             let meta = head.meta().map_err(malformed)?;
             adopt(shared, call.cluster).await?;
-            // Skip a snapshot if the log already contains every entry that it covers. Otherwise openraft
-            // would treat the snapshot's last entry as the end of the log, and its count of written entries
-            // would move backwards.
+            // Skip a snapshot if the log already contains every entry that the snapshot covers. On installing
+            // it, openraft would treat the snapshot's last entry as the end of the log. openraft's count of
+            // written entries would then move backwards.
             let log = shared.store.log();
             if let Some(covered) = head.log_id()
                 && log.vote().map(VoteRecord::from) == Some(vote)

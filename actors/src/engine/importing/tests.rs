@@ -89,8 +89,8 @@ fn take(
 /// Changes one record of a snapshot and recomputes the chunk hashes.
 fn forged(manifest: &Manifest, chunks: &[Bytes], change: impl Fn(&mut Record)) -> (Manifest, Vec<Bytes>) {
     let mut records = records_in(&chunks[0]).expect("honest");
-    // Change a `KvTree` entry if there is one. In testapp mode, the root depends on those entries and not on
-    // the current values.
+    // Change a `KvTree` entry if there is one. With `Roots::Testapp`, the root depends only on those entries,
+    // so a changed value in `KvState` would not change the root.
     let entry = records.iter().position(|record| record.family == baton_storage::Family::KvTree);
     change(&mut records[entry.unwrap_or(0)]);
     let store = Store::create_in_memory(&Disk::new(), options("kv"), Uuid::nil()).expect("an empty disk");

@@ -186,9 +186,9 @@ mod tests {
         assert_eq!(pool.submit(vec![tx("b=1")]), Ok(vec![Receipt::Queued(tx("b=1").hash())]));
     }
 
-    /// After a restart, the pool does not know which transactions are in the chain. The sequencer recognises
-    /// such duplicates, but only within its replay window. If the pool kept listing a duplicate until the
-    /// window had passed, the transaction would be executed twice (P3).
+    /// After a restart, the pool does not know which transactions are in the chain, so it may list a
+    /// duplicate. The sequencer recognises a duplicate only within the replay window. The pool must stop
+    /// listing the duplicate before the window has passed. Otherwise the transaction is executed twice (P3).
     #[test]
     fn a_transaction_found_in_the_chain_is_no_longer_listed() {
         let mut pool = pool();

@@ -1,7 +1,8 @@
 //! Exports and imports the key-value app's state for snapshots.
 //!
-//! A snapshot holds the keys, the values and the position. It omits the hash tree: the importing node
-//! rebuilds the tree and thereby verifies the root.
+//! A snapshot holds the keys, the values and the `Head` record, which names the last executed block. The
+//! snapshot omits the hash tree over the keys and values. The importing node rebuilds the tree and thereby
+//! verifies the root.
 
 use std::ops::Bound;
 
@@ -15,8 +16,10 @@ use super::testapp::Testapp;
 use super::{Kv, Roots, failed, tree};
 use crate::engine::{ImportProgress, ImportStep};
 
-/// Key prefix of imported leaves that are not yet in the tree. It cannot collide with node keys, which begin
-/// with a depth of at most 64.
+/// Prefix of the storage keys of imported leaves that are not yet in the tree.
+///
+/// The storage key of a tree node begins with the node's depth, which is at most 64. So the two kinds of keys
+/// cannot collide.
 ///
 /// The prefix is followed by the hash of the leaf's key, so the store sorts the leaves by that hash. The
 /// import inserts the leaves in this order, and therefore writes each tree node about once, regardless of the

@@ -279,7 +279,7 @@ fn a_block_over_the_undo_limit_executes_but_cannot_roll_back() {
     for (height, key) in (1..).zip(keys) {
         run(&mut kv, &texts(height, &[&format!("{key}={large}")]));
     }
-    // The last key keeps its value.
+    // The next block overwrites the first seven keys, and sets the last key to the value that it already has.
     let mut texts_of_all: Vec<String> = keys[..7].iter().map(|key| format!("{key}=")).collect();
     texts_of_all.push(format!("h={large}"));
     rig.bytes.store(0, Ordering::Relaxed);
@@ -340,8 +340,8 @@ fn the_filter_keeps_the_order_and_postpones_txs_that_do_not_fit() {
     assert_eq!(now(kv.filter_txs(request)).unwrap(), [Remove, Ok, Ok, Postpone, Postpone, Remove]);
 }
 
-/// The filter must match ev-node's. Otherwise a node would accuse an honest proposer of omitting forced
-/// transactions.
+/// With `Roots::Testapp`, the filter must remove the same forced transactions as ev-node's example
+/// application. Otherwise a node would accuse an honest proposer of omitting forced transactions.
 #[test]
 fn testapp_roots_exclude_forced_txs_that_are_not_assignments() {
     use FilterStatus::{Ok, Remove};
@@ -420,7 +420,8 @@ fn a_damaged_tree_is_noticed() {
     *damaged.last_mut().unwrap() ^= 1;
     batch.put(Family::KvTree, key.clone(), damaged);
     rig.change(batch);
-    // Reopen the app, because the running instance has the upper levels cached.
+    // Reopen the app. The running instance has cached the tree's upper levels, so it would not read the
+    // damaged node.
     let mut kv = Kv::open(rig.attach(), Config::default()).unwrap();
     assert!(matches!(now(kv.execute_block(texts(2, &["a=2"]))), Err(EngineError::Corrupt(_))));
     let mut batch = Batch::default();

@@ -11,9 +11,10 @@ const MAX_BYTES: usize = 4 << 20;
 /// Memory overhead of an entry, in addition to its key and value.
 const ENTRY_BYTES: usize = 160;
 
-/// Cached values, tagged with the hash of the last executed block. A lookup succeeds only if it passes the
-/// same hash, so the values are used only to execute a child of that block. Rollbacks, snapshot imports and
-/// failed writes therefore need no explicit invalidation.
+/// Cached values, tagged with the hash of the last executed block.
+///
+/// The caller of `get` passes the hash of the last executed block too. If that hash differs from the tag, the
+/// lookup misses. Rollbacks, snapshot imports and failed writes therefore need no explicit invalidation.
 #[derive(Debug, Default)]
 pub(super) struct WriteCache {
     after: Option<Hash>,
