@@ -1,13 +1,16 @@
 //! `baton import`: migrates a chain from a single ev-node sequencer to a Baton cluster, in two steps.
 //!
-//! 1. `--from` creates a new home with the old sequencer's configuration, genesis and keys. The old home is
-//!    not changed. The new node follows the chain while the old sequencer keeps running.
-//! 2. `--finish` runs after the old sequencer has stopped permanently. It turns the node into a single-voter
-//!    cluster at the chain's last block. Further members join as usual.
+//! First, `--from` creates a new home with the old sequencer's configuration, genesis and keys. The old home
+//! is not changed. The new node follows the chain while the old sequencer keeps running.
+//!
+//! Second, `--finish` runs after the old sequencer has stopped permanently. It turns the node into a
+//! single-voter cluster at the chain's last block. Further members join as usual.
 //!
 //! Two sequencers with the same key cause an irreversible fork (hazards M1 to M6). The node therefore never
-//! produces before step 2. Step 2 looks for any sign that the old sequencer still runs, or that a later block
-//! exists. Even after step 2, a node produces only if it has the old sequencer's last block.
+//! produces before `--finish`. That step looks for any sign that the old sequencer still runs, or that a
+//! later block exists. Even afterwards, a node produces only if it has the old sequencer's last block.
+//!
+//! The import record, `config/import.json`, names the old home and stores whether the import is finished.
 
 pub mod facts;
 pub mod finish;
@@ -212,7 +215,7 @@ fn is_evm(flags: &Flags) -> bool {
     flags.0.get(table::ENGINE_KIND.name).is_some_and(|kind| kind == "engine-api")
 }
 
-/// Lists the old node's databases. Refuses the database of an EVM chain unless `is_evm` is set.
+/// Lists the old node's databases. Fails if one of them belongs to an EVM chain but `is_evm` is `false`.
 fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
     let data = files.data();
     let evm = data.join("evm-single");
@@ -275,7 +278,8 @@ fn check_disjoint(root: &Path, from: &Path) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Refuses a home that is already complete. An interrupted import from the same old home may continue.
+/// Refuses a home that already has a store, a finished import, or an import from a different old home. An
+/// interrupted import from the same old home may continue.
 fn refuse_complete(files: &Home, from: &Path) -> Result<(), ExitError> {
     let store = files.store();
     let exists = Rocks::exists(&store);

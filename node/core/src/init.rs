@@ -80,8 +80,8 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         keys::guard_from_committed(files, &genesis, &keys::Committed::default(), true)?;
     }
     member::mark_kind(&config, args)?;
-    // Until now, this marker file was the proof that the new key has signed nothing. The guard now provides
-    // that proof, so the marker can be removed.
+    // `provide_key` writes this marker file when it creates a key. The marker proves to a resumed init that
+    // the key has signed nothing. The guard now provides that proof, so the marker can be removed.
     member::unmark(&files.beginning_mark())?;
     let store = Store::create(open_options(files, &genesis), Uuid::new_v4())?;
     store.close();

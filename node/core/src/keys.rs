@@ -71,7 +71,7 @@ pub enum KeysError {
         /// The guard's height.
         height: Height,
     },
-    /// The operator has not confirmed the plan.
+    /// The operator has not confirmed the replacement of the guard.
     #[error("{0}\nNothing was changed: run the command again with --yes to continue.")]
     Confirm(Box<Plan>),
     /// The audit log could not be written, so the command did nothing.
@@ -228,8 +228,8 @@ pub struct GuardShown {
     pub path: PathBuf,
     /// `missing`, `damaged`, `newer`, `fresh` (nothing was signed) or `set`.
     pub state: &'static str,
-    /// A description of any damage. The guard file has two slots, and damage to the inactive slot is reported
-    /// too.
+    /// A description of any damage. The guard file has two slots for its record. Damage is reported even if
+    /// it affects only the slot that is not in use.
     pub trouble: Option<String>,
     pub chain_id: Option<String>,
     /// The genesis hash in hex.

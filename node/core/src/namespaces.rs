@@ -1,8 +1,8 @@
 //! Prevents accidental changes to a chain's DA namespaces.
 //!
-//! Full nodes read only their configured namespaces. If a sequencer started with different namespaces, for
-//! example because a flag was forgotten, it would post without errors while every full node stalled. Only
-//! `baton da move` may change the namespaces.
+//! A sequencer can start with different namespaces by accident, for example because a flag was forgotten. It
+//! then posts without errors. But every full node stalls, because full nodes read only their configured
+//! namespaces. So only `baton da move` may change the namespaces.
 
 use std::path::Path;
 

@@ -61,17 +61,17 @@ pub struct RecoverArgs {
 /// Timeout for connecting to a member.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
-/// The scan starts this many DA blocks below the last DA height recorded in the store. The overlap is needed
-/// because headers and data are posted concurrently.
+/// Number of DA blocks that the scan reads below the last DA height recorded in the store. Headers and data
+/// are posted concurrently, so blobs of later blocks may be at a slightly lower DA height.
 const DA_OVERLAP_BLOCKS: u64 = 16;
 
 /// If the scan covers more DA blocks than this, the command warns that it will take a while.
 const SLOW_SCAN_BLOCKS: u64 = 5_000;
 
-/// The guard's name as a source of evidence.
+/// The name under which error messages cite the guard.
 const GUARD: &str = "the double-sign guard beside the key";
 
-/// The newest block that one source knows of.
+/// The newest block that one source knows of. The sources are DA, the guard and the operator's `--at`.
 #[derive(Clone, Copy, Debug)]
 struct Evidence {
     origin: &'static str,

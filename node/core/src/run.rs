@@ -61,12 +61,12 @@ use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2
 /// early.
 pub fn run(start: Start) -> Result<(), ExitError> {
     fail_stop_on_panic();
-    // Raft and HTTP run on worker threads, separate from the actors' thread. With a single thread for
-    // everything, two cores handle up to 25% more blocks and posted transactions. However, a slow write would
-    // then stop the heartbeats.
+    // Raft and HTTP run on worker threads, separate from the actors' thread, so that a slow write cannot stop
+    // the heartbeats. This costs throughput: on two cores, a single thread for everything handles up to 25%
+    // more blocks and posted transactions.
     //
-    // Three other changes gave no measurable gain: running Raft on one thread, tuning tokio's
-    // `event_interval`, and scheduling with `SCHED_BATCH`.
+    // Three other optimisations were tried and gave no measurable gain: running Raft on one thread, tuning
+    // tokio's `event_interval`, and scheduling with `SCHED_BATCH`.
     let runtime = || {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().build().expect("the operating system gives threads")
@@ -82,7 +82,8 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     let _running = ManuallyDrop::new(system);
     exit::leave_soon(match &ended {
         Ok(false) => ExitCode::Clean,
-        // The node restarts below. This exit code applies only if the restart hangs.
+        // The node has restored its lost store, and restarts below to produce blocks. This exit code applies
+        // only if the restart hangs.
         Ok(true) => ExitCode::RetryLater,
         Err(error) => error.code,
     });
@@ -214,8 +215,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     ended
 }
 
-/// Checks that this node may produce blocks on the store. If the chain was taken over by an import, returns
-/// the last imported block.
+/// Checks that this node may produce blocks on the store. If `baton import` took the chain over from ev-node,
+/// returns the last imported block.
 async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, Hash)>, ExitError> {
     check_queue(store, config.max_block_bytes)?;
     if !config.raft.witness {

@@ -28,13 +28,15 @@ pub enum NoProducer {
          once this node has caught up, or set node.aggregator to false to keep following it"
     )]
     Follows,
-    /// The home was created to restore a sequencer. Starting without catching up would begin a second chain.
+    /// The home was created to restore a sequencer that lost its store. The node must first catch up with the
+    /// chain, or it will begin a second chain.
     #[error(
         "node.catchup_timeout is not set, but this home was created with it to restore a sequencer: set it again in \
          evnode.yaml or as a flag, or the node would start a second chain"
     )]
     Restores,
-    /// The home was created for a cluster member. Starting alone would begin a second chain.
+    /// The home was created for a cluster member. The node must join that cluster, or it will begin a second
+    /// chain.
     #[error(
         "this home was created for a cluster member (`baton init --member`) that has not joined a cluster yet: set --join to \
          HOST:PORT of a member, or raft.peers to all first members; alone, the node would start a second chain"
@@ -87,7 +89,8 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     Ok(Start { config, genesis, key: Some(key) })
 }
 
-/// Refuses certificates that the other members would refuse.
+/// Checks this node's TLS certificate at startup, so that a bad certificate is reported before other members
+/// refuse it.
 fn check_certificates(config: &Config) -> Result<(), ExitError> {
     let Some(cluster) = &config.raft.cluster else { return Ok(()) };
     if let Security::Tls(files) = config.raft.tls.choose(cluster.addresses())? {
@@ -132,14 +135,16 @@ pub fn check_produces(store: &Store) -> Result<(), ExitError> {
     if store.reader().follow().is_some() { Err(NoProducer::Follows.into()) } else { Ok(()) }
 }
 
-/// Prevents a node from starting a second chain. A home that was created to join a cluster or to restore a
-/// sequencer must not form a new single-node cluster.
+/// Prevents a node from starting a second chain.
+///
+/// A home can be created to join a cluster, or to restore a sequencer that lost its store. A node with such a
+/// home must not form a new single-node cluster.
 ///
 /// `belongs` is true if the store already belongs to a cluster. The check then always passes.
 ///
 /// # Errors
 ///
-/// Returns an error if the node has such a home, and its settings would make it form a cluster alone.
+/// Returns an error if the settings would make a node with such a home form a cluster alone.
 pub fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
     let alone = config.raft.cluster.as_ref().is_none_or(|cluster| cluster.first == BootstrapMode::Alone);
     if !belongs && alone && config.node.catch_up.is_none() && config.files.restored_mark().exists() {

@@ -248,8 +248,8 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let pair = Pair { cert: "certificate".to_owned(), key: Zeroizing::new("key".to_owned()) };
         let (key, cert) = (home.path().join("node.key"), home.path().join("none").join("node.pem"));
-        // No output file exists yet, so the key is written. Writing the certificate then fails, because a
-        // plain file has the name of its directory.
+        // No output file exists yet, so the key is written. Writing the certificate then fails, because its
+        // parent directory `none` is a regular file.
         std::fs::write(home.path().join("none"), "").unwrap();
         write(&pair, &cert, &key, &[]).unwrap_err();
         assert!(!key.exists());

@@ -169,8 +169,8 @@ pub struct Wiring {
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// A replacement for the sequencer.
     pub sequencer: Option<SequencerPorts>,
-    /// The ports of a replacement sequencer that are not in `sequencer`. The built-in sequencer is left out
-    /// only if both fields are set.
+    /// The remaining ports of a replacement sequencer. The built-in sequencer still runs unless both this
+    /// field and `sequencer` are set.
     pub sequencer_events: Option<SequencerEvents>,
     /// A replacement for the engine actor.
     pub engine: Option<EnginePorts>,
@@ -198,7 +198,7 @@ pub struct Wiring {
     /// Recipients that record the members' DA submissions. If this is empty, members do not send DA reports
     /// to each other.
     pub da_reports: Vec<Recipient<DaReported>>,
-    /// Callbacks that connect replaced actors: see [`Wiring::on_start`].
+    /// Callbacks that give replacement actors their outgoing links. See [`Wiring::on_start`].
     pub on_start: Vec<OnStart>,
 }
 
@@ -211,7 +211,7 @@ pub struct Node {
     pub sequencer: SequencerPorts,
     /// Reports which transactions are still queued.
     pub which_wait: Recipient<CheckQueued>,
-    /// Submits several posts to the sequencer in one message.
+    /// Submits the transactions of several client requests to the sequencer in one message.
     pub post_each: Recipient<PostEach>,
     pub engine: EnginePorts,
     /// The engine's snapshot and pruning operations.

@@ -53,8 +53,8 @@ pub fn admit(shared: &EvmHandle, backend: &dyn Backend, raw: &Tx) -> Result<Pend
 
 /// Like `admit`, but also succeeds if the transaction is already pending or executed.
 ///
-/// A client that repeats a request is therefore not rejected here. Its request reaches the sequencer's queue,
-/// which reports the transaction's status.
+/// A repeated request therefore passes this check and reaches the sequencer. The sequencer then reports the
+/// transaction's status to the client.
 ///
 /// # Errors
 ///

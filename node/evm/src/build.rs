@@ -17,8 +17,8 @@ pub struct Builder<'a> {
     pub chain: &'a Chain,
     /// The store. It must contain the parent block.
     pub backend: &'a dyn Backend,
-    /// The state after the parent block. The caller must recreate this `State` if building fails, or if it
-    /// does not write the batch.
+    /// The state after the parent block. Building a block changes this `State` in memory. The caller must
+    /// therefore recreate it if building fails or the batch is not written.
     pub state: &'a mut State,
     /// Output batch for the state, trie nodes, undo log, receipts and block record.
     pub batch: &'a mut Batch,

@@ -99,16 +99,16 @@ impl Chain {
         }
         if let Some((address, _)) = genesis.alloc.iter().find(|(_, account)| is_only_storage(account)) {
             // EIP-7610 forbids creating a contract at an address that has storage. `revm` does not enforce
-            // this rule if the account has no code and no nonce, so the genesis must not contain such an
-            // account.
+            // this rule for an account that has only storage, without code or nonce. So the genesis must not
+            // contain such an account.
             return refuse(
                 "alloc",
                 &format!("account {address} has storage, but no code and no nonce: set its nonce to 0x1"),
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        // The fingerprint excludes `config`, so that it stays the same when a fork is scheduled on a running
-        // chain.
+        // The fingerprint identifies the chain. It excludes `config`, so that it stays the same when a fork
+        // is scheduled on a running chain.
         let unscheduled = Genesis { config: ChainConfig::default(), ..genesis.clone() };
         let text =
             serde_json::to_vec(&unscheduled).map_err(|error| GenesisError::Malformed(error.to_string()))?;
@@ -129,8 +129,7 @@ impl Chain {
 
     /// Returns a hash of the chain id, the deposit contract address and the forks active at `time`.
     ///
-    /// If an edit of the genesis changes this hash, the blocks up to `time` were executed under rules that no
-    /// longer apply.
+    /// The hash detects an edit of the genesis that changes the rules for blocks up to `time`.
     #[must_use]
     pub fn rules_until(&self, time: u64) -> B256 {
         let config = &self.genesis.config;

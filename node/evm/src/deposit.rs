@@ -1,8 +1,8 @@
 //! Validates events of Ethereum's deposit contract (EIP-6110).
 //!
-//! Since Prague, a header commits to the block's deposits, and a malformed deposit event makes the block
-//! invalid. On a Baton chain such events can occur, because a genesis can name any contract as the deposit
-//! contract. An invalid block would halt the chain, so the engine skips any transaction that emits a
+//! Since Prague, a block's header contains a hash over its deposits, and a malformed deposit event makes the
+//! block invalid. On a Baton chain such events can occur, because a genesis can name any contract as the
+//! deposit contract. An invalid block would halt the chain, so the engine skips any transaction that emits a
 //! malformed event.
 
 use alloy_evm::eth::eip6110::{DepositEvent, MAINNET_DEPOSIT_CONTRACT_ADDRESS};

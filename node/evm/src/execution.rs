@@ -41,7 +41,8 @@ pub(crate) const HEAD: &[u8] = b"evm";
 /// number is 1.
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
 
-/// Key of the key-value app's position. Its presence shows that the store belongs to that app.
+/// Key under which the key-value app, another engine, stores its position. If this key exists, the store
+/// belongs to that app.
 const KV_APP_HEAD: &[u8] = b"head";
 
 /// Settings of the EVM engine.
@@ -118,7 +119,8 @@ pub struct Evm {
     pub(crate) importing: Import,
 }
 
-/// The engine's position, last executed block and state writer.
+/// The engine's position, its last executed block, and the `State` that applies changes to accounts and
+/// tries.
 pub(crate) struct LoadedState {
     pub(crate) head: Head,
     block: BlockRecord,
@@ -290,8 +292,8 @@ impl Evm {
         Ok(())
     }
 
-    /// Decodes transactions and recovers their senders. Transactions that are in the pool are taken from
-    /// there, already decoded.
+    /// Decodes transactions and recovers their senders. If a transaction is in the pool, its decoded form is
+    /// taken from the pool.
     fn read(&self, txs: &[Tx]) -> Vec<Result<Sent, Refusal>> {
         let known = |tx: &Tx| self.shared.pool.by_id(&tx.hash()).map(|waiting| (*waiting.tx).clone());
         let known: Vec<Option<Sent>> = txs.iter().map(known).collect();
@@ -318,8 +320,8 @@ impl Evm {
         }
         let txs = self.read(block.txs());
         let time = block.header().time.0 / 1_000_000_000;
-        // Execution changes the in-memory state before the batch is written. Set the flag now, so that the
-        // state is reloaded if anything fails in between.
+        // Execution changes the in-memory state before the batch is written. Set `needs_reload` now, so that
+        // the state is reloaded if execution or the write fails.
         self.needs_reload = true;
         let result = self.run(hash, time, &txs);
         let (ran, batch, head, record) = result.map_err(failed)?;

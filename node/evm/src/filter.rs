@@ -41,7 +41,8 @@ impl Filter<'_> {
     ///
     /// Forced transactions (posted directly to DA) come first. They are checked without account state, so
     /// every node reaches the same result. The remaining transactions are selected per sender in nonce order,
-    /// as long as the balance covers them. `account` looks up a sender at the last executed block.
+    /// as long as the sender's balance covers them. The callback `account` returns a sender's account as of
+    /// the last executed block.
     ///
     /// # Errors
     ///
@@ -66,8 +67,8 @@ impl Filter<'_> {
                 Err(_) => statuses[index] = FilterStatus::Remove,
             }
         }
-        // A forced transaction may use the same nonce as a queued transaction from the same sender. To avoid
-        // that conflict, the sender's queued transactions wait for the next block.
+        // A forced transaction may use the same nonce as a queued transaction from the same sender. So if a
+        // sender has a forced transaction in this block, all its queued transactions wait for the next block.
         let forced: Vec<Address> = forced
             .iter()
             .zip(&statuses)
@@ -159,8 +160,8 @@ impl Filter<'_> {
         let (mut next, mut balance, mut runs) = (account.nonce, account.balance, Vec::new());
         let mut left = candidates.into_iter().peekable();
         while let Some(mut candidate) = left.next() {
-            // Among transactions with the same nonce, keep the first unless a later one pays enough to
-            // replace it.
+            // Among transactions with the same nonce, keep the first. A later transaction replaces it only if
+            // its fees are high enough.
             while let Some(other) =
                 left.next_if(|other| other.waiting.tx.nonce() == candidate.waiting.tx.nonce())
             {

@@ -19,12 +19,13 @@ use crate::tx::{self, Refusal, Sent};
 /// Minimum fee increase for a replacement transaction, in percent.
 const PRICE_BUMP: u128 = 10;
 
-/// Maximum number of transactions per sender that wait behind a nonce gap.
+/// Maximum number of transactions per sender that wait behind a nonce gap, that is, for a missing earlier
+/// nonce.
 const MAX_GAPPED: usize = 1024;
 
-/// The pool counts as busy once it holds `BUSY_TXS` transactions or `BUSY_BYTES` bytes. A busy pool rejects
-/// new transactions that would wait behind a nonce gap. If the gap were never filled, they would occupy the
-/// pool for hours.
+/// The pool counts as busy once it holds `BUSY_TXS` transactions or `BUSY_BYTES` bytes. A busy pool rejects a
+/// new transaction if an earlier nonce of its sender is missing. Such a transaction can occupy the pool for
+/// hours.
 const BUSY_TXS: usize = 25_000;
 const BUSY_BYTES: usize = 16 << 20;
 
@@ -37,7 +38,7 @@ pub struct PendingTx {
     pub tx: Arc<Sent>,
     /// The transaction's id in the sequencer's queue.
     pub id: Hash,
-    /// The timestamp, in seconds, of the block that was the latest one when the transaction arrived.
+    /// The arrival time, in seconds: the timestamp of the latest block when the transaction arrived.
     pub since: u64,
 }
 
@@ -239,7 +240,7 @@ impl Inner {
         if let Some(old) = self.by_sender.entry(sender).or_default().insert(nonce, waiting) {
             self.bytes -= old.bytes();
             // The same transaction can be inserted twice. `old` then has the same index keys as the new
-            // entry, so removing them would drop the new entry from the indexes.
+            // entry, and those keys must stay. So remove the keys only if `old` is a different transaction.
             if *old.tx.tx_hash() != hash {
                 self.by_hash.remove(old.tx.tx_hash());
                 self.by_id.remove(&old.id);

@@ -11,8 +11,8 @@ use crate::snapshot::HISTORY;
 use crate::state;
 use crate::tables::{Head, Key};
 
-/// Maximum number of blocks pruned in one write batch, and in one call. A call must stay short, because the
-/// engine serves no other request meanwhile.
+/// `BLOCKS_PER_BATCH` is the maximum number of blocks pruned in one write batch. `MAX_BLOCKS_PER_CALL` is the
+/// limit for one call. A call must stay short, because the engine serves no other request meanwhile.
 const BLOCKS_PER_BATCH: u64 = 256;
 const MAX_BLOCKS_PER_CALL: u64 = 4_096;
 
@@ -40,9 +40,9 @@ impl Evm {
         let mut head = self.at()?.head.clone();
         let mut batch = Batch::default();
         let mut add = |head: &mut Head| -> Result<(), StoreError> {
-            // A rollback needs the record of its target block, so no rollback can go below `last + 1`, the
-            // first block that is kept. The undo log of that block only leads to the block below it, so
-            // delete that log along with the earlier ones.
+            // Block `last + 1` is the first block that is kept. A rollback needs the record of its target
+            // block, so no rollback can go below `last + 1`. The undo log of block `last + 1` serves only to
+            // roll back to block `last`. So delete that log along with the earlier ones.
             for number in head.oldest.max(first - 1) + 1..=last + 1 {
                 state::forget(&mut batch, number, &state::undo(backend.as_ref(), number)?);
                 head.oldest = number;

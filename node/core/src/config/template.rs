@@ -34,8 +34,8 @@ pub fn template(settings: &Settings) -> String {
     text
 }
 
-/// Returns whether the setting belongs in the file. Ignored and unsupported keys are omitted if they have
-/// their default value.
+/// Returns whether the setting belongs in the file. Baton ignores some keys of ev-node, and does not support
+/// some others. Such a key is omitted if it has its default value.
 fn has_effect(setting: &Setting) -> bool {
     setting.key.has_effect() || setting.value != setting.key.default_value()
 }

@@ -63,7 +63,8 @@ pub fn path(written: &str) -> PathBuf {
     path_in(Path::new(""), written, std::env::home_dir().as_deref())
 }
 
-/// Like `path`, but checks for existence relative to `directory`. The result does not include `directory`.
+/// Resolves a path like `path` does, but looks for the literal path below `directory`. The result does not
+/// include `directory`.
 pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> PathBuf {
     // An empty path is kept as it is.
     if written.is_empty() || directory.join(written).exists() {

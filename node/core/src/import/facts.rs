@@ -26,8 +26,8 @@ use crate::exit::ExitError;
 /// Timeout of a request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(3);
 
-/// Maximum number of DA blocks that this command reads. If more are unread, the operator should start the
-/// node, because a running node reads them faster.
+/// Maximum number of DA blocks that `baton import --finish` reads. If more are unread, the operator should
+/// start the node, because a running node reads them faster.
 const MAX_DA_BLOCKS: u64 = 2_000;
 
 /// Finds the first of `paths` that exists but is unreadable for this user, and returns an error message about
@@ -163,8 +163,8 @@ pub enum Gap {
     /// for that block must exist.
     #[error("DA has the data of block {0}, so that block was signed, but not its header")]
     NoHeader(Height),
-    /// One DA node reported a new DA block as its head. The request for that block went to another DA node,
-    /// which does not have it yet.
+    /// Several DA nodes serve the configured address. One of them reported this DA block as its head. The
+    /// request for the block reached another DA node, which does not have the block yet.
     #[error("DA block {0} has not reached all DA nodes yet")]
     Spreading(DaHeight),
     /// A DA block could not be read.
@@ -185,7 +185,7 @@ pub enum Gap {
         /// A later DA block. This node has already read it, or has posted blobs to it.
         known: DaHeight,
     },
-    /// Too many DA blocks are unread for this command. The operator should start the node, which reads them
+    /// More than `MAX_DA_BLOCKS` DA blocks are unread. The operator should start the node, which reads them
     /// faster.
     #[error("{0} DA blocks are still to be read: start the node again to read them")]
     Backlog(u64),
@@ -279,8 +279,9 @@ async fn shown(
                     }
                 }
             }
-            // The DA node that replied does not have this block yet, so the head must have come from a
-            // different DA node. This one may be many blocks behind, so keep reading the older blocks.
+            // The DA node that replied does not have this block yet, so a different DA node must have
+            // reported the head. The replying node may be many blocks behind, so keep reading the older
+            // blocks.
             Err(DaError::FromTheFuture(_)) => {
                 shown.unread.get_or_insert(Gap::Spreading(height));
             }

@@ -48,8 +48,9 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     let genesis = genesis::load(&files.genesis())?;
     let mut record = match Record::read(files)? {
         Some(record) => record,
-        // A restored sequencer (one that has lost its store) has no import record, so build one. An operator
-        // can then use this command to end that node's catch-up and force the takeover.
+        // A restored sequencer is a sequencer that has lost its store and fetches the chain again. It has no
+        // import record, so build one. With this command, an operator can then make that node stop waiting
+        // and take over the chain.
         None if config.node.catch_up.is_some() => Record {
             from: root.to_owned(),
             chain_id: genesis.chain_id.clone(),
@@ -120,8 +121,8 @@ fn take_over(
         }
         let old = facts::old_sequencer(&record.old_rpc).await;
         // The old home may have been copied from another machine. A loopback address in its configuration
-        // then means that other machine, but the probe went to this one. So a refused connection does not
-        // prove that the old sequencer has stopped.
+        // then refers to the original machine, but the connection attempt went to the local machine. So a
+        // refused connection does not prove that the old sequencer has stopped.
         let old = match old {
             Old::Stopped if record.old_data.is_empty() && is_loopback(&record.old_rpc) => Old::Unknown(format!(
                 "nothing listens at {} on this machine, but the old sequencer may run on another one: set --old-rpc to its \

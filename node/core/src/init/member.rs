@@ -208,8 +208,8 @@ fn copy_guard(signer: &Path, files: &Home) -> Result<(), ExitError> {
         note(&format!("copied the key {from} and its double-sign guard"));
         return Ok(());
     }
-    // Both homes have a guard. The guard with the greater height must be used, because it covers signatures
-    // that the other lacks (P2).
+    // Both homes have a guard. The guard with the greater height must be used, because only that guard
+    // records the latest signatures (P2).
     let (shown, other) = (here.display(), path.display());
     let Some(own) = guard_at(&here, &genesis)? else {
         return Err(ExitError::config(format!(

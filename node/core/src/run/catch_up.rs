@@ -32,8 +32,8 @@ const MIN_IDLE_TIME: Duration = Duration::from_secs(5);
 /// Returns whether a sequencer must catch up before it produces: `node.catchup_timeout` is set and the store
 /// belongs to no cluster.
 ///
-/// Returns `false` during an unfinished import, which has its own procedure. A finished import does not
-/// prevent catching up.
+/// Returns `false` while a `baton import` is unfinished, because the operator then takes over the chain with
+/// `--finish`. A finished import has no effect on the result.
 ///
 /// # Errors
 ///

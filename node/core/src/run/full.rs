@@ -37,8 +37,10 @@ use crate::status::following as board;
 use crate::wiring::Threads;
 use crate::{failpoints, p2p};
 
-/// Follows the chain until the node stops. Returns `true` if the node is a restored sequencer that has caught
-/// up and must restart to produce blocks.
+/// Follows the chain until the node stops.
+///
+/// A sequencer that has lost its store also follows the chain, until it has caught up. In that case this
+/// function returns `true`, and the node must restart to produce blocks.
 pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let Start { config, genesis, .. } = start;
     let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);

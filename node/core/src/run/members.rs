@@ -122,14 +122,14 @@ struct AddressPreference {
     answered: bool,
 }
 
-/// Number of timeouts after which a member's other address is tried first.
+/// Number of timeouts at a member's preferred address after which its other address becomes the preferred
+/// one.
 ///
 /// Connecting to a vanished machine often hangs instead of failing. An urgent call then times out before it
-/// can try the other address. If the order never changed, the other address would never be tried and no
-/// leader could be elected.
+/// can try the other address. So the order must change, or else no leader can be elected.
 const TIMEOUTS_BEFORE_SWITCH: u32 = 2;
-/// Replaces `TIMEOUTS_BEFORE_SWITCH` if the member has replied at the preferred address before. This limit is
-/// higher, because such a member has probably only paused and not moved.
+/// The limit that applies instead of `TIMEOUTS_BEFORE_SWITCH` once the member has replied at the preferred
+/// address. It is higher, because such a member is probably just stalled and still has the same address.
 const TIMEOUTS_BEFORE_SWITCH_IF_ANSWERED: u32 = 40;
 
 /// The address preference for each member, by name. Clones share the same map.
@@ -169,11 +169,12 @@ impl AddressPreferences {
     }
 }
 
-/// A transport that can dial a member at an address other than the one in the Raft membership.
+/// A transport that can dial a member at an address from this node's settings, instead of its address in the
+/// Raft membership.
 ///
 /// An address in `raft.dial` is always used. An address in `raft.peers` is a fallback for a member that is
 /// not reachable at its membership address. The fallback is needed when all members change their addresses at
-/// once. Without it, they could not form the quorum that is needed to update the membership.
+/// once. Updating the membership needs a quorum, and only the fallback addresses can then provide one.
 struct Redialled {
     transport: Arc<dyn Transport>,
     dial: BTreeMap<String, String>,

@@ -55,7 +55,8 @@ impl Ports {
         let kv = match &config.kv.listen {
             Some(address) => {
                 let (threads, address) = (intake_threads().map_err(ExitError::retry_later)?, address.clone());
-                // Bind on the intake runtime, because a socket belongs to the runtime that created it.
+                // Bind on the runtime that handles posted transactions, because a socket belongs to the
+                // runtime that created it.
                 let bound = threads.spawn(async move { Listener::bind(&address, limits, kv).await });
                 Some((bound.await.map_err(ExitError::other)?.map_err(later)?, threads))
             }
@@ -80,7 +81,8 @@ impl Ports {
         Ok(Self { kv, rpc, metrics, app })
     }
 
-    /// Starts serving on all ports. `kv` accepts transactions, and is `None` if the node has no engine.
+    /// Starts serving on all ports. `kv` is the HTTP API that accepts transactions. It is `None` if the node
+    /// has no engine.
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,

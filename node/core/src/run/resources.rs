@@ -51,7 +51,7 @@ pub(super) struct Resources {
     /// The wall clock.
     pub(super) now: journal::Now,
     pub(super) journal: Addr<Journal>,
-    /// The opened app, unless the node runs the key-value app or has no engine.
+    /// The app that executes blocks. `None` if the node runs the built-in key-value app or has no engine.
     pub(super) app: Option<Opened>,
     pub(super) registry: metrics::Builder,
     view: Option<View>,
@@ -77,7 +77,8 @@ pub(super) struct Running {
     pub(super) net_info: Option<Recipient<GetNetInfo>>,
     pub(super) about: rpc::About,
     pub(super) intake: Intake,
-    /// The batcher for posted transactions; `None` unless posts go directly to a sequencer.
+    /// Combines concurrent HTTP posts into one message to the sequencer. `None` if posts go to the engine's
+    /// pool, or if the node has no sequencer.
     pub(super) gather: Option<Arc<PostBatcher>>,
     /// Reports the cluster's state to the servers that accept transactions; `None` on a full or light node.
     pub(super) cluster: Option<Recipient<GetCluster>>,

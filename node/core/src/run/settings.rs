@@ -145,8 +145,8 @@ pub(super) fn settings(
             settings: common_settings(config, agreement),
             disk_limit: (config.raft.election_timeout_max * 3).max(Duration::from_millis(500)),
             stalled_after: (config.node.block_time * 10).max(config.raft.election_timeout_max * 10),
-            // The limit is generous, so that a single hanging call does not count as a DA outage. Neither do
-            // a few DA blocks that are full.
+            // The limit is generous, so that neither a single hanging call nor a few full DA blocks count as
+            // a DA outage.
             da_limit: (config.da.block_time * 5).max(config.da.request_timeout),
             da_every: config.da.block_time.max(Duration::from_secs(1)),
             ..supervisor::Config::default()
@@ -186,10 +186,11 @@ const FORCED_OVERHEAD: usize = 1 << 10;
 /// Hashes the settings that must be equal on all members. A member with a different hash is not chosen as
 /// leader.
 ///
-/// If these settings differed, a new leader could post blobs to another namespace, or treat a duplicate
-/// transaction as new (hazard D11). `block.max_bytes` is not hashed, because a member accepts the leader's
-/// blocks even if they exceed its own limit. A witness uses none of these settings, so its hash is never
-/// compared.
+/// A leader with different settings could post blobs to another namespace, or treat a duplicate transaction
+/// as new (hazard D11).
+///
+/// `block.max_bytes` is not hashed, because a member accepts the leader's blocks even if they exceed its own
+/// limit. A witness uses none of the hashed settings, so its hash is never compared.
 fn common_settings(config: &Config, agreement: &str) -> Hash {
     let Config { da, replay_window, engine, .. } = config;
     let mut text = format!("{}\n{}\n{replay_window}", da.namespace, da.data_namespace);

@@ -13,8 +13,10 @@ use crate::exit::ExitError;
 use crate::failpoints;
 
 /// `PARTS_WITHIN` is the timeout for stopping the actors, including the hand-off. `CLOSE_WITHIN` is the
-/// timeout for closing the store. The service manager kills the process after 30 seconds, so these two and
-/// the servers' timeout must add up to less than that.
+/// timeout for closing the store.
+///
+/// The service manager kills the process after 30 seconds. Both timeouts, plus the timeout for stopping the
+/// HTTP servers, must add up to less than 30 seconds.
 const PARTS_WITHIN: Duration = Duration::from_secs(15);
 
 const CLOSE_WITHIN: Duration = Duration::from_secs(8);

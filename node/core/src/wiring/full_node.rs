@@ -26,7 +26,8 @@ struct Actors {
     syncer: Addr<Syncer>,
     peer_sync: Addr<PeerSync>,
     p2p: Option<Addr<P2p>>,
-    /// The ports of the peer-to-peer actor or of its replacement. Peer sync runs only if they exist.
+    /// The ports of the peer-to-peer actor or of its replacement. The `peer_sync` actor runs only if this
+    /// field is set.
     peers: Option<PeerPorts>,
     da: Option<Addr<Da>>,
     /// The DA retriever's port for hints about the DA heights of blocks.
@@ -109,16 +110,18 @@ impl Following {
         let links = engine::Links {
             executed: vec![port(&actors.observer)],
             health: port(&actors.observer),
-            // An engine hint is a block that the leader's engine has just built. A full node receives each
-            // block long after it was built, so it has no use for these hints.
+            // A hint is a block that the leader's engine has just built. A full node receives each block long
+            // after it was built, so it has no use for hints.
             hints: None,
         };
         let (config, metrics) = (self.settings.engine.clone(), self.metrics.engine.clone());
         builder.start_engine(self.parts.execution.take(), config, links, metrics)
     }
 
-    /// Creates the observer. If the store records that the chain has left out a forced transaction,
-    /// `left_out` describes that violation.
+    /// Creates the observer, the actor that tracks the node's status.
+    ///
+    /// `left_out` is set if the store records that the chain omitted a forced transaction. It describes that
+    /// violation.
     fn observer(&self, left_out: Option<String>) -> Observer {
         let evidence = self.parts.store.reader().evidence();
         // The store may hold evidence of several forks. Report the lowest one, because no block at or above

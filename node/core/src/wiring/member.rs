@@ -235,7 +235,7 @@ impl Wiring {
         Sequencer::new(config, links, metrics, &self.parts.world, store.reader(), store.queue())
     }
 
-    /// Returns the links of the replaceable actors.
+    /// Returns the outgoing links of each actor that a test can replace.
     fn links(&self, builder: &Builder, actors: &Actors, producers: &Producers) -> Links {
         Links {
             executor: producers.executor_links(),

@@ -22,8 +22,8 @@ pub struct Links {
     pub reaper: reaper::Links,
     pub sequencer: sequencer::Links,
     pub syncer: syncer::Links,
-    /// The recipient to which a replacement engine reports its health. There is no link for executed blocks,
-    /// because the wiring reports those on the engine's behalf.
+    /// The recipient to which a replacement engine reports its health. A replacement engine need not report
+    /// executed blocks, because `report_executions` does that.
     pub engine_health: Recipient<EngineHealthChanged>,
     /// The built-in Raft actor. It always runs, because it owns the log.
     pub raft: RaftPorts,

@@ -17,11 +17,11 @@ use baton_storage::Store;
 use super::{EnginePorts, Make, StatePorts, Threads};
 use crate::witness::Absent;
 
-/// Mailbox capacity of the long-lived actors. This is not what bounds queued work: the protocols between the
-/// actors enforce their own limits.
+/// Mailbox capacity of the long-lived actors. The actors limit their queued work themselves, and do not rely
+/// on this capacity.
 const MAILBOX: usize = 1024;
 
-/// The dependencies that the common actors share.
+/// The dependencies from which every kind of node builds its actors.
 pub(super) struct Builder {
     pub(super) world: World,
     pub(super) store: Store,
@@ -82,9 +82,11 @@ impl Builder {
 
     /// Returns the syncer's links for pruning, or `None` if the node keeps all blocks.
     ///
-    /// If `needs_snapshot` is true, a block is removed only if it is below a snapshot. If it is false, blocks
-    /// can be removed although no snapshot exists. Even then, a node that takes periodic snapshots keeps the
-    /// blocks above its newest snapshot. Peers that download that snapshot need those blocks.
+    /// If `needs_snapshot` is true, a block is removed only if a state snapshot of a later block exists. If
+    /// it is false, pruning also works without snapshots.
+    ///
+    /// In both cases, a node that takes periodic snapshots keeps the blocks above its newest snapshot. Peers
+    /// that download that snapshot need those blocks.
     pub(super) fn pruning(
         &self,
         keep: Option<u64>,

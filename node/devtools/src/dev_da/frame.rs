@@ -8,7 +8,8 @@ use std::io;
 
 /// Size of the length and checksum fields, in bytes.
 const PREFIX: usize = 8;
-/// Size of a frame's fixed header, in bytes: prefix, height, time and number of blobs.
+/// Size of a frame's fixed header, in bytes. The header holds the length, the checksum, the height, the time
+/// and the number of blobs.
 pub const START: usize = PREFIX + 8 + 8 + 4;
 /// Maximum payload size, in bytes. It is large enough for all blobs of the largest request, which is 100 MiB
 /// of base64.
@@ -19,7 +20,7 @@ const MAX_PAYLOAD_BYTES: usize = 128 << 20;
 pub struct StoredBlob {
     pub namespace: [u8; 29],
     pub data: Vec<u8>,
-    /// The share version: 1 if the blob has a signer, otherwise 0.
+    /// The version of Celestia's share format: 1 if the blob has a signer, otherwise 0.
     pub share_version: u8,
     /// The commitment to the data.
     pub commitment: [u8; 32],
@@ -71,8 +72,10 @@ pub fn time(start: &[u8; START]) -> u64 {
     take(&mut rest).map(u64::from_le_bytes).expect("the start of a frame holds a time")
 }
 
-/// Verifies a frame's checksum. If `height` is given, also verifies that the frame has that height. Returns
-/// `None` if a check fails, and otherwise whether the block is empty.
+/// Verifies a frame's checksum. If `height` is given, also verifies that the frame has that height.
+///
+/// Returns `None` if a check fails. Otherwise returns `Some(true)` for a block without blobs, and
+/// `Some(false)` for a block with blobs.
 pub fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
     let mut rest = frame;
     take::<4>(&mut rest)?;

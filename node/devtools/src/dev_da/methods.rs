@@ -176,8 +176,8 @@ fn blob_json(blob: StoredBlob) -> BlobJson {
 /// Returns a header in the JSON format of `local-da`.
 ///
 /// The real height is a string in the top-level `height` field, which is omitted for height zero. The nested
-/// height fields are always the number 0. No block exists at height zero, so that header carries the current
-/// time.
+/// height fields are always the number 0. No block exists at height zero, so the header for height zero
+/// carries the current time.
 fn header(store: &Store, now: u64, height: u64) -> Result<String, RpcError> {
     const NO_TIME: &str = "0001-01-01T00:00:00Z";
     if height > store.height() {

@@ -21,7 +21,8 @@ use super::frame::{self, StoredBlob};
 const MAGIC: &[u8; 8] = b"batonDA1";
 /// The name of the block file in the home directory.
 const FILE: &str = "da-blocks";
-/// Number of blocks by which a subscriber may lag before it loses events, the same as in `local-da`.
+/// Number of blocks by which a subscriber may lag before it loses events. ev-node's DA server `local-da` has
+/// the same limit.
 const EVENTS: usize = 64;
 
 /// The notification of a new block.
@@ -204,8 +205,8 @@ fn next_place(
     Ok(Some(FramePosition { offset, length, empty }))
 }
 
-/// Returns whether a valid frame follows the corrupt frame at `offset`. If one does, the damage cannot come
-/// from an interrupted write, which affects only the last frame.
+/// Returns whether a valid frame follows the corrupt frame at `offset`. An interrupted write damages only the
+/// last frame, so a valid frame after it proves that the damage has another cause.
 fn is_followed_by_a_block(reader: &mut (impl Read + Seek), offset: u64, end: u64) -> io::Result<bool> {
     reader.seek(SeekFrom::Start(offset))?;
     let Some(damaged) = read_frame(reader, end - offset)? else { return Ok(false) };

@@ -1,6 +1,7 @@
-//! Supervises the processes of a devnet.
+//! Supervises the processes of a devnet. In this module, a member is any such process: a node or the DA
+//! server.
 //!
-//! The fleet starts the processes one at a time, polls their ports and status, and reports changes to the
+//! `Fleet` starts the processes one at a time, polls their ports and status, and reports changes to the
 //! `Printer`. At shutdown it stops the nodes first and the DA server last.
 
 use std::path::{Path, PathBuf};
@@ -31,8 +32,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between polls of the processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Maximum number of blocks that are read to find the block gap of a leader change. The block gap is the
-/// longest time between two consecutive blocks around that change.
+/// Maximum number of blocks that are read to measure a leader change. The measure is the longest time between
+/// two consecutive blocks around the change.
 const MAX_GAP_SEARCH_BLOCKS: u64 = 64;
 /// Time limit for reading the blocks around a leader change.
 const GAP_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,7 +53,7 @@ struct Running {
     first_height: Option<u64>,
     /// Whether the `producing` event has been printed.
     reported_producing: bool,
-    /// The block gap, in milliseconds, measured when this node last became leader.
+    /// The longest time between two blocks when this node last became leader, in milliseconds.
     failover: Option<u64>,
 }
 
@@ -95,7 +96,7 @@ pub(super) struct Fleet {
     succession: Succession,
 }
 
-/// The state of the sample transaction.
+/// The state of the sample transaction, which the devnet posts once as a demonstration.
 enum Sample {
     Wanted,
     InFlight(JoinHandle<Result<Detail, sample::Error>>),
@@ -209,8 +210,9 @@ impl Fleet {
                     Err(error) => failed(error.to_string()),
                 };
                 if let Detail::Sample { kill, .. } = &mut detail {
-                    // Suggest killing the leader only if a failover is possible. That takes three nodes, so
-                    // with the DA server there must be more than three processes.
+                    // Suggest killing the leader only if a failover is possible. A failover needs at least
+                    // three nodes. `running` also holds the DA server, so it must have more than three
+                    // entries.
                     *kill =
                         self.leader().filter(|_| self.running.len() > 3).map(|pid| format!("kill -9 {pid}"));
                 }
@@ -325,8 +327,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Requests the times of the blocks around a leader change from the node `source`, and reports the
-    /// longest gap between them.
+    /// Reports the longest time between two blocks around a leader change. The block times are requested from
+    /// the node `source`.
     async fn report_failover(&mut self, taken: TakenOver, source: &Member) {
         let TakenOver { from, to, term, last, first } = taken;
         let mut times = vec![];

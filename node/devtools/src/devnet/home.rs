@@ -25,7 +25,7 @@ pub enum Error {
     #[error("`baton {command}` failed for {path}: {output}")]
     Init {
         command: String,
-        /// The directory that the command was to fill.
+        /// The command's output directory.
         path: String,
         /// The command's error output.
         output: String,
@@ -158,7 +158,8 @@ mod tests {
         let member = member(dir.path().join("net/node1"));
         let error = make(program, &member).await.unwrap_err().to_string();
         assert!(error.contains("--insecure-fast-kdf"), "{error}");
-        // A killed devnet would leave the same state: a partial home and its marker.
+        // The failed init left its marker file. Add a stray file, so that the home looks like that of a
+        // devnet killed during init.
         fs::write(member.home.join("half"), "").unwrap();
         let program = Path::new("true");
         assert!(make(program, &member).await.unwrap());

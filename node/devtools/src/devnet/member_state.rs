@@ -30,7 +30,8 @@ pub struct Seen {
     pub ended: Option<Ending>,
     /// Whether its HTTP ports accept connections.
     pub listening: bool,
-    /// The id of a process that has this member's command line but is not a child of the devnet.
+    /// The id of a process that the user started by hand. It has the same command line as the devnet's own
+    /// process, but is not a child of the devnet.
     pub stranger: Option<u32>,
 }
 
@@ -86,8 +87,8 @@ impl State {
             (Self::Starting(pid), Seen { listening: true, .. }) => {
                 (Self::Up(pid), Change::Listens { pid, again: false })
             }
-            // Adopt a process only if it also has this member's command line. Open ports are not enough,
-            // because an unrelated process could hold them.
+            // Adopt a process only if it has the expected command line. Open ports are not enough, because an
+            // unrelated process could hold them.
             (Self::Down, Seen { listening: true, stranger: Some(pid), .. }) => {
                 (Self::Adopted(pid), Change::Listens { pid, again: true })
             }

@@ -218,8 +218,8 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
         ("--evnode.da.address", da_url.clone()),
         ("--evnode.da.namespace", NAMESPACE.to_owned()),
         ("--evnode.da.block_time", duration(wish.da_block_time)),
-        // `baton da` has no mempool, so a submission never stays pending there. The shortest wait before
-        // resubmitting is enough.
+        // `baton da` has no mempool, so a submission never stays pending there. A node therefore needs to
+        // wait only one DA block before it resubmits.
         ("--evnode.da.mempool_ttl", "1".to_owned()),
         ("--evnode.node.block_time", duration(wish.block_time)),
         ("--evnode.rpc.address", loopback(ports.rpc).to_string()),

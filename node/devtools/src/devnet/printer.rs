@@ -50,8 +50,8 @@ impl<W: Write> Printer<W> {
         self.closed
     }
 
-    /// Prints the URL of the cluster's web page. JSON output omits this line, because each node's `http`
-    /// field holds the URL.
+    /// Prints the URL of the cluster's web page. JSON output omits this line, because the JSON description of
+    /// each node has the URL in its `http` field.
     pub fn page(&mut self, url: &str) {
         if self.style != Style::Json {
             self.line(&format!("the cluster in a browser, once node1 listens: {url}"));

@@ -1,4 +1,5 @@
-//! Starts, finds and signals the processes of a devnet.
+//! Starts, finds and signals the processes of a devnet. In this module, a member is any such process: a node
+//! or the DA server.
 #![allow(clippy::disallowed_methods, reason = "processes are outside of the simulation")]
 
 use std::fs::{self, File, OpenOptions};

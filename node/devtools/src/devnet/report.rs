@@ -34,7 +34,7 @@ pub struct Listening {
 }
 
 impl Listening {
-    /// Describes a member that listens.
+    /// Returns the addresses of a process that has started listening.
     pub fn of(member: &Member, pid: u32) -> Self {
         let tcp = |port| format!("tcp://{}", loopback(port));
         Self {
@@ -104,12 +104,12 @@ pub enum Detail {
         from: String,
         /// The new term.
         term: u64,
-        /// The height of the block that ended the gap in `gap_ms`.
+        /// The height of the first block after the gap that `gap_ms` measures.
         height: u64,
         /// The longest gap between two blocks around the leader change, according to the block timestamps.
         gap_ms: u64,
     },
-    /// The sample transaction is on the DA layer.
+    /// The sample transaction, which the devnet posts as a demonstration, has reached the DA layer.
     Sample {
         /// A description of the transaction.
         tx: String,

@@ -1,8 +1,8 @@
-//! Detects leader changes from the nodes' status reports.
+//! Detects leader changes from the status that the devnet polls from each node.
 
 use crate::devnet::probe::NodeView;
 
-/// A leader change. The pause in block production (the gap) is between the heights `last` and `first`.
+/// A leader change. Block production was interrupted somewhere between the heights `last` and `first`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TakenOver {
     /// The name of the previous leader.
@@ -13,8 +13,8 @@ pub struct TakenOver {
     pub term: u64,
     /// The highest observed block that the previous leader produced.
     pub last: u64,
-    /// The first observed block that the new leader produced. Nodes already serve this block, because a later
-    /// block has carried its signature into the log.
+    /// The first observed block that the new leader produced. Nodes serve a block only once its signature is
+    /// in the log. That is already true for this block, because its signature was logged with a later block.
     pub first: u64,
 }
 
@@ -23,7 +23,7 @@ pub struct TakenOver {
 pub struct Succession {
     /// The name and term of the latest leader.
     leader: Option<(String, u64)>,
-    /// The leader before the change in progress, or `None` if there is no such change.
+    /// The previous leader while a leader change is in progress, and otherwise `None`.
     before: Option<String>,
     /// The highest observed height. During a leader change, only blocks from before the new leader's term
     /// count.
@@ -41,9 +41,9 @@ impl Succession {
         let known = self.leader.as_ref().map_or(0, |(_, term)| *term);
         if let Some(term) = view.term.filter(|term| view.role == "leader" && *term > known) {
             let before = self.leader.replace((name.to_owned(), term));
-            // Re-electing the same node also causes a gap, so it counts as a change. If a change is already
-            // in progress, `before` is not overwritten. After several elections in a row, it therefore still
-            // names the leader that produced the last block.
+            // Re-electing the same node also interrupts block production, so it counts as a change. If a
+            // change is already in progress, `before` is not overwritten. So after several elections in a
+            // row, `before` still names the leader that produced the last block.
             self.before = self.before.take().or(before.map(|(name, _)| name));
             self.first = None;
         }

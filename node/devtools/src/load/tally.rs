@@ -12,7 +12,7 @@ use crate::load::target::Outcome;
 /// Upper bound of the latency histogram, in microseconds. It exceeds the request timeout.
 const MAX_LATENCY_MICROS: u64 = 120_000_000;
 
-/// A node's progress counters.
+/// The numbers of executed transactions and of blocks, as a node reports them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Number of executed transactions.

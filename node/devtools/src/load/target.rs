@@ -207,8 +207,8 @@ fn transaction(seed: u64, number: u64, size: usize) -> Vec<u8> {
     tx.push(b'=');
     let head = tx.len();
     tx.resize(size.max(head), 0);
-    // Fill the whole value with one call to the random generator. One call per byte would dominate the CPU
-    // time.
+    // Fill the whole value with one call to the random generator. Calling it once per byte is so slow that it
+    // dominates the CPU time.
     StdRng::seed_from_u64(seed ^ number.rotate_left(32)).fill_bytes(&mut tx[head..]);
     tx[head..].iter_mut().for_each(|byte| *byte = b'a' + *byte % 16);
     tx

@@ -16,7 +16,8 @@ const EXECUTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before a missing transaction is looked up again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A bit set of the numbers of acknowledged transactions.
+/// The acknowledged transactions, as a bit set. The load generator numbers its transactions from zero, and
+/// each number is an index into this set.
 #[derive(Clone, Debug, Default)]
 pub struct Numbers {
     words: Vec<u64>,
@@ -24,7 +25,7 @@ pub struct Numbers {
 }
 
 impl Numbers {
-    /// Adds `number` to the set if `taken` is true.
+    /// Adds `number` to the set if `taken` is true, which means that a node acknowledged the transaction.
     pub fn note(&mut self, number: u64, taken: bool) {
         let Ok(word) = usize::try_from(number / 64) else { return };
         if !taken {

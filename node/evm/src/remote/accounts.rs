@@ -11,7 +11,7 @@ use crate::tables::Account;
 /// Code prefix of an EIP-7702 delegation. An account with such code is still controlled by its key.
 const DELEGATED: [u8; 3] = hex!("ef0100");
 
-/// A sender's account at the parent block.
+/// A sender's account as it is before the block whose transactions are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sender {
     /// Nonce, balance and code hash.

@@ -33,7 +33,8 @@ pub(super) struct BlockOutcome {
     pub(super) is_known: bool,
 }
 
-/// Wraps `EngineError` to provide the `From<String>` conversion that `search` requires.
+/// An error of `search`, the function that finds the transactions that the client rejects. `search` needs an
+/// error type that implements `From<String>`, so this type wraps `EngineError`.
 struct SearchError(EngineError);
 
 impl From<String> for SearchError {
@@ -72,8 +73,8 @@ impl Remote {
                 Dialect::Testing => self.build_strictly(&position.at, wanted, txs).await?,
             };
             // A hint does not list its transactions. Followers take them from the committed block and drop
-            // the malformed ones. If the client skipped a transaction for any other reason, followers could
-            // not tell which one. So share the hint only if all skipped transactions are malformed.
+            // the malformed ones. Followers cannot identify a transaction that the client skipped for any
+            // other reason. So share the hint only if all skipped transactions are malformed.
             if sharing.is_wanted() && skipped == self.malformed(txs) {
                 match hint::write(&payload) {
                     Ok(hint) => sharing.share(hint),
@@ -116,8 +117,8 @@ impl Remote {
                     let Payload { hash, root, .. } = payload;
                     return Ok(Some(BlockOutcome { hash, root, skipped, is_known: false }));
                 }
-                // An unreachable client cannot build the block either, so return the error instead of trying
-                // to build it here.
+                // The client is unreachable, so it cannot build the block either. Return the error instead of
+                // falling back to a local build.
                 Err(fault @ Fault::Call(CallError::NoAnswer { .. })) => return Err(fault.into()),
                 Err(fault) => fault.to_string(),
             },

@@ -228,16 +228,16 @@ impl Driver {
             }
             at = latest.header.number;
             if attempt == 0 {
-                // A freshly started client ignores any other head until its current head is confirmed.
-                // Confirm the current head, then try again.
+                // A freshly started client does not switch to a new head until a fork choice update has named
+                // its current head. Send that update, then try again.
                 self.wake(latest.hash).await?;
             }
         }
         Err(Fault::Stays { asked: head, at })
     }
 
-    /// Confirms the client's current head with a fork choice update. Until then, a freshly started client
-    /// ignores any other head.
+    /// Sends a fork choice update that names the client's current head. A freshly started client needs this
+    /// update before it switches to a new head.
     ///
     /// # Errors
     ///
@@ -269,8 +269,8 @@ impl Driver {
     ///
     /// # Errors
     ///
-    /// Returns `Refused` if the client rejects the list instead of omitting an invalid transaction. Returns
-    /// `Fault` if a request fails or the payload does not match `wanted`.
+    /// Returns `Refused` if the client rejects the whole list, as geth does when one transaction is invalid.
+    /// Returns `Fault` if a request fails or the payload does not match `wanted`.
     pub async fn build(
         &self,
         wanted: &BlockAttributes,
@@ -357,7 +357,7 @@ impl Driver {
         let answer = self.engine.call::<Status>(method, (raw, none, root, &payload.requests)).await;
         let status = match answer {
             Err(error) if error.code() == Some(code::UNSUPPORTED_FORK) && !payload.is_amsterdam => {
-                // The chain is still at Cancun.
+                // The client rejects V4, so the chain is still at the Cancun fork, which uses V3.
                 self.engine.call::<Status>("engine_newPayloadV3", (raw, none, root)).await?
             }
             answer => answer?,

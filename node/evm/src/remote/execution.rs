@@ -1,12 +1,11 @@
 //! The engine that executes committed blocks on an external Ethereum client and returns their state roots.
 //!
 //! For each block, the client builds and validates a payload. The engine then writes a *record*, which maps
-//! the Baton block to the client's block. Only after that does the engine make the new block the client's
-//! head.
+//! the Baton block to the client's block. Finally, the engine makes the new block the client's head.
 //!
-//! After a crash of the node or the client, the client can therefore be behind the records. The client can be
-//! ahead of the records only if the crash lost the latest ones. In that case, the engine adopts each of the
-//! client's extra blocks, provided that it was built from the same transactions as the Baton block.
+//! After a crash of the node or the client, the client can therefore lack blocks that have a record. A crash
+//! can also lose the latest records, so that the client has blocks without a record. The engine reuses such a
+//! block if it was built from the same transactions as the Baton block.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -36,7 +35,7 @@ use crate::chain::Chain;
 use crate::pool::Pool;
 use crate::tx::Senders;
 
-/// State shared by the engine and the JSON-RPC gateway.
+/// State shared by the engine and the node's Ethereum JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct RemoteHandle {
     /// Cache of recovered senders.

@@ -1,4 +1,5 @@
-//! The gateway's WebSocket subscriptions: new blocks, logs and pending transactions.
+//! WebSocket subscriptions to new blocks, logs and pending transactions. They are part of the `Gateway`, the
+//! JSON-RPC API of a node that uses an external Ethereum client.
 
 use alloy_primitives::{B128, U64, hex};
 use serde_json::value::RawValue;

@@ -17,8 +17,8 @@ use crate::tx::{self, Refusal};
 /// The EIP-2718 type of blob transactions, which rollups do not accept.
 const BLOBS: u8 = 3;
 
-/// The filter examines at most as many queued transactions as could fit into this many blocks. The limit
-/// exists because each sender's account must be fetched from the client.
+/// Limits how many queued transactions the filter examines: as many as this number of blocks can hold. The
+/// limit exists because each sender's account must be fetched from the client.
 const LOOKAHEAD_BLOCKS: usize = 3;
 
 /// Gas of a plain transfer, the minimum for any transaction.

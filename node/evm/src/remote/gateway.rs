@@ -1,8 +1,9 @@
-//! The Ethereum JSON-RPC API of a node that uses an external Ethereum client.
+//! The gateway: the Ethereum JSON-RPC API of a node that uses an external Ethereum client.
 //!
 //! A submitted transaction goes into the node's durable queue. It also goes into the client's pool, so that
-//! wallets see it as pending. Read-only methods are proxied to the client, with limits on size, concurrency
-//! and time.
+//! wallets see it as pending. The node has its own pool too, an in-memory index of the queued transactions.
+//!
+//! Read-only methods are proxied to the client, with limits on size, concurrency and time.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,10 +28,10 @@ use crate::tx::{MAX_TX_BYTES, Refusal};
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
-/// Interval between comparisons of the pool with the queue.
+/// Interval between comparisons of the node's pool with the queue.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Minimum age, in seconds, that a pooled transaction must have before the gateway checks whether it is still
+/// Minimum age of a transaction in the node's pool, in seconds, before the gateway checks whether it is still
 /// queued. A younger transaction may not have reached the queue yet.
 const ENQUEUE_GRACE_SECS: u64 = 5;
 
@@ -228,8 +229,8 @@ impl Gateway {
             return Err(Refusal::Oversized { size: raw.len(), limit: MAX_TX_BYTES }.into());
         }
         let hash = keccak256(&raw);
-        // Submit to the client's pool first. It validates against the state and returns the error messages
-        // that wallets expect.
+        // Submit to the client's pool first. The client validates the transaction against the state, and
+        // returns the error messages that wallets expect.
         let pooled = match self.call_client("eth_sendRawTransaction", [&raw]).await {
             Ok(_) => true,
             Err(error) if is_ignorable(&error.message) => false,
@@ -294,9 +295,9 @@ impl Gateway {
     /// Refills the client's pool after this node restarts, then keeps the node's own pool consistent with the
     /// queue.
     ///
-    /// `queued` holds the transactions that were queued before the restart. They are first sent to the
-    /// client. If `queue` is `None`, the function then returns. Otherwise it runs until the node stops, and
-    /// periodically drops pooled transactions that are no longer queued.
+    /// `queued` holds the transactions that were queued before the restart. The function first sends them to
+    /// the client. If the argument `queue` is `None`, the function then returns. Otherwise it runs until the
+    /// node stops, and periodically removes transactions from the node's pool that are no longer queued.
     pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
         for tx in queued {
             // A rejection by the client does not affect the queue, so only log it.

@@ -26,7 +26,7 @@ pub use self::ClientBlock as Seen;
 
 /// The attributes of a block to be built.
 ///
-/// The values match ev-node's, so the same transactions produce the same block under ev-node.
+/// ev-node uses the same values, so Baton and ev-node build the same block from the same transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockAttributes {
     pub number: u64,

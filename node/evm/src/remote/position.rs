@@ -1,6 +1,7 @@
 //! Locates the Ethereum client's head on the recorded chain, and rolls the client back.
 //!
-//! The *recorded chain* consists of the client blocks for which the node's store has a record (see `record`).
+//! For each executed Baton block, the node's store holds a *record* with the hash of the client's
+//! corresponding block. These client blocks form the *recorded chain*.
 
 use alloy_primitives::{B256, keccak256};
 use baton_messages::engine::EngineError;
@@ -43,9 +44,11 @@ impl Remote {
         }
     }
 
-    /// Returns the hash to send as the finalized block in a fork choice update. `number` is the head of that
-    /// update, and the finalized block is never above it. Returns zero if no block is final, which leaves the
-    /// client's finalized block unchanged.
+    /// Returns the hash to send as the finalized block in a fork choice update.
+    ///
+    /// `number` is the block that the update makes the head. The returned block is never above `number`.
+    /// Returns the zero hash if no block is final. The zero hash leaves the client's finalized block
+    /// unchanged.
     pub(super) fn finalized(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match head.finalized.min(number) {
             0 => Ok(B256::ZERO),
@@ -105,8 +108,8 @@ impl Remote {
         Ok(seen.filter(|seen| seen.hash == ours).map(|seen| (seen, record)))
     }
 
-    /// Checks whether the client already has the wanted block as the child of `position.at`. Returns that
-    /// block's outcome if it was built from the same attributes and transactions.
+    /// Checks whether the client already has a child of `position.at` that was built from the attributes
+    /// `wanted` and from `txs`. If so, returns the outcome of that block.
     pub(super) async fn known(
         &self,
         position: &ClientPosition,

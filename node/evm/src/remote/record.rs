@@ -30,7 +30,7 @@ pub struct Record {
     pub root: B256,
 }
 
-/// The engine's persistent position.
+/// The engine's position: the chain that it executes, and how far it has executed that chain.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct Head {
     /// The chain id from Baton's genesis.

@@ -8,7 +8,8 @@ use super::client::{CallError, Client, code};
 use super::payload::ClientBlock;
 use crate::chain::{Chain, GenesisError};
 
-/// The precompile that the Osaka fork introduces. A fork that lists this precompile is Osaka or a later one.
+/// The precompile that the Osaka fork introduces. `eth_config` lists each fork's precompiles, but not its
+/// name. A fork that has this precompile is Osaka or a later one.
 const OSAKA: &str = "P256VERIFY";
 
 /// The response to `eth_config` (EIP-7910).
