@@ -1,7 +1,7 @@
 //! Mutation testing: shows that the simulation finds planted bugs.
 //!
-//! A *mutation* is one planted bug. For each mutation, the histories of the regular seeds are run until one
-//! of them breaks a promise.
+//! A *mutation* is one planted bug. For each mutation, the histories of a range of seeds are run until one
+//! history breaks a promise.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -17,7 +17,8 @@ use crate::threads::broken_order;
 
 /// Number of seeds within which every mutation must be found.
 pub const LIMIT: u64 = 200;
-/// Number of crashes in the thread-order test, which crashes a member while its storage thread is blocked.
+/// Number of runs of the thread-order test (`broken_order`). Each run crashes a member while its storage
+/// thread is blocked.
 const ORDER_ATTEMPTS: u64 = 50;
 /// Maximum number of seeds listed per mutation.
 const MAX_LISTED_SEEDS: usize = 8;
@@ -40,7 +41,7 @@ pub struct Hunt {
     /// The first seed that broke a promise, and the violation. The seed is `None` if a short history or the
     /// thread-order test found the bug.
     pub found: Option<(Option<u64>, Broken)>,
-    /// The seeds that were tried without success, although the bug changed their runs.
+    /// The seeds whose runs the bug changed without breaking a promise.
     pub unnoticed: Vec<u64>,
 }
 
@@ -110,8 +111,8 @@ fn found_by_order(mutation: Mutation) -> Option<Broken> {
 /// the thread-order test (`broken_order`), then `seeds`.
 ///
 /// Seeds that also fail without the mutation are ignored. If `compares` is set, every seed is also run
-/// without the mutation, which doubles the run time. The result then lists the seeds for which the two runs
-/// differ but break no promise.
+/// without the mutation, which doubles the run time. The result then lists each seed whose run the mutation
+/// changed without breaking a promise.
 #[must_use]
 pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: bool) -> Hunt {
     let mut unnoticed = vec![];

@@ -24,7 +24,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// For each peer's storage UUID, the latest boot of that peer that a member has seen.
+/// The latest boot of each peer that one member has seen, by the peer's storage UUID.
 pub type SeenLives = Arc<Mutex<BootRecords>>;
 
 /// Network conditions: latency, loss and duplication.
@@ -53,7 +53,7 @@ impl Default for Weather {
 struct Envelope {
     due: Instant,
     caller: Arc<Hello>,
-    /// The peer boots that the caller has seen.
+    /// The latest boot of each peer that the caller has seen.
     seen: SeenLives,
     /// Name of the intended recipient.
     name: String,
@@ -87,7 +87,8 @@ struct Inner {
     held: BTreeMap<(String, String), Vec<InFlight>>,
     calls: BTreeMap<&'static str, u64>,
     refused: BTreeMap<&'static str, u64>,
-    /// Digest of all requests. It is only compared within one build, so a non-cryptographic hash suffices.
+    /// Digest of all requests. Digests are compared only within one build, so a non-cryptographic hash
+    /// suffices.
     trace: DefaultHasher,
     traced: u64,
     runs: u64,

@@ -66,7 +66,7 @@ pub struct Machine {
     pub app: ChainApp,
     /// The storage UUID, which identifies the store.
     pub storage: uuid::Uuid,
-    /// The peer boots that this machine has seen.
+    /// The latest boot of each peer that this machine has seen.
     pub lives: SeenLives,
     seed: u64,
     key: SimKey,
@@ -281,7 +281,7 @@ pub struct Plan {
     pub transport: Option<Arc<dyn Transport>>,
     /// Number of log entries between Raft snapshots.
     pub snapshot_after: u64,
-    /// Number of log entries that are kept although a Raft snapshot covers them.
+    /// Number of log entries that are kept after a Raft snapshot has covered them.
     pub keep_entries: u64,
     /// Whether the node is a witness, which has no engine, key or DA connection.
     pub witness: bool,
@@ -425,7 +425,8 @@ impl Node {
         &self.store
     }
 
-    /// Makes the node support log entries up to `version`, regardless of the version that it has announced.
+    /// Makes the node support log entries up to `version`, regardless of the version that the node has
+    /// reported to the other members.
     pub fn pretend_to_know(&self, version: u8) {
         self.store.pretend_to_know(version);
     }
@@ -665,8 +666,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
                 0
             },
             // This timeout is short on purpose. The executor then often stops waiting for a proposal while it
-            // still has its grant, and does not know whether the block was committed. A faulty executor would
-            // propose a second block for the same height, which the checks detect (A6).
+            // still has its grant. At that point it does not know whether the block was committed. The checks
+            // verify that it does not propose a second block for the same height (A6).
             reply_within: Duration::from_secs(2),
             retry_after: Duration::from_millis(100),
             record_signature_after: plan.block_time * 3,
@@ -688,7 +689,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             max_bytes: 20_000,
             max_blobs: 16,
             interval: Duration::from_millis(100),
-            // The fake DA layer produces no blocks on its own, so waiting longer would not help.
+            // The submitter waits for DA blocks in units of this time. The time is short, because the fake DA
+            // layer produces no blocks on its own.
             da_block_time: Duration::from_millis(50),
             submit_within: Duration::from_secs(3),
             reply_within,
@@ -754,7 +756,7 @@ pub fn check_chain(machine: &Machine) {
 /// Like `check_chain`, but for all machines of a cluster.
 ///
 /// The machines must have the same block at every common height, and must not have signed conflicting
-/// headers. `audits` also includes the records of former members.
+/// headers. `audits` holds the audit logs of all members, including former members.
 ///
 /// # Panics
 ///

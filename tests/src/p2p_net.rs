@@ -1,7 +1,7 @@
-//! A simulated peer-to-peer network that implements the same `Network` trait as the real swarm.
+//! A simulated peer-to-peer network that implements the same `Network` trait as the real libp2p swarm.
 //!
-//! It connects nodes that run real actors with each other and with scripted peers. Delays and message loss
-//! derive from a seed.
+//! The network has two kinds of peers: nodes that run real actors, and peers that follow a test's script.
+//! Delays and message loss derive from a seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -337,7 +337,8 @@ impl P2pNet {
             Some(Peer::Node(node)) => Some(node.clone()),
             _ => None,
         });
-        // A stopped node receives nothing. A slow node loses events, as it would with a busy swarm.
+        // A stopped node receives nothing. A slow node loses events, as it does on the real network under
+        // load.
         if let Some(node) = node {
             let _ = node.try_send(event);
         }

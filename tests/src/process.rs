@@ -84,5 +84,5 @@ pub const CALM_FLAGS: [&str; 6] = [
 ];
 
 /// Longest time that tests allow between two blocks. Time in which the whole machine stalls is not counted.
-/// The typical gap is far shorter, and is reported by the long-running tests.
+/// The typical time between blocks is far shorter, and the long-running tests report it.
 pub const COARSE: Duration = Duration::from_secs(5);

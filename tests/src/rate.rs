@@ -71,8 +71,8 @@ impl Rate {
             da_submitter: self.da_submitter(da_submitter),
             syncer: self.syncer(syncer),
             supervisor: self.supervisor(supervisor),
-            // These two are not scaled. The signer has no timeouts, and the peer-to-peer timers do not affect
-            // leadership.
+            // The `signer` and `p2p` settings are not scaled. The signer has no timeouts, and the
+            // peer-to-peer timers do not affect leadership.
             signer,
             p2p,
             inbox: inbox.map(|inbox| self.inbox(inbox)),

@@ -55,8 +55,8 @@ pub fn least<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<
     while left.len() >= 2 {
         let before = left.len();
         let mut start = 0;
-        // When a chunk has been removed, continue with the next chunk instead of starting over. The chunks
-        // that were already tried could not be removed, and that rarely changes.
+        // When a chunk has been removed, continue with the next chunk instead of starting over. The earlier
+        // chunks were needed when they were tried, and they usually still are.
         while start < left.len() && left.len() >= 2 {
             let end = (start + size).min(left.len());
             let fewer = [&left[..start], &left[end..]].concat();

@@ -15,7 +15,8 @@ use crate::history::{Broken, Event, EventKind, Form, History, Outcome};
 pub use timeline::timeline;
 use words::{deed_text, event_text};
 
-/// How long before a failure the event log stops summarising routine events and lists each one.
+/// Length of the period before a failure in which the event log lists every event. Before this period,
+/// routine events such as commits are summarised.
 const CLOSE_MS: u64 = 150;
 
 /// The width of a node's column.

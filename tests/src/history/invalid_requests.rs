@@ -27,8 +27,8 @@ use super::drive::Driver;
 use crate::cluster::Cluster;
 use crate::node::Node;
 
-/// The verdict on one reply. `Ok` means that no promise was broken, and may name a situation to count in the
-/// coverage. `Err` describes the violation.
+/// The verdict on one reply. `Ok` means that no promise was broken. It may hold a situation that the request
+/// reached. `Err` describes the violation.
 type Verdict = Result<Option<Situation>, String>;
 /// A cell that receives the verdicts on one round of invalid requests.
 pub(super) type PendingVerdicts = Rc<RefCell<Option<Vec<Verdict>>>>;
@@ -63,7 +63,7 @@ async fn almost_next(node: &Node) -> Option<[Arc<Block>; 2]> {
     Some([at(time, header, data.clone()), Block::shared(elsewhere, data)])
 }
 
-/// A number of blocks that is larger than the chain can grow while the requests are in flight.
+/// A distance in blocks. The chain cannot grow this much while the requests are in flight.
 const FAR: u64 = 1_000;
 
 /// Returns an error if a request that must be refused succeeded.
@@ -71,8 +71,8 @@ fn refused<T, E, M>(reply: &Result<Result<T, E>, M>, violation: &str) -> Verdict
     if matches!(reply, Ok(Ok(_))) { Err(violation.to_owned()) } else { Ok(None) }
 }
 
-/// Checks that the signer refuses every request that its guard does not justify (P2). `block` is the last
-/// block that the signer signed.
+/// Checks that the signer refuses requests that do not follow from the header in its guard (P2). `block` is
+/// the last block that the signer signed.
 async fn mislead_signer(node: &Node, grant: Grant, block: &Block, signer: &Signer) -> Vec<Verdict> {
     let changed = |change: &dyn Fn(&mut Header)| {
         let (mut header, mut data) = (block.header().clone(), block.data().clone());
@@ -135,7 +135,8 @@ async fn mislead_log(node: &Node, grant: Grant) -> Vec<Verdict> {
     answers
 }
 
-/// Checks that the state machine refuses only this module's invalid requests, and never a real proposal.
+/// Checks that the state machine refuses only this module's invalid requests. It must never refuse a real
+/// proposal.
 ///
 /// A producer with a grant knows every committed block, so its proposals always extend the tip (E2, E14, A6).
 #[derive(Default)]
@@ -178,8 +179,8 @@ impl Driver {
             Audit::Signed { height, term, .. } => Some((height, term)),
             _ => None,
         });
-        // The guard can refuse an outdated grant only if it knows the current term. It knows that term only
-        // if the leader has signed in it since the leader's last start.
+        // The guard can refuse an outdated grant only if the guard knows the current term. So require that
+        // the leader has signed in the current term since its last start.
         let seen = self.cluster.signed_under(leader);
         let (height, _) = signed.filter(|(_, under)| *under == seen && seen.0 == term && term > 1)?;
         let block = self.cluster.reader(leader).block(height).ok().flatten()?;
@@ -238,7 +239,8 @@ impl Driver {
                 }
                 _ => Ok(None),
             });
-            // If the state machine accepts one of these blocks, the regular block checks catch it.
+            // The replies are ignored. If the state machine accepts one of these invalid blocks, the checks
+            // that run after every effect detect the block.
             for almost in almost_next(&node).await.into_iter().flatten() {
                 let _ = propose.send(proposal(now, almost)).timeout(REPLY_TIMEOUT).await;
             }

@@ -14,14 +14,14 @@ use super::drive::Driver;
 use super::{History, Left};
 use crate::cluster::name;
 
-/// Percentage of histories with each trial.
+/// Percentage of histories that run each kind of trial.
 const PERCENT: u64 = 7;
 /// Time after which a leader considers a member unreachable: two election timeouts and a margin.
 const UNREACHABLE_MS: u64 = 400;
 /// How long a node runs with a missing or outdated guard. This is long enough for the notary to run once, and
 /// for the node to check its guard a second time.
 const BAD_GUARD_MS: u64 = 2_000;
-/// How long an old copy of a store runs. This covers an election and a guard check.
+/// How long a node runs on an old copy of a store. This is long enough for an election and a guard check.
 const OLD_STORE_MS: u64 = 1_000;
 /// Time limit for a reply to a membership change, and for new blocks.
 const REPLY_MS: u64 = 12_000;
@@ -84,7 +84,8 @@ impl Driver {
 
     /// Demotes every voter except the leader. Returns whether the leader is now the only voter.
     fn shrink_to(&mut self, leader: usize) -> bool {
-        // The leader would activate a command version that a demoted member of an older release cannot read.
+        // Give up if a member runs an older release. After the demotions, the leader activates a newer
+        // command version, which that member cannot read.
         if self.command_versions.values().any(|version| *version == 1) {
             return false;
         }
@@ -99,8 +100,10 @@ impl Driver {
         self.cluster.reader(leader).is_sole_voter()
     }
 
-    /// Starts an old copy of a sole voter's store beside the current guard. The checks of guests require that this
-    /// node commits no other block (P1).
+    /// Starts a guest from an old copy of a sole voter's store and a copy of the current guard.
+    ///
+    /// The guest must not commit a block that differs from the cluster's chain (P1). The checks that run on
+    /// every guest verify this.
     fn old_store(&mut self, leader: usize) {
         if !self.shrink_to(leader) || self.cluster.machine(leader).guard.slots() == Slots::Missing {
             return;
@@ -113,7 +116,7 @@ impl Driver {
     }
 
     /// Checks that a sole voter signs nothing with an old copy of its guard (P2). The node must refuse,
-    /// because its store could be an old copy too.
+    /// because it cannot rule out that its store is an old copy too.
     fn old_guard(&mut self, leader: usize) {
         if !self.shrink_to(leader) {
             return;

@@ -96,7 +96,8 @@ impl Operator {
                 return self.change(leader, MemberChange::Promote(vec![name(index)]), true, cluster);
             } else if !membership.nodes().any(|(_, member)| cluster.host(index).has_contact(&member.address))
             {
-                // All members in the node's configuration have left, so it cannot request to join on its own.
+                // The node cannot request to join, because every contact in its settings has left the
+                // cluster. The operator therefore adds the node.
                 let change = MemberChange::Add { name: name(index), address: address(index) };
                 return self.change(leader, change, false, cluster);
             }

@@ -23,8 +23,8 @@ pub(super) const CATCH_UP_MS: u64 = 30_000;
 const ELECTION_GRACE_MS: u64 = 300;
 /// Time limit for a pause to end. The operator repeats the resume request while the pause lasts.
 const RESUMED_MS: u64 = 2_000;
-/// Time limit for all voters to become eligible again. This is the longest time for which a health check
-/// keeps reporting a past fault.
+/// Time limit for all voters to become eligible again. A health check keeps reporting a past fault for at
+/// most this long.
 const ELIGIBLE_MS: u64 = 3_000;
 /// Time limit for every member to accept a client's transaction and report it as executed.
 const SERVED_MS: u64 = 2_000;
@@ -56,9 +56,9 @@ impl Driver {
             operator.retire(cluster);
             !operator.is_busy() && drive.is_caught_up()
         });
-        // An operator's pause is not a fault, but the next checks need new blocks, so wait until the pause
-        // has ended. The first resume request may not have ended it: that request has no effect if the
-        // pause's log entry is still in flight.
+        // An operator's pause is not a fault. The next checks need new blocks, however, so wait until the
+        // pause has ended. The pause can outlast the first resume request, because a request has no effect
+        // while the pause's log entry is still in flight.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
         self.pass(self.slowed(ELECTION_GRACE_MS));
         self.full_rate(block_time);
@@ -70,8 +70,8 @@ impl Driver {
         });
         self.wait_for_full_node(drained);
         self.wait("L1: somebody is not fit to lead again", ELIGIBLE_MS, |drive| {
-            // Also require that all nodes have caught up. A node with a reopened store reports itself as
-            // eligible until it learns that it is behind.
+            // Also require that all nodes have caught up. A node whose store was reopened may be behind. It
+            // reports itself as eligible until it learns of its lag.
             drive.is_caught_up()
                 && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
         });
@@ -87,8 +87,8 @@ impl Driver {
                 .membership()
                 .is_some_and(|members| members.membership().get_joint_config().len() == 1)
         });
-        // The next check needs every member to accept a transaction. If the queues are small, the regular
-        // clients can keep them full, and a node then correctly refuses new transactions. So pause these
+        // The next check needs every member to accept a transaction. If the queues are small, the history's
+        // clients can keep them full, and a node then correctly refuses new transactions. So pause the
         // clients and let the queues drain first.
         let is_small = history.shape.limits.queue_txs < Limits::default().queue_txs;
         self.clients.set_paused(is_small);

@@ -19,12 +19,12 @@ use crate::cluster::name;
 const DISK_MS: u64 = 3_000;
 /// Time limit for replacing a leader whose engine hangs. It covers the call timeout and a hand-off.
 const ENGINE_MS: u64 = 2_000 + 2_500;
-/// Time limit for new blocks after a leader has lost leadership and regained it. The leader's supervisor is
-/// not notified of the loss.
+/// Time limit for new blocks in the `flap` trial. In that trial, a leader loses leadership and regains it,
+/// and its supervisor is not notified of the loss.
 const FLAP_MS: u64 = 2_500;
 /// Time limit for replacing a leader that has lost its connection to DA, and for posting the backlog. The
-/// leader needs a quarter of this time to detect the problem. In the remaining time, it queries the other
-/// members and hands off, and the new leader posts the backlog.
+/// leader needs a quarter of this time to detect the problem. In the remaining time, the leader queries the
+/// other members and hands off leadership. The new leader then posts the backlog.
 const DA_MS: u64 = 20_000;
 /// Time limit for replacing a leader that cannot sign, and for signing the backlog.
 const GUARD_MS: u64 = 5_000;
@@ -32,7 +32,7 @@ const GUARD_MS: u64 = 5_000;
 const REMOVED_MS: u64 = 12_000;
 /// Time within which a member learns of its removal: the maximum election timeout and a few heartbeats.
 const REMOVAL_NOTICED_MS: u64 = 1_000;
-/// Percentage of histories with each kind of second trial.
+/// Percentage of histories that run each of the trials in `second_trial`.
 const SECOND_TRIAL_PERCENT: u64 = 8;
 /// Number of blocks that must be produced during a fault.
 const BLOCKS: u64 = 3;
@@ -104,8 +104,8 @@ impl Driver {
         self.cluster.cut_da(leader, false);
     }
 
-    /// Removes a member but leaves it running, and checks that it then refuses transactions (P3). If it
-    /// accepted one, no leader would ever receive that transaction.
+    /// Removes a member but leaves it running, and checks that the member then refuses transactions (P3). A
+    /// removed member must refuse, because it can no longer forward transactions to a leader.
     fn removed_runs_on(&mut self, leader: usize) {
         let Some(out) = self.successor(leader) else { return };
         let id = self.cluster.id_of(out);
@@ -118,7 +118,7 @@ impl Driver {
             return;
         }
         let oracle = self.cluster.machine(out).oracle;
-        // The removal was forced, so the member's accepted transactions may be lost.
+        // The removal used `force`, so the transactions that the member has accepted may be lost.
         oracle.lost(out);
         self.pass(self.slowed(REMOVAL_NOTICED_MS));
         let tx = self.cluster.machine(out).app.tx(Sender::Refused, 0, "removed=1".to_owned());
@@ -145,8 +145,8 @@ impl Driver {
         self.voters_up().into_iter().find(successor)
     }
 
-    /// Returns whether a node is eligible or is a witness. A witness can never become eligible, so callers
-    /// must not wait for that.
+    /// Returns whether a node is eligible or is a witness. Witnesses are included because they never become
+    /// eligible, and callers wait until this method returns `true`.
     pub(super) fn is_eligible_or_witness(&self, index: usize) -> bool {
         self.cluster.host(index).is_witness() || self.cluster.is_eligible(index)
     }

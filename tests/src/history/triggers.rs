@@ -79,7 +79,7 @@ pub(super) struct Armed {
     pub(super) for_ms: u64,
 }
 
-/// The armed faults, and the number of events that have been matched against them.
+/// The faults that wait for their triggers, and the number of events that have been examined so far.
 #[derive(Debug, Default)]
 pub(super) struct Triggers {
     pub(super) armed: Vec<Armed>,

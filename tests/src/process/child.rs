@@ -40,13 +40,13 @@ pub fn baton() -> PathBuf {
 
 /// Finds `count` consecutive free ports and returns the first.
 ///
-/// The ports are below the ephemeral range, from which the kernel picks the local ports of outgoing
-/// connections. So no such connection can occupy a port between the death of a process and its restart.
-/// Concurrent tests get different ports.
+/// The kernel picks the local ports of outgoing connections from the ephemeral range. The returned ports are
+/// below that range, so an outgoing connection cannot occupy one while a killed process restarts. Concurrent
+/// tests get different ports.
 ///
 /// # Panics
 ///
-/// Panics if no such range is found.
+/// Panics if no `count` consecutive ports are free.
 #[must_use]
 pub fn free_ports(count: u16) -> u16 {
     static NEXT: Mutex<Option<u16>> = Mutex::new(None);

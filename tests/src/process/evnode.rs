@@ -40,7 +40,7 @@ impl EvNode {
         std::env::var_os("BATON_EVNODE_EVM").map(PathBuf::from).filter(|path| path.exists())
     }
 
-    /// Initialises the home directory of an aggregator, which produces a new chain.
+    /// Initialises the home directory of an aggregator for a new chain. An aggregator is ev-node's sequencer.
     ///
     /// # Panics
     ///

@@ -13,7 +13,8 @@ use tokio::time::sleep;
 
 use crate::client::{Ack, Oracle};
 
-/// The `wait` levels that each client cycles through.
+/// Values of the `wait` parameter, which selects the state that a transaction must reach before the node
+/// replies. Each client cycles through them.
 const WAITS: [&str; 5] = ["accepted", "committed", "accepted", "executed", "committed"];
 
 /// A set of clients, each of which posts one transaction at a time until it is stopped.

@@ -446,8 +446,9 @@ impl Members {
         self.reach(height + 2).await;
     }
 
-    /// Returns whether the test has started a member and has not stopped it or waited for its exit since. A
-    /// member that has crashed by itself still counts as running.
+    /// Returns whether the test has started a member and still holds its process. The test gives up the
+    /// process when it stops the member or waits for its exit. A member that has crashed by itself therefore
+    /// still counts as running.
     #[must_use]
     pub fn is_up(&self, number: usize) -> bool {
         self.members[number].child.is_some()
@@ -603,7 +604,8 @@ impl Members {
         .await;
     }
 
-    /// Drains the cluster, stops every member, and checks the stored data (P1, P2, P3, P7).
+    /// Waits until the queues are empty and the blocks are on DA. Then stops every member, and checks the
+    /// stored data (P1, P2, P3, P7).
     pub async fn verify(&mut self) -> Found {
         self.drain().await;
         for number in 0..self.count() {

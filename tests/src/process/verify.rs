@@ -34,7 +34,7 @@ pub struct Found {
     pub times: Vec<Timestamp>,
 }
 
-/// Checks a single node that has drained and stopped:
+/// Checks a single node that was stopped with an empty queue and with its blocks on DA:
 ///
 /// - The chain has no gaps.
 /// - Every acknowledged transaction is in the chain exactly once.
@@ -51,7 +51,7 @@ pub async fn verify(site: &Site) -> Found {
     verify_all(std::slice::from_ref(&site.home), &site.genesis(), &site.oracle, &on_da)
 }
 
-/// Like [`verify`], but for all members of a cluster that has drained and stopped. Does not check the guards.
+/// Like [`verify`], but for all members of a stopped cluster. Does not check the guards.
 ///
 /// The members must have the same block at every common height. Their audit logs together must contain only
 /// one header hash per height.
@@ -171,7 +171,7 @@ fn signed(homes: &[Home]) -> BTreeMap<Height, Hash> {
 ///
 /// # Panics
 ///
-/// Panics if the guard is behind, or has no valid slot.
+/// Panics if the guard is behind, or if the guard file holds no valid record.
 pub fn check_guard(home: &Home) {
     let slots = FileGuard::peek(&home.guard()).expect("the guard can be read");
     let Verdict::Rules { record, .. } = judge(&slots) else {

@@ -13,7 +13,8 @@ const RIGHT: f64 = 20.0;
 const TOP: f64 = 64.0;
 const ROW: f64 = 18.0;
 const LANE: f64 = 44.0;
-/// Minimum fraction of the width that the fault phase gets.
+/// Minimum fraction of the width for the fault phase, which is the part of the run in which deeds are
+/// applied.
 const SPAN_PART: f64 = 0.8;
 /// Approximate width of a letter.
 const LETTER: f64 = 6.2;

@@ -103,7 +103,7 @@ impl Rig {
         Self { retriever, offered, state }
     }
 
-    /// Returns the next DA height of the sequential scan.
+    /// Returns the next DA height that the retriever will read in its in-order scan of DA.
     fn next(&self) -> u64 {
         let read = self.offered.take().into_iter().filter_map(|offer| offer.read);
         read.map(|read| read.next.0).max().unwrap_or_default()
@@ -231,9 +231,9 @@ fn a_reset_da_layer_is_read_again_from_the_start() {
         assert_eq!(read(&offered), (1..=25).collect::<Vec<_>>());
         drop(first);
 
-        // The retriever also detects a reset that happened while the node was down. At startup, it is given
-        // one header and the DA height at which an earlier run found that header. The header is no longer at
-        // that height, so the retriever reads DA from the start.
+        // The retriever also detects a reset that happened while the node was down. At startup, the retriever
+        // receives the hash of one header, and the DA height at which an earlier run found that header. Here
+        // the header is no longer at that DA height, so the retriever reads DA from the start.
         let hash = stage.reader().hash(Height(5)).expect("readable").expect("there");
         let _again = start(26, Some((DaHeight(5), hash)));
         pass(10_000).await;

@@ -275,9 +275,9 @@ fn what_an_earlier_leader_sent_is_waited_for_and_not_sent_twice() {
     });
 }
 
-/// Hazard D1: DA confirms a submission, but the leader has no quorum and cannot record it. The leader then
-/// searches for the blobs, but its DA node lags and does not have them yet. The leader must not post the
-/// blobs again.
+/// Hazard D1: DA confirms a submission, but the leader has no quorum and cannot record the submission in the
+/// log. The leader then searches DA for the blobs. Its DA node lags and does not have the blobs yet. The
+/// leader must not post them again.
 #[test]
 fn an_unrecorded_submission_is_awaited_and_not_resent() {
     sim_run(1, || async {
@@ -412,7 +412,7 @@ fn the_retry_backoff_grows_up_to_the_da_block_time() {
 }
 
 /// Retries during a DA outage must reuse the signatures of the first attempt. An outage causes a long
-/// backlog, so otherwise each retry would read and sign a full batch.
+/// backlog, so every retry carries a full batch. Reading and signing that batch for each retry is wasteful.
 #[test]
 fn retries_during_a_da_outage_do_not_sign_again() {
     sim_run(1, || async {
@@ -536,8 +536,8 @@ fn header_notes(rig: &Rig) -> LaneNotes {
 }
 
 /// Celestia's mempool keeps a submission for 36 DA blocks, so an old leader's submission may still be
-/// included after a failover. The log records whether a submission is in flight. A new leader waits only if
-/// one is.
+/// included after a failover. The log records whether a submission is in flight. A new leader waits for DA
+/// only if the log shows such a submission.
 #[test]
 fn a_new_leader_waits_for_a_submission_still_in_the_da_pool() {
     sim_run(1, || async {

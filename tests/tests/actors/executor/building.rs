@@ -24,7 +24,7 @@ fn each_block_holds_the_next_batch_and_the_previous_state_root() {
             assert_eq!(proposal.grant, GRANT);
         }
         // The newest blocks may still be unsigned. A signature reaches the log inside a later proposal, and
-        // up to two signatures can be waiting for one.
+        // up to two signatures can be waiting for such a proposal.
         assert!(rig.signed.count() + 3 >= proposed.len(), "each is signed once it is committed");
     });
 }

@@ -53,9 +53,11 @@ fn the_forced_position_skips_refused_txs_but_not_postponed_ones() {
 }
 
 /// In lazy mode, the executor normally builds a block only if it has transactions. Here the engine refuses
-/// all forced transactions, so there are none. The executor must build an empty block anyway, because only a
-/// block can move the forced position past the refused transactions. Otherwise later forced transactions
-/// could miss their deadline.
+/// all forced transactions, so the executor has none. It must build an empty block anyway.
+///
+/// Each block's log entry records the *forced position*: how far the chain has processed the forced
+/// transactions on DA. Only a block can move that position past the refused transactions. If the position
+/// stays behind, later forced transactions can miss their deadline.
 #[test]
 fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
     sim_run(36, || async {
@@ -67,8 +69,8 @@ fn e7_refused_forced_txs_are_skipped_at_once_in_lazy_mode() {
         let _executor = rig.start_at(clock_after_blocks(0));
         pass(500).await;
         let proposed = rig.proposed.take();
-        // The executor always builds the first block of a term, even in lazy mode. So only the second block
-        // proves anything.
+        // The executor always builds the first block of a term, even in lazy mode. The test therefore
+        // examines the second block.
         let second = proposed.get(1).expect("it does not wait for the lazy interval");
         assert_eq!((second.block.txs(), second.forced.da_height), (&[][..], DaHeight(51)));
     });
