@@ -19,8 +19,9 @@ use crate::jobs::Kind;
 use crate::records::{Applied, decode, key_number, meta, number_key};
 use crate::writer::Writer;
 
-/// The sync progress of a full or light node. It is written in the same batch as the blocks, so a crash
-/// cannot keep the progress and lose the blocks.
+/// The sync progress of a full or light node, also called the *follow record*.
+///
+/// It is written in the same batch as the blocks, so a crash cannot keep the progress and lose the blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowRecord {
     /// The DA height at which to resume reading. The store has recorded all blobs below this height.
@@ -253,8 +254,8 @@ impl Writer {
 }
 
 impl Writer {
-    /// Durably stores a record of omitted forced transactions. An existing record is replaced only by one for
-    /// a higher block.
+    /// Durably stores a record of omitted forced transactions. The store keeps only one such record. An
+    /// existing record is replaced only if the new record names a higher block.
     ///
     /// # Errors
     ///

@@ -1,4 +1,5 @@
-//! The Raft snapshot, called the *head*. It lets a member resume without the log entries that it covers.
+//! The Raft snapshot, called the *head*. With a head, a member can resume without the log entries that the
+//! head covers.
 
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
@@ -120,9 +121,10 @@ impl Head {
         self.log.map(Into::into)
     }
 
-    /// Returns the *replay horizon*. When this head was built, the member that built it could serve block
-    /// bodies from this height upwards. A member that installs the head need not fetch lower blocks to
-    /// rebuild its replay window.
+    /// Returns the *replay horizon*.
+    ///
+    /// The member that built this head could, at that time, serve the block bodies from this height upwards.
+    /// A member that installs the head need not fetch lower blocks to rebuild its replay window.
     #[must_use]
     pub const fn replay_horizon(&self) -> Height {
         self.replay_horizon
@@ -151,7 +153,8 @@ impl Head {
         Applied { log: self.log, tip: self.tip, da: self.da, forced }
     }
 
-    /// Checks the head's internal consistency, and checks it against the genesis and the local tip `here`.
+    /// Checks that the head is consistent with itself, with the genesis and with this node's tip. The
+    /// argument `here` is that tip.
     pub(crate) fn check(&self, genesis: &Genesis, here: &Tip) -> Result<(), HeadError> {
         let wanted = genesis.hash();
         if self.genesis_hash != wanted {

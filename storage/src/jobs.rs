@@ -61,7 +61,7 @@ pub(crate) struct Job {
     pub(crate) batch: Batch,
     pub(crate) sync: bool,
     pub(crate) done: Done,
-    /// The job's queue slot, released when the job completes.
+    /// The job's slot in the queue. The slot is released when the job completes.
     pub(crate) slot: Option<OwnedSemaphorePermit>,
 }
 
@@ -70,8 +70,8 @@ struct Queue {
     jobs: VecDeque<Job>,
     /// Changes without a completion callback. They are written after the jobs queued before them.
     background: Batch,
-    /// An optional change that never triggers a write by itself. It is written with the next group. A newer
-    /// hint replaces it.
+    /// An optional change that never triggers a write by itself. It is written with the next group. Each call
+    /// of `Jobs::hint` replaces the previous change.
     hint: Option<Operation>,
     /// The sequence number of the last queued job. Votes are not numbered.
     pushed: u64,
@@ -176,7 +176,8 @@ impl Jobs {
 
     /// Queues a job and waits for its result.
     pub(crate) async fn run(&self, kind: Kind, batch: Batch, sync: bool) -> Result<(), StoreError> {
-        // Votes bypass backpressure, so that pending appends cannot keep an election waiting for a slot.
+        // A vote does not wait for a free slot. Otherwise pending appends could fill all slots and delay an
+        // election.
         let slot = if kind == Kind::Vote { None } else { self.slot().await };
         let (sender, receiver) = oneshot::channel();
         let done: Done = Box::new(move |result| {
@@ -200,7 +201,8 @@ impl Jobs {
         }
     }
 
-    /// Sets a change to be written with the next job, or when the store closes. Replaces any earlier hint.
+    /// Sets an optional change (a *hint*) to be written with the next job, or when the store closes. Replaces
+    /// any earlier hint.
     pub(crate) fn hint(&self, change: Operation) {
         lock(&self.runner.queue).hint = Some(change);
     }
@@ -241,7 +243,8 @@ impl Jobs {
     /// Clears the failed state after the backend has been reopened.
     pub(crate) fn clear_failure(&self) {
         let mut queue = lock(&self.runner.queue);
-        // Discard the hint. It holds a commit position, which may refer to log entries that the reopen lost.
+        // Discard the hint. It holds Raft's commit position, and the reopen may have lost the log entries at
+        // that position.
         queue.hint = None;
         *lock(&self.runner.trouble) = None;
         self.runner.written.send_replace(queue.pushed);
@@ -401,8 +404,9 @@ impl JobRunner {
     fn finish(&self, group: Vec<Job>, result: &Result<(), StoreError>) {
         if let Err(trouble) = result {
             // Hold the queue lock while reporting the failure and updating `written`. `clear_failure` takes
-            // the same lock, so a concurrent reopen cannot clear the failure between these two steps. If it
-            // could, the store would look healthy and `written` would mark every job as written.
+            // the same lock, so a concurrent reopen cannot clear the failure between these two steps. Without
+            // the lock, a store that looks healthy could be left with `written` at `u64::MAX`. Every job
+            // would then count as written.
             let _queue = lock(&self.queue);
             self.report(trouble);
             // Wake all `until_written` callers, which then see the failure.
@@ -492,7 +496,8 @@ impl JobRunner {
         Ok(())
     }
 
-    /// Returns the current time, or `None` in inline mode, where simulations do not time jobs.
+    /// Returns the current time. Returns `None` in inline mode, because simulations do not measure the
+    /// duration of jobs.
     fn now(&self) -> Option<Instant> {
         match self.completion {
             Completion::Inline => None,

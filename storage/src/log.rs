@@ -19,7 +19,8 @@ use crate::records::{
     BlockRecord, Content, LogIdRecord, LogRecord, VoteRecord, decode, key_number, meta, number_key,
 };
 
-/// Maximum number of entries in the tail. Entries that are not yet written stay regardless of this limit.
+/// Maximum number of entries in the tail. An entry that is not on disk yet stays in the tail regardless of
+/// this limit.
 const TAIL_ENTRIES: usize = 1024;
 /// Maximum size of the tail in bytes. The oldest entry does not count towards the limit. A single block
 /// larger than the limit can therefore stay in the tail and be replicated from memory.
@@ -49,7 +50,8 @@ pub(crate) struct State {
     bodies: BTreeMap<(Height, Hash), usize>,
     /// The on-disk size in bytes of each retained record, excluding block bodies, in log order.
     sizes: VecDeque<u32>,
-    /// Number of truncations and purges. Lets a read detect a concurrent removal.
+    /// Number of truncations and purges so far. A read compares this number before and after its work to
+    /// detect a concurrent removal.
     cuts: u64,
 }
 
@@ -133,9 +135,9 @@ impl Log {
 
     /// Lowers the last synced entry to `last`, after a truncation.
     ///
-    /// No append from before the truncation can complete later and raise the value again. The reason is that
-    /// a member saves the new leader's vote before it truncates, and saving a vote waits for all queued
-    /// appends.
+    /// An append from before the truncation cannot raise the value again, because all such appends have
+    /// completed. A member saves the new leader's vote before it truncates, and saving a vote waits for all
+    /// queued appends.
     pub(crate) fn limit_durable(&self, last: Option<LogId>) {
         let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
         if durable.map(|id| id.index) > last.map(|id| id.index) {
@@ -162,9 +164,9 @@ impl Log {
                 (state.cuts, state.plan(from, to))
             };
             match self.read_planned(backend, planned, budget) {
-                // If a truncation or purge ran during the read, the missing data does not indicate
-                // corruption, so retry. For example, a deposed leader may still be reading entries for its
-                // followers while its log is truncated.
+                // A truncation or purge ran during the read, so the missing data does not indicate
+                // corruption. Retry the read. This can happen to a deposed leader, which may still be reading
+                // entries for its followers while its log is truncated.
                 Err(StoreError::Corrupt(_)) if self.lock().cuts != cuts => {}
                 read => return read,
             }
@@ -303,8 +305,10 @@ impl State {
         )
     }
 
-    /// Returns the sequence number of the job that writes an entry. Returns `None` if the entry has left the
-    /// tail. Such an entry is always written, because unwritten entries are never evicted.
+    /// Returns the sequence number of the storage job that writes an entry.
+    ///
+    /// Returns `None` if the entry has left the tail. Such an entry is already written, because only written
+    /// entries are evicted.
     pub(crate) fn job_of(&self, index: u64) -> Option<u64> {
         let first = self.tail.front()?.entry.log_id.index;
         let position = usize::try_from(index.checked_sub(first)?).ok()?;

@@ -48,8 +48,8 @@ impl LogStore {
         Self { inner }
     }
 
-    /// Returns the last purged index, and how many of the newest records fit into `bytes`. Block bodies are
-    /// not counted.
+    /// Returns the last purged index, and the number of newest log records that fit into `bytes`. The sizes
+    /// of block bodies are not counted.
     #[must_use]
     pub fn newest_within(&self, bytes: u64) -> (u64, u64) {
         let state = self.inner.log.lock();
@@ -97,17 +97,20 @@ impl LogStore {
         Ok(chain::header(&*self.inner.backend, height)?.is_some_and(|record| record.hash == hash))
     }
 
-    /// Like `is_committed`, but also returns `true` if `height` is at or below the tip and no header is
-    /// stored there yet. In that case a concurrent backfill may be storing the block, so its body must not be
-    /// deleted.
+    /// Like `is_committed`, but also returns `true` if the committed header at `height` is unknown.
+    ///
+    /// The header is unknown if `height` is at or below the tip but has no stored header yet. A concurrent
+    /// backfill may then be storing the block, so its body must not be deleted.
     fn may_be_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         let header = chain::header(&*self.inner.backend, height)?;
         let tip = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip();
         Ok(header.map_or(height <= tip.height, |record| record.hash == hash))
     }
 
-    /// Drops one log reference per item in `bodies`. If a body loses its last reference, adds its deletion to
-    /// `batch`, unless the body may belong to a committed block.
+    /// Drops one log reference for each item in `bodies`.
+    ///
+    /// When a body loses its last reference, its deletion is added to `batch`. A body that may belong to a
+    /// committed block is kept.
     fn release(
         &self,
         state: &mut State,
@@ -192,8 +195,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     /// Reads the entries in parts, because a lagging member may have hundreds of large blocks to apply.
     ///
-    /// The stream yields to the runtime between parts. The state machine batches only the entries that are
-    /// ready, so it applies at most one part per batch.
+    /// The stream yields to the runtime between parts. The state machine fills a batch only with entries that
+    /// the stream can deliver without yielding. A batch therefore holds at most one part.
     async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -239,9 +242,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// The vote is durable on return.
     ///
-    /// The job does not wait for a free queue slot, but it is written after the jobs already queued. If the
-    /// vote overtook them, a crash could keep the vote and lose the log entries that the vote was based on
-    /// (ADR 3).
+    /// The vote's job does not wait for a free queue slot, but it is written after the jobs already queued.
+    /// This order keeps a crash from preserving the vote while losing the log entries that the vote was based
+    /// on (ADR 3).
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::VOTE, encode(&VoteRecord::from(*vote)));
@@ -269,8 +272,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// The entries are readable on return and durable when the callback is called.
     ///
-    /// A failed store rejects the append immediately, because openraft would otherwise assume that it can
-    /// read the entries.
+    /// A failed store returns its error from this call, not through the callback. After a successful return,
+    /// openraft assumes that it can read the entries.
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
@@ -331,8 +334,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.queue(Kind::Other, change).await.map_err(io_error)
     }
 
-    /// The purge takes effect on return but is not synced. If a crash loses it, it is repeated later. The
-    /// bodies of committed blocks are kept.
+    /// The purge takes effect on return but is not synced. If a crash loses the purge, the entries are purged
+    /// again later. The bodies of committed blocks are kept.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let change = |state: &mut State, batch: &mut Batch| {
             if state.purged.is_some_and(|purged| purged.index >= log_id.index) {

@@ -58,8 +58,10 @@ pub enum EffectOutcome {
     Fail(StoreError),
 }
 
-/// A callback that can delay a sync. It either keeps the continuation and calls it later, or returns it to
-/// let the sync start now.
+/// A callback that can delay a sync. It receives a continuation that performs the sync.
+///
+/// To delay the sync, the callback keeps the continuation and calls it later. To let the sync start now, the
+/// callback returns the continuation.
 pub type SyncWait = Arc<dyn Fn(SyncContinuation) -> Option<SyncContinuation> + Send + Sync>;
 
 /// A callback that decides the outcome of each `Effect`.
@@ -178,7 +180,8 @@ impl Disk {
         self.lock().kept_at_reopen = Some(keep);
     }
 
-    /// Sets the callback that can delay the syncs of inline jobs. `None` removes it.
+    /// Sets the callback that can delay syncs. It applies only to storage jobs that run on the caller's
+    /// thread (`Completion::Inline`). `None` removes the callback.
     pub fn set_sync_wait(&self, wait: Option<SyncWait>) {
         self.lock().sync_wait = wait;
     }
@@ -264,8 +267,10 @@ impl Disk {
         self.lock().durable.values().any(|table| !table.is_empty())
     }
 
-    /// Returns `true` if this log entry is durable. If the log has no record at `index`, the entry still
-    /// counts as durable if the durable state has been applied up to that index.
+    /// Returns `true` if this log entry is durable.
+    ///
+    /// The log may have no record at `index`, for example after a purge. The entry then counts as durable if
+    /// the durable state has been applied up to that index.
     #[must_use]
     pub fn holds(&self, index: u64, entry: &(u64, Bytes)) -> bool {
         if let Some(found) = self.entry(index, true) {

@@ -1,4 +1,5 @@
-//! Records which DA namespaces a store's chain uses, so that a node can detect a change in its configuration.
+//! Records which DA namespaces a store's chain uses, so that a node can detect when other namespaces are
+//! configured.
 
 use std::path::Path;
 use std::sync::PoisonError;

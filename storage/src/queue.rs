@@ -2,8 +2,8 @@
 //!
 //! The queue is stored with a *checked height*. The blocks up to that height are known to contain none of the
 //! queued transactions, but a higher block might contain one. After loading the queue, the sequencer must
-//! therefore scan all higher blocks, however old they are. Only then may it propose or forward a queued
-//! transaction.
+//! therefore scan all higher blocks, however old they are. It must not propose or forward a queued
+//! transaction before that scan ends.
 //!
 //! The checked height is a separate record instead of a field of each entry. Older versions of baton do not
 //! update the record, so its value may be too low. That is always safe, because a lower value only makes the
@@ -133,9 +133,10 @@ impl QueueStore {
     ///
     /// # Errors
     ///
-    /// Returns an error if the device fails or the data is corrupt. Also fails while the store is being
-    /// reopened. At that time, the caller could not remove any of the loaded transactions, because the
-    /// removals would not reach the disk.
+    /// Returns an error if the device fails or the data is corrupt.
+    ///
+    /// Also fails while the store is being reopened. The caller may need to remove some of the loaded
+    /// transactions, and removals do not reach the disk during a reopen.
     pub fn load(&self) -> Result<Vec<(u64, Tx)>, StoreError> {
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(trouble);
@@ -155,9 +156,10 @@ impl QueueStore {
         }
     }
 
-    /// Returns the checked height, or `None` if none is stored. Updates are written in the background, so the
-    /// result may be lower than the last value passed to `note_checked`. It is never higher than the last
-    /// value recorded.
+    /// Returns the checked height, or `None` if none is stored.
+    ///
+    /// Updates are written in the background, so the result may lag behind the last call of `note_checked`.
+    /// The result is never higher than the last height passed to `append` or `note_checked`.
     ///
     /// # Errors
     ///
@@ -185,13 +187,13 @@ impl QueueStore {
 
     /// Records a new checked height in the background, without syncing.
     ///
-    /// The caller must already have removed from the queue every transaction that is in a block up to
-    /// `height`. No append may be in progress.
+    /// Some queued transactions may be in the blocks up to `height`. The caller must remove all of them from
+    /// the queue first. No append may be in progress.
     pub fn note_checked(&self, height: Height) {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(height.0));
-        // This write comes later in the write-ahead log than those removals. If the new height survives a
-        // crash, the removals therefore survive too.
+        // The caller's earlier removals precede this write in the write-ahead log. If the new height survives
+        // a crash, the removals therefore survive too.
         self.inner.jobs.background(batch);
     }
 
@@ -204,8 +206,10 @@ impl QueueStore {
         self.inner.jobs.background(batch);
     }
 
-    /// Returns the recorded lower bound of the replay window. Returns `None` if there is no record or it
-    /// refers to a block that is not in this chain.
+    /// Returns the first height of the replay window, as recorded by `note_window`.
+    ///
+    /// Returns `None` if there is no record. Also returns `None` if the recorded last block of the window is
+    /// not in this chain.
     ///
     /// # Errors
     ///

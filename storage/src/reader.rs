@@ -119,8 +119,10 @@ impl Reader {
             && !self.inner.has_other_voters(&chain.membership)
     }
 
-    /// Returns a height above which no other member can have signed a block, because this member has been the
-    /// sole voter and the leader since that height. Returns `None` while other members may still sign.
+    /// Returns a height above which only this member can have signed blocks. This member has been the sole
+    /// voter and the leader since that height.
+    ///
+    /// Returns `None` while other members may still sign.
     #[must_use]
     pub fn signs_alone_above(&self) -> Option<Height> {
         let OthersSign { up_to, on } = self.chain().others_sign;
@@ -164,7 +166,7 @@ impl Reader {
         self.chain().applied.da
     }
 
-    /// Returns how far the chain has included the forced transactions on DA, as of the tip.
+    /// Returns the position in DA up to which the chain contains the forced transactions, as of the tip.
     #[must_use]
     pub fn forced(&self) -> ForcedPosition {
         self.chain().applied.forced
@@ -194,10 +196,12 @@ impl Reader {
         self.chain().left_out.clone()
     }
 
-    /// Returns the record of omitted forced transactions (see `left_out`) if it still prevents blocks from
-    /// becoming final. It does so until the included height reaches the block named in the record.
+    /// Returns the record of omitted forced transactions (see `left_out`) while the omission prevents blocks
+    /// from becoming final.
     ///
-    /// An operator can move the node past that block by temporarily disabling the forced-inclusion check.
+    /// The record names a block. The omission stops mattering once the height included on DA reaches that
+    /// block. An operator can move the node past that block by temporarily disabling the forced-inclusion
+    /// check.
     #[must_use]
     pub fn held_by(&self) -> Option<LeftOut> {
         self.left_out().filter(|left_out| left_out.height > self.da_progress().included)
@@ -369,7 +373,8 @@ impl Reader {
         Ok(record.map(|record| record.da_height))
     }
 
-    /// Returns the first height of the recorded DA range that contains `height` in `lane`.
+    /// Returns the first height of the recorded range that contains `height` in `lane`. A range consists of
+    /// consecutive blocks that were posted at the same DA height.
     ///
     /// # Errors
     ///

@@ -1,11 +1,11 @@
 //! Recovery of one surviving member after the majority of its cluster is permanently lost.
 //!
-//! Raft cannot change the membership without a quorum, because it cannot know that the other members are
-//! gone. An operator can know that. Recovery appends a membership entry that makes the survivor the sole
-//! voter. At its next start, the survivor elects itself and commits its whole log.
+//! Raft needs a quorum to change the membership, because it cannot know whether unreachable members are
+//! permanently lost. An operator can know that. Recovery appends a membership entry that makes the survivor
+//! the sole voter. At its next start, the survivor elects itself and commits its whole log.
 //!
-//! The log may end with one block that was never committed. Committing it is safe unless another member
-//! signed a different block at that height, so check the published chain first.
+//! The log may end with one block that was never committed. Committing that block is unsafe if another member
+//! signed a different block at the same height. The operator must therefore check the published chain first.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ pub struct SurvivorState {
     pub committed: Height,
     /// The blocks in the log above `committed`.
     pub above: Vec<(Height, Hash)>,
-    /// The last log entry. If several members survive, the one with the highest value has the most complete
-    /// log.
+    /// The term and index of the last log entry. If several members survive, the one with the highest value
+    /// has the most complete log.
     pub log: (Term, LogIndex),
     pub own: Member,
     /// The other members, including learners.
@@ -117,9 +117,8 @@ impl Store {
         let id = MemberId::of(inner.identity.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, rest.own.clone())]))
             .map_err(|error| RecoverError::Membership(error.to_string()))?;
-        // Append the membership entry in a new term. In the last term, another member may already hold a
-        // different entry at the same index. Reusing that term would give two different entries the same log
-        // ID.
+        // Append the membership entry in a new term, so that its log ID is unique. In the current term,
+        // another member may already hold a different entry at the same index.
         let (term, index) = {
             let log = inner.log.lock();
             let (last, vote) =

@@ -22,7 +22,7 @@ pub struct Replicated {
     pub tip: Tip,
     /// The progress of DA submission and inclusion.
     pub da: DaProgress,
-    /// The forced-inclusion position.
+    /// The position in DA up to which the chain contains the forced transactions.
     pub forced: ForcedPosition,
     /// The active command version.
     pub command_version: u8,
@@ -50,8 +50,9 @@ impl Replicated {
             bases: _,
             evidence: _,
             left_out: _,
-            // These fields are not included in snapshots, so they can differ between members. A member that
-            // installs a snapshot waits for the next DA note.
+            // Raft snapshots do not include these fields, so they can differ between members. After
+            // installing a snapshot, a member has no record of pending DA submissions until the log brings a
+            // new one.
             da_notes: _,
             pruned: _,
         } = chain;

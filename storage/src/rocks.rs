@@ -142,8 +142,8 @@ impl Rocks {
 
 /// A guard that keeps the database open during a call.
 struct InUse<'a> {
-    // Declared first so that it is dropped before the lock guard. By the time `close_db` gets the lock, it
-    // therefore holds the last reference to the database.
+    // This field is declared first, so it is dropped before the lock guard. When `close_db` gets the lock,
+    // `close_db` therefore holds the last reference to the database.
     db: Arc<DB>,
     _in_use_lock: RwLockReadGuard<'a, ()>,
 }
@@ -186,7 +186,7 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     table.set_block_cache(cache);
     // Filters and indices grow with the chain, so keep them in the block cache to bound their memory.
     // Partition them so that a read loads only a few kilobytes. An unpartitioned filter or index takes half a
-    // megabyte, and entries of that size would keep evicting each other from the cache.
+    // megabyte, and such large entries keep evicting each other from the cache.
     table.set_cache_index_and_filter_blocks(true);
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
@@ -241,7 +241,7 @@ fn get(db: &DB, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>
 }
 
 /// Returns an upper bound for an operation's size in a write batch. The bound is used to preallocate the
-/// batch, because a reallocation could copy a whole block body.
+/// batch. Growing the batch later could copy a whole block body.
 fn bytes_of(operation: &Operation) -> usize {
     const FRAME: usize = 24;
     match operation {
@@ -381,7 +381,8 @@ impl View for Frozen<'_> {
             return Ok(());
         }
         let mut read = within(&range);
-        // Do not evict the cached data that client requests and block production use.
+        // Keep this scan out of the block cache, so that it does not evict data needed for client requests
+        // and block production.
         read.fill_cache(false);
         read.set_readahead_size(MIB);
         let mut keys = self.snapshot.raw_iterator_cf_opt(family_handle(self.db, family), read);

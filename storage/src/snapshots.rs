@@ -1,12 +1,13 @@
 //! Creates and stores snapshots of the engine's state, including snapshots fetched from peers.
 //!
-//! A snapshot is a folder that contains numbered chunks, a `manifest` file and a `next` file. `next` is the
-//! signed header of the following block, which commits to the snapshot's state root. A dedicated thread
-//! writes the chunks from a point-in-time view of the store, so block execution can continue meanwhile.
+//! A snapshot holds the state after one block, called the snapshot's block. It is a folder that contains
+//! numbered chunks, a `manifest` file and a `next` file. `next` is the signed header of the following block.
+//! That header contains the snapshot's state root. A dedicated thread writes the chunks from a point-in-time
+//! view of the store, so block execution can continue meanwhile.
 //!
 //! A new snapshot is in the state `Writing` until its chunks and manifest are on disk. It then stays in the
-//! state `Written` until its block is final. Finally, `next` is written, which completes the snapshot. A
-//! folder without `next` is incomplete.
+//! state `Written` until its block is final. In both states, the snapshot is called *pending*. Finally,
+//! `next` is written, which completes the snapshot. A folder without `next` is incomplete.
 
 mod directory;
 mod memory;
@@ -110,7 +111,7 @@ pub type Written = Box<dyn FnOnce(Result<Manifest, SnapshotError>) + Send>;
 pub struct StoredSnapshot {
     /// The description of the snapshot's contents.
     pub manifest: Manifest,
-    /// Whether the snapshot's block is final and the header that commits to its state is stored.
+    /// Whether the snapshot's block is final and the next block's signed header is stored with the snapshot.
     pub is_complete: bool,
 }
 
@@ -246,8 +247,8 @@ impl Snapshots {
                     *self.creation() = CreationState::Idle;
                     return Err(error.into());
                 }
-                // Ignore a receive error. It means that the thread ended before the view existed, and the
-                // thread has then already passed its error to `written`.
+                // Ignore a receive error. It means that the thread ended before the view existed. In that
+                // case, the thread has already passed its own error to the `written` callback.
                 let _ = is_view_ready.recv();
             }
         }

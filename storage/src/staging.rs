@@ -20,8 +20,8 @@ use crate::records::meta;
 use crate::state::tag;
 use crate::store::Inner;
 
-/// The key prefix of staged records. A body's key starts with its height, and no block reaches the height
-/// that these bytes encode. The two kinds of keys therefore cannot collide.
+/// The key prefix of staged records. Staged keys cannot collide with the keys of block bodies. A body's key
+/// starts with the block's height, and these bytes encode a height that no block reaches.
 const PREFIX: [u8; 8] = [0xff; 8];
 
 /// Limits for one batch of a replacement, in bytes and in records.

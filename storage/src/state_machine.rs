@@ -119,8 +119,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.clone()
     }
 
-    /// The snapshot is durable on return. This is required because, after the installation, the leader counts
-    /// the entries that the snapshot covers as stored on this member.
+    /// The snapshot is durable on return. This is required because the leader then assumes that this member
+    /// has stored all entries that the snapshot covers.
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, head: Box<Head>) -> Result<(), io::Error> {
         if head.meta().map_err(io_error)? != *meta {
             return Err(io::Error::new(

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The current statistics of a store's write jobs.
+/// The current statistics of a store's write jobs. Jobs that are queued together are written as one *group*.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Number of successful syncs of the write-ahead log.
@@ -17,7 +17,7 @@ pub struct Stats {
     pub jobs: u64,
     /// Number of jobs currently queued.
     pub queue_length: u64,
-    /// Duration of the last sync. Zero when jobs run inline, because that mode does not time syncs.
+    /// Duration of the last sync. Zero in simulations (`Completion::Inline`), which do not measure syncs.
     pub last_fsync: Duration,
     /// Time spent writing groups that contain log entries.
     pub append: Duration,

@@ -52,8 +52,8 @@ pub struct OpenOptions {
 /// An error from opening or creating a store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// The directory holds no store. Opening never creates a store, so that a node whose directory is empty
-    /// cannot form a new cluster.
+    /// The directory holds no store. Opening never creates a store. This keeps a node with an empty directory
+    /// from forming a new cluster.
     #[error("there is no store in {0}: run `baton init` first")]
     NotInitialised(PathBuf),
     /// A store cannot be created because one already exists.
@@ -112,8 +112,8 @@ pub enum ClusterError {
         /// The requested cluster.
         asked: Uuid,
     },
-    /// This node cannot form a cluster, because a leader has already added it to one. This applies even if no
-    /// member of that cluster replies.
+    /// This node cannot form a cluster, because a leader has already added it to an existing cluster. The
+    /// rule holds even if all members of that cluster are unreachable.
     #[error(
         "this node was added to cluster {0} and cannot form another one: if all members of that cluster are lost, \
          give this node a new home"
@@ -163,11 +163,10 @@ pub(crate) struct Inner {
 }
 
 impl Inner {
-    /// Passes `result` through, and marks the store as failed if it is an error.
+    /// Passes `result` through, and marks the store as failed if `result` is an error.
     ///
-    /// Errors that are caused by a reopen are not recorded. The failure that triggered the reopen is already
-    /// known. Also, the reopen may have succeeded by now, and recording the error would mark a healthy store
-    /// as failed.
+    /// An error that a reopen caused does not mark the store as failed. The failure that triggered the reopen
+    /// is already known. Also, the reopen may have succeeded by now, so the store may be healthy again.
     pub(crate) fn report_err<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result
             && !error.is_reopening()
@@ -189,7 +188,8 @@ impl Inner {
         }
     }
 
-    /// Returns the recorded DA range that contains `height` in the header or data lane.
+    /// Returns the recorded range of blocks that contains `height` in `lane`. The blocks of a range were
+    /// posted at the same DA height.
     pub(crate) fn range_with(&self, lane: Lane, height: Height) -> Result<Option<RangeRecord>, StoreError> {
         let (from, to) = (range_key(lane, height), range_key(lane, Height(u64::MAX)));
         let range = (Bound::Included(&from[..]), Bound::Included(&to[..]));

@@ -124,8 +124,9 @@ impl Writer {
         if inner.backend.get(Family::Signatures, &crate::records::number_key(height.0))?.is_none() {
             return Err(TakeOverError::Unsigned(height));
         }
-        // Reject further `follow` writes before the batch is written. Waiting for success would be unsafe,
-        // because the batch may reach the disk even if the takeover reports an error.
+        // Reject further `Writer::follow` calls now, before the batch is written. Rejecting them only after a
+        // successful write is unsafe, because the batch may reach the disk even if the write reports an
+        // error.
         inner.taken_over.store(true, Ordering::Relaxed);
         // Use the log ID that openraft gives the first entry of a newly initialized log.
         let first = log_id(0, 0);

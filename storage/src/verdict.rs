@@ -55,8 +55,11 @@ pub fn block(
     decide(genesis, tip, existing, log_term, entry, TimeRule::Increasing)
 }
 
-/// Refuses a new block that would move the forced-inclusion position backwards. Such a block would cause
-/// forced transactions to be included twice (hazard E7). Other decisions pass through unchanged.
+/// Refuses a new block that moves the forced-inclusion position backwards. Other decisions pass through
+/// unchanged.
+///
+/// The position marks how far the chain contains the forced transactions on DA. Moving it backwards would
+/// include some of them twice (hazard E7).
 #[must_use]
 pub fn forced(decision: Decision, before: ForcedPosition, after: ForcedPosition) -> Decision {
     match decision {
@@ -182,13 +185,13 @@ pub fn agrees_with_above(block: &Block, above: &Block) -> bool {
     block.txs().is_empty() || named.is_none_or(|named| block.data().hash().0[..] == named[..])
 }
 
-/// Decides whether to record a signature, which must be for a committed header.
+/// Decides whether to record a signature. Only the signature of a committed header is accepted.
 ///
-/// `existing` is the position of the block with the signature's hash, if the verdict window contains it.
+/// `existing` is the position of the signed block, if the verdict window contains that block.
 ///
-/// Below the window, not every member knows the header's hash. A signature for such a height therefore always
-/// gets the verdict `Recorded`. Despite that verdict, the store discards the signature if it does not match
-/// the stored header.
+/// Below the window, some members may not know the header's hash. A signature for such a height therefore
+/// always gets the verdict `Recorded`. Despite that verdict, the store discards the signature if it does not
+/// match the stored header.
 #[must_use]
 pub fn signature(tip: &Tip, existing: Option<Tip>, signature: &HeaderSignature) -> Verdict {
     let committed = if in_window(tip.height, signature.height) {

@@ -83,7 +83,7 @@ pub enum BackfillError {
         /// The hash of the next missing block.
         wanted: Hash,
     },
-    /// The block's data does not match its own header, or the data hash in the next block.
+    /// The block's data does not match the block's header, or does not match the data hash in the next block.
     #[error("the data of block {0} does not match its header or the next block")]
     Contradiction(Height),
     /// The store failed.
@@ -123,7 +123,8 @@ struct Draft<'a> {
     pause: Option<Option<Arc<str>>>,
     /// Whether a block may have the same timestamp as its parent.
     equal_times: bool,
-    /// The new DA notes, if an entry in the batch changed them.
+    /// The new DA notes, if an entry in the batch changed them. The notes record pending DA submissions and
+    /// blocks to repost.
     da_notes: Option<DaNotes>,
 }
 
@@ -335,8 +336,8 @@ impl Writer {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn build_head(&self) -> Result<Head, StoreError> {
-        // Mark the store as failed on an error. The build may hit a corrupt record that no other read
-        // touches. If the failure were not reported here, the build would be retried forever.
+        // Mark the store as failed on an error. The build may be the only reader of a corrupt record. Unless
+        // the failure is reported here, the build is retried forever.
         self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
@@ -489,7 +490,8 @@ impl Writer {
     /// Permanently removes the block bodies up to a height, and returns the highest pruned height.
     ///
     /// Missing bodies in that range no longer need backfilling. Headers are kept, and so are bodies that the
-    /// Raft log still references. The write is not synced: if a crash loses it, the next call repeats it.
+    /// Raft log still references. The write is not synced. If a crash loses the write, the next call removes
+    /// the bodies again.
     ///
     /// # Errors
     ///
@@ -727,9 +729,8 @@ impl Draft<'_> {
     /// A `Moved` note replaces the stored DA heights of the blocks in `range`. The note's range must start at
     /// the same height as a recorded range.
     ///
-    /// This function deliberately does not read the stored ranges. They do not yet include the changes of the
-    /// current batch. If the function read them, its result would depend on how the log is split into
-    /// batches.
+    /// This function deliberately does not read the stored ranges, because they lack the changes of the
+    /// current batch. Its result must not depend on how the log is split into batches.
     fn note_da(&mut self, range: &Submitted) {
         self.change_notes(|notes| notes.note(range));
         if let DaNote::Moved(_) = range.note() {
@@ -741,8 +742,8 @@ impl Draft<'_> {
 
     /// Activates a command version.
     ///
-    /// This is the only entry that can stop a member. A member that does not support the version must stop,
-    /// because it would reach different verdicts than the other members (hazard A25).
+    /// An activation is the only kind of log entry that can stop a member. A member that does not support the
+    /// version must stop, because its verdicts would differ from those of the other members (hazard A25).
     fn activate(&mut self, version: u8) -> Result<Verdict, StoreError> {
         let known = self.inner.known.load(Ordering::Relaxed);
         if version > known {
@@ -803,8 +804,8 @@ impl Draft<'_> {
         Ok(verdict)
     }
 
-    /// Returns `false` if a header with a different hash is known at `height`. Used for heights below the
-    /// verdict window.
+    /// Returns `true` if the header at `height` has this hash or is unknown. Used for heights below the
+    /// verdict window (`verdict::WINDOW`).
     fn may_match_header(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         if let Some(found) = self.headers.get(&height) {
             return Ok(*found == hash);

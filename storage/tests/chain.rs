@@ -220,8 +220,8 @@ fn a_removed_member_remembers_that_it_belonged_to_its_cluster() {
     let other = MemberId(own.0 ^ 1);
     store.writer(no_notify()).commit(&[named(1, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(false));
-    // One batch adds the node and removes it again. Readers never see a membership with the node, but it must
-    // still count as a former member.
+    // One batch adds the node and removes it again. Readers never see a membership that lists the node, but
+    // the node must still count as a former member.
     store.writer(no_notify()).commit(&[named(2, &[other, own]), named(3, &[other])]).unwrap();
     assert_eq!(store.reader().has_belonged(), Ok(true));
     disk.crash(Keep::All);
@@ -253,9 +253,9 @@ fn a_sole_voter_signs_alone_after_its_first_entry_as_leader() {
     assert_eq!(reopen(&disk).reader().signs_alone_above(), Some(Height(3)));
 }
 
-/// A member must know from which height it is the only signer, because it must check its guard against every
-/// block above that height. Without that check, a member with an outdated copy of the guard could sign those
-/// heights again (hazard A15).
+/// A member must know the height above which it is the only signer. It checks its guard against every block
+/// above that height. This check keeps a member with an outdated copy of the guard from signing those heights
+/// again (hazard A15).
 #[tokio::test]
 async fn a_leader_that_removes_the_last_other_voter_signs_alone_at_once() {
     let (_, _, chain) = store_with_blocks(3);
@@ -338,7 +338,8 @@ async fn verdicts_agree_between_full_and_snapshot_based_members() {
     let store = create(&Disk::new());
     let new = store.writer(no_notify());
     new.install_head(head).await.unwrap();
-    // A third member installs the second member's snapshot, which must carry the same verdict window.
+    // A third member installs the second member's snapshot. That snapshot must also carry the positions of
+    // the last `WINDOW` blocks, because verdicts depend on them.
     let third = create(&Disk::new());
     let third = third.writer(no_notify());
     third.install_head(new.build_head().unwrap()).await.unwrap();

@@ -175,8 +175,8 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
     std::iter::once(membership).chain(commands).collect()
 }
 
-/// Panics if a field has the same value as in an empty store. If a snapshot lost such a field, the test would
-/// not notice.
+/// Panics if a field has the same value as in an empty store. The test can detect that a snapshot lost a
+/// field only if the two values differ.
 fn expect_nothing_empty(state: &Replicated) {
     let empty = create(&Disk::new()).reader().replicated();
     let Replicated { log, tip, da, forced, command_version, pause, membership } = state;

@@ -343,8 +343,8 @@ proptest! {
     }
 }
 
-/// Shows that the simulated disk really loses unsynced writes. Without such losses, the model test above
-/// could not detect a violation.
+/// Shows that the simulated disk really loses unsynced writes. The property test above needs such losses to
+/// detect a violation.
 #[tokio::test]
 async fn a_lost_apply_is_applied_again_from_the_log() {
     let disk = Disk::new();

@@ -1,4 +1,5 @@
-//! Tests of the Raft log: block bodies, the in-memory tail, the storage thread and its errors.
+//! Tests of the Raft log: block bodies, the cache of recent entries (the tail), the storage thread and its
+//! errors.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::ops::Bound;
@@ -335,7 +336,7 @@ async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
 
     slow.release_sync();
     slow.syncing.recv().unwrap();
-    // The second group contains all queued jobs, with the vote last.
+    // The storage thread has taken all queued jobs for its second write, with the vote last.
     assert_eq!(slow.store.stats().queue_length, 0);
     slow.release_sync();
     for task in waiting {

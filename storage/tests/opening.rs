@@ -122,8 +122,8 @@ fn a_store_that_lost_headers_is_damaged() {
     assert!(matches!(error, OpenError::Damaged(_)), "{error}");
 }
 
-/// An operator may unmount the volume for repair. If the node created an empty store in its place, the member
-/// would forget the entries that it has acknowledged (P1, I10).
+/// An operator may unmount the store's volume for repair. The node must not create an empty store in its
+/// place, because the member would then forget the entries that it has acknowledged (P1, I10).
 #[tokio::test]
 async fn a_missing_or_older_store_is_not_reopened_or_recreated() {
     let directory = tempfile::tempdir().unwrap();

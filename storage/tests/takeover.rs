@@ -66,7 +66,7 @@ async fn a_takeover_turns_a_full_nodes_store_into_a_sole_voters_store() {
     assert_eq!(reader.membership().membership().voter_ids().collect::<Vec<_>>(), [MemberId::of(STORAGE)]);
     assert_eq!(reader.first_height_with_body(), Height(1), "nothing is missing");
 
-    // The log starts after the old tip, and new entries extend the chain.
+    // The log starts after the full node's last block, and new entries extend the chain.
     let mut log = store.log();
     let state = log.get_log_state().await.unwrap();
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id(0, 0)), Some(log_id(0, 0))));

@@ -97,7 +97,8 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Reads the manifest and the signed header from a snapshot folder. Does not read the chunks.
+    /// Reads two files of a snapshot folder: the manifest, and the signed header that contains the snapshot's
+    /// state root. Does not read the chunks.
     ///
     /// # Errors
     ///
