@@ -386,8 +386,9 @@ fn election_timeouts_derive_from_heartbeat_timeout_and_are_validated() {
     );
 }
 
-/// The leader's lease (`raft.election_timeout_max`) is the time for which it keeps leading without hearing
-/// from a quorum. If the lease could expire before the next heartbeat, a healthy leader would step down.
+/// A leader steps down if no quorum acknowledges it during its lease, which lasts
+/// `raft.election_timeout_max`. The lease must therefore outlast several heartbeats. With a shorter lease,
+/// even a healthy leader could step down.
 #[test]
 fn hashicorp_raft_652_a_lease_must_exceed_three_heartbeats() {
     let flags = |lease| [("raft.heartbeat_interval", "50ms"), ("raft.election_timeout_min", "60ms"), lease];
@@ -523,8 +524,8 @@ fn quotes_and_whitespace_around_environment_values_are_stripped() {
 }
 
 /// A DA namespace is the hash of its configured name, so removing quotes from the name changes the namespace.
-/// An existing chain may have quotes in that name. If the configuration file has them, they must therefore be
-/// kept.
+/// An existing chain may use a name with quotes. Quotes that are part of the name in the configuration file
+/// must therefore be kept.
 #[test]
 fn a_namespace_keeps_its_quotes_if_the_config_file_has_them() {
     let home = Home::with("da:\n  namespace: \"\\\"t\\\"\"\n");
@@ -565,8 +566,8 @@ fn credentials_in_addresses_are_hidden_in_errors_and_listings() {
     assert!(!said.contains("hunter"), "{said}");
 }
 
-/// celestia-node ignores `gas_price` unless `is_gas_price_set` is also true. Baton therefore sets that flag
-/// if the operator configures a positive price and omits the flag.
+/// celestia-node uses `gas_price` only if `is_gas_price_set` is true. Baton therefore sets `is_gas_price_set`
+/// for a positive price, unless the operator has set that option explicitly.
 #[test]
 fn a_positive_gas_price_implies_is_gas_price_set() {
     let sent = |said: &str| {

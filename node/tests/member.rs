@@ -92,9 +92,9 @@ fn init_member_copies_genesis_and_key_but_not_the_guard() {
     assert!(yaml.contains(r#"join: ["127.0.0.1:5001"]"#) && yaml.contains(r#"node_id: "second""#), "{yaml}");
 }
 
-/// A restored sequencer must get a copy of the old guard, which is the most reliable record of what the key
-/// has signed. Some signed blocks may have reached neither DA nor a peer. Without the guard, the restored
-/// node could sign different blocks at those heights.
+/// A sequencer that is restored in a new home must get a copy of the old guard. The guard is the most
+/// reliable record of what the key has signed, because some signed blocks may have reached neither DA nor a
+/// peer. Without the guard, the restored node could sign different blocks at those heights.
 #[test]
 fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     let site = TestDir::new();
@@ -117,9 +117,11 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     assert_eq!(code, 0, "{message}");
     assert_eq!(fs::read(site.home("new").guard()).unwrap(), fs::read(first.guard()).unwrap());
 
-    // The new home may already have a guard of its own. If that guard is at a greater height than the guard
-    // to be copied, `init` keeps it. If it is at a lower height, or records a different block at the same
-    // height, `init` fails.
+    // The new home may already have a guard of its own. `init` compares that guard with the old home's guard:
+    //
+    // - If the new home's guard has a greater height, `init` keeps it.
+    // - If it has a lower height, `init` fails.
+    // - If it records a different block at the same height, `init` fails too.
     let place = |name: &str, at: u64| {
         let tip = Tip { height: Height(at), hash: Hash::of(&at.to_be_bytes()), ..Tip::default() };
         let signed = Committed { tip, last_signed: Some((tip.height, tip.hash)) };

@@ -1,15 +1,15 @@
 //! The cluster transport: request-reply calls between members over TCP and mutual TLS.
 //!
 //! This module implements the `Transport` trait of the Raft actor and treats request bodies as opaque bytes.
-//! Each call has a `Class` (urgent, append or bulk). A node opens one connection per member and class on
-//! demand, so a large transfer cannot delay a heartbeat. On each connection, only the dialling node sends
-//! calls.
+//! Each call has a `Class` (urgent, append or bulk). A node opens a separate connection for each member and
+//! class, so a large transfer cannot delay a heartbeat. Connections are opened on demand. On each connection,
+//! only the dialling node sends calls.
 //!
 //! Before the first call, both nodes exchange their identities in a `hello` frame. If the identities are
 //! incompatible, the connection is closed, and both nodes log and count the reason.
 //!
 //! The transport runs on any tokio runtime and needs no actors or threads. It reads time only from tokio and
-//! from the `World`, so a simulation only has to replace the [`Net`].
+//! from the injected clock (`World`), so a simulation only has to replace the [`Net`].
 
 mod backoff;
 pub mod boots;
@@ -133,7 +133,7 @@ pub enum ListenError {
     /// The certificate files are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The record of the members' boots cannot be read.
+    /// The record of the members' boot counters cannot be read.
     #[error(
         "cannot read config/lives.json, the record of the members' starts: {0}; the node starts without this file, but \
          then cannot detect outdated copies: remove it only when no copy of a member's disk is in use"
@@ -177,8 +177,8 @@ struct TransportState<N: Net> {
     net: N,
     gate: Arc<Gate>,
     limits: Limits,
-    /// The runtime on which connection tasks are spawned. They must not run on the runtime of the actor that
-    /// makes a call, because that runtime stops when the actor stops.
+    /// The runtime on which connection tasks are spawned. The tasks must not run on the calling actor's
+    /// runtime, which stops when that actor stops.
     runtime: Handle,
     serve: RwLock<Option<Serve>>,
     rng: Mutex<StdRng>,
@@ -215,8 +215,8 @@ impl<N: Net> TransportState<N> {
 
 /// Identifies a link, which carries the calls of one class to one member.
 ///
-/// The fields are the member's address, its storage UUID, its name, and the class. The key includes the UUID
-/// so that a node with a new storage at the same address gets a new link.
+/// The fields are the member's address, its storage UUID, its name, and the class. Because the key includes
+/// the UUID, a node that returns at the same address with a new store gets a new link.
 type LinkKey = (String, Uuid, String, Class);
 
 /// The cluster transport of this node.

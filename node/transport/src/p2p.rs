@@ -1,8 +1,8 @@
 //! The peer-to-peer network adapter: a libp2p swarm that is compatible with ev-node.
 //!
 //! Connections use TCP with Noise and Yamux. The swarm gossips blocks, serves them on request (the exchange
-//! protocol) and discovers peers through the public DHT. Gossip uses GossipSub, or FloodSub if a peer does
-//! not support GossipSub. ev-node has been such a peer since v1.1.1.
+//! protocol) and discovers peers through the public DHT. Gossip uses GossipSub, and falls back to FloodSub
+//! for peers that lack GossipSub. Since v1.1.1, ev-node needs this fallback.
 //!
 //! All chain logic is in the p2p actor, which uses this adapter through
 //! [`baton_actors::p2p::network::Network`].

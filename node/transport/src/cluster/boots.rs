@@ -1,11 +1,11 @@
 //! Detects copied or restored disks by recording the latest boot of each peer's storage.
 //!
-//! A *storage* is a node's database, identified by a UUID. Its *boot counter* increases each time it is
-//! opened. Each process also has a random *run id*.
+//! A *storage* is a node's database, identified by a UUID. Its *boot counter* increases each time the storage
+//! is opened. Each process also has a random *run id*.
 //!
 //! A restarted node normally reports a higher boot counter than the one that its peers have recorded. A node
-//! on a restored disk reports the same number or a lower one. Two processes on copies of one disk report the
-//! same boot counter, but different run ids.
+//! on a restored disk reports the recorded counter or a lower one. Two processes on copies of one disk report
+//! the same boot counter, but different run ids.
 //!
 //! With a restored or copied disk, a member could vote twice in one term (hazard A11). The transport
 //! therefore accepts only one process per storage: the one with the latest boot.
@@ -66,8 +66,11 @@ pub use self::BootStore as Lives;
 ///
 /// # Errors
 ///
-/// Returns an error if the boot is older than the recorded one, if another process has the same boot counter,
-/// or if the storage is unknown and the records are full.
+/// Returns an error in these cases:
+///
+/// - The boot is older than the recorded one.
+/// - Another process has the same boot counter.
+/// - The storage is unknown, and the records have no room for it.
 pub fn judge(seen: &BootRecords, peer: &Hello) -> Result<bool, Refusal> {
     let Hello { name, storage, boot, run, .. } = peer;
     let Some(life) = seen.get(storage) else {

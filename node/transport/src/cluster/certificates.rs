@@ -70,8 +70,8 @@ impl TimeProvider for TlsClock {
 
 /// A verifier that accepts any server certificate signed by the CA, without checking its name.
 ///
-/// A node that joins by address does not know the peer's name in advance. The handshake later compares the
-/// certificate with the name in the peer's hello.
+/// A node that joins a cluster may know only the peer's address, and not its name. The name is checked later
+/// in the handshake: the certificate must contain the name that the peer announces in its `Hello` frame.
 #[derive(Debug)]
 struct CaVerifier {
     roots: Arc<RootCertStore>,
@@ -174,7 +174,7 @@ pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, T
     let members = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .build()
         .map_err(|error| untrusted(error.to_string()))?;
-    // Other members verify this certificate both as a server and as a client certificate.
+    // Verify the certificate in both roles, because this node acts as both TLS server and TLS client.
     let (end_entity, intermediates) = chain.split_first().expect("a chain that was read is not empty");
     let name = server_name(node);
     signed.verify_server_cert(end_entity, intermediates, &name, &[], now.time()).map_err(refused)?;

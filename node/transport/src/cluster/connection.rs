@@ -1,4 +1,4 @@
-//! Code that inbound and outbound connections share once they are established: the writer task and liveness
+//! The parts that established inbound and outbound connections have in common: the writer task and liveness
 //! tracking.
 
 use std::io;
@@ -42,7 +42,7 @@ pub(super) struct Connection {
     pub(super) admission: Admission,
     pub(super) liveness: Arc<Liveness>,
     pub(super) address: String,
-    /// The cluster id that this node sent in its hello.
+    /// The cluster id that this node announced in the handshake.
     pub(super) announced_cluster: Option<Uuid>,
 }
 
@@ -205,7 +205,7 @@ pub(super) struct WriteFailure {
 
 /// Writes queued items until the channel closes, then shuts the stream down and returns `None`.
 ///
-/// Returns the reason if a write fails or a frame takes longer than `stall`.
+/// Returns a `WriteFailure` if a write fails, or if writing one frame takes longer than `stall`.
 pub(super) async fn write_all<Hold>(
     mut writer: Writer,
     mut items: mpsc::Receiver<Item<Hold>>,

@@ -55,8 +55,8 @@ impl Contacts {
         }
     }
 
-    /// Updates a member's entry and returns whether to log the change. Nodes without a name are ignored,
-    /// because they are not members yet.
+    /// Updates a member's entry and returns whether to log the change. An empty `name` is ignored: it stands
+    /// for a node that was dialled by address only and is not a member yet.
     fn change(&self, name: &str, change: impl FnOnce(&mut Contact) -> bool) -> bool {
         let mut contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         !name.is_empty() && change(contacts.entry(name.to_owned()).or_default())

@@ -1,8 +1,8 @@
 //! The background task of a `Link`. The task owns one outbound connection.
 //!
-//! It receives calls from the link and sends each reply to its caller. If a call arrives while there is no
-//! connection, the task dials. During the backoff after a failed dial, it fails the call at once instead.
-//! While connected, it sends calls and pings. When the connection ends, all pending calls fail.
+//! The task receives calls from the link and sends each reply to its caller. If a call arrives while there is
+//! no connection, the task dials. A failed dial starts a backoff, during which new calls fail at once. While
+//! connected, the task sends calls and pings. When the connection ends, all pending calls fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,8 +51,8 @@ async fn next<'a>(
 ) -> Option<(Request, mpsc::Permit<'a, Item<()>>)> {
     match out.reserve().await {
         Ok(room) => requests.recv().await.map(|request| (request, room)),
-        // The writer task has exited. Never complete, so that another branch of the caller's `select!`
-        // reports the reason.
+        // The writer task has exited. Wait forever here: the `select!` in `run_connection` notices the exit
+        // in another branch and reports the reason.
         Err(_) => std::future::pending().await,
     }
 }
@@ -61,7 +61,7 @@ async fn next<'a>(
 struct Ended {
     reason: String,
     refusal: Option<Refusal>,
-    /// Whether the peer sent at least one frame once the handshake was complete. A refusal does not count.
+    /// Whether the peer sent any frame other than `Refused` after the handshake.
     received_frame: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Admission control for connections.
 //!
-//! The gate holds this node's identity, its TLS state and a record of each peer's latest start (see `boots`).
-//! It admits only one process per storage, that is, per node database. When it admits a newer process, it
-//! closes the connections of the older one.
+//! The gate holds this node's identity, its TLS state and a record of each peer's latest boot (see `boots`).
+//! A *storage* is a node's database, identified by its storage UUID. The gate admits only one process per
+//! storage. When it admits a newer process, it closes the connections of the older one.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -24,13 +24,15 @@ use crate::cluster::metrics::Metrics;
 use crate::cluster::refusals::Refusals;
 use crate::cluster::tls::Tls;
 
-/// Maximum time a handshake waits for the boot records to be saved. A hanging disk must not lock members out.
+/// Maximum time that a handshake waits for the boot records to be saved. After this time the handshake
+/// continues, so that members can connect even while this node's disk hangs.
 const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
-/// A peer process counts as running if this node has received data from it within this time. While that
-/// process is running, a second process with the same storage and a higher boot counter can only be running
-/// on a copied disk. The gate therefore refuses the second process.
+/// A peer process counts as running if this node has received data from it within this time.
 ///
-/// This rule does not block a real restart, because the old process then no longer counts as running. If it
+/// While a process is running, the gate refuses any second process with the same storage, even one with a
+/// higher boot counter. Such a second process must be using a copied disk.
+///
+/// A real restart is still admitted, because the old process no longer counts as running. If the old process
 /// exited, its connections are closed. If its machine failed, it has stopped sending.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
@@ -208,8 +210,8 @@ impl Gate {
         self.peer_table().judge(peer).map(drop)
     }
 
-    /// Makes room for a new storage if the boot records are full. Removes the records of storages that are
-    /// neither members nor connected. Does nothing while the membership is unknown.
+    /// Makes room for a new storage if the boot records are full. Keeps only the records of members and of
+    /// connected peers. Does nothing while the membership is unknown.
     fn make_room(&self, storage: Uuid) {
         let Some(names) = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
         if names(self.own.storage).is_none() {
@@ -223,9 +225,10 @@ impl Gate {
         seen.retain(|storage, _| open.contains_key(storage) || names(*storage).is_some());
     }
 
-    /// Refuses a peer that has a member's storage UUID but not that member's name. Such a peer may be running
-    /// on a copy of the member's disk. If it were admitted, its boot would be recorded as a restart of the
-    /// real member.
+    /// Refuses a peer that has a member's storage UUID but not that member's name.
+    ///
+    /// Such a peer may be running on a copy of the member's disk. Its boot must not be recorded as a restart
+    /// of the real member.
     fn compare_name(&self, peer: &Hello) -> Result<(), Refusal> {
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match names.and_then(|names| names(peer.storage)) {

@@ -68,8 +68,10 @@ impl From<FrameError> for Failure {
     }
 }
 
-/// Converts a frame error during the handshake. An oversized frame probably comes from a port scanner at this
-/// stage. It is therefore classified as malformed, a cause that is not reported to the operator.
+/// Converts a frame error that occurs during the handshake.
+///
+/// At this stage, an oversized frame probably comes from a port scanner. It is therefore classified as
+/// `Cause::Malformed`, which is not reported to the operator.
 fn handshake_frame_error(error: FrameError) -> Failure {
     match error {
         FrameError::Io(error) => error.into(),

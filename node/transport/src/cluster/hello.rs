@@ -24,7 +24,7 @@ pub struct Hello {
     pub cluster: Option<Uuid>,
     /// The node's name.
     pub name: String,
-    /// The UUID of the node's storage.
+    /// The node's storage UUID, which identifies its database (its *storage*).
     pub storage: Uuid,
     /// The boot counter: how many times the storage has been opened.
     pub boot: u64,
@@ -97,8 +97,8 @@ pub enum Cause {
     Chain,
     /// The peer belongs to another cluster.
     Cluster,
-    /// The peer's name is not the expected one, is missing from the peer's certificate, or equals this node's
-    /// name.
+    /// The peer's name is unacceptable. It differs from the expected name, or is missing from the peer's
+    /// certificate, or equals this node's name.
     Name,
     /// One node rejected the other's certificate.
     Certificate,
@@ -111,7 +111,7 @@ pub enum Cause {
     /// This storage has already been seen with a higher boot counter, so the peer's disk was restored or
     /// copied.
     OlderBoot,
-    /// The boot records are full.
+    /// The table that records the latest boot of each peer's storage is full.
     TooMany,
     /// The connection uses plaintext with a non-loopback address.
     Plaintext,
@@ -246,7 +246,7 @@ pub struct Expected<'a> {
 }
 
 impl Expected<'_> {
-    /// Runs all checks that do not need the boot records.
+    /// Checks the peer's hello. The boot counter is checked separately, in the `boots` module.
     ///
     /// # Errors
     ///

@@ -26,7 +26,7 @@ use crate::cluster::slots::{InboundSlot, InboundSlots};
 
 /// Delay after an accept error, such as too many open files.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The denial reason while no call handler is installed.
+/// The reason with which calls are denied while no call handler is installed.
 pub(super) const NOT_SERVING: &str = "this node is not serving calls now";
 /// Extra capacity of the write queue for control frames.
 const CONTROL_FRAME_SLOTS: usize = 8;
@@ -116,7 +116,8 @@ async fn handle_connection<N: Net>(
     }
 }
 
-/// The in-flight slot of an inbound call, held until the reply is written.
+/// An inbound call's share of the connection's limit on concurrent calls. It is held until the reply is
+/// written.
 struct Served {
     _permit: OwnedSemaphorePermit,
     _counted: GaugeGuard,

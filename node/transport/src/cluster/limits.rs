@@ -12,7 +12,8 @@ pub struct ClassLimits {
     pub bytes: usize,
     /// Maximum number of in-flight calls per connection.
     pub in_flight: usize,
-    /// Maximum number of calls per member that wait for an in-flight slot. Further calls fail at once.
+    /// Maximum number of calls per member that wait because `in_flight` is reached. Further calls fail at
+    /// once.
     pub waiting: usize,
     /// Maximum time to wait for a reply without receiving any data. When it expires, the connection is
     /// closed.
@@ -39,12 +40,13 @@ pub struct Limits {
     pub connections: usize,
     /// Maximum number of inbound connections per IPv4 address or IPv6 /64 network.
     pub per_address: usize,
-    /// Maximum number of pending inbound handshakes. A further connection evicts the oldest.
+    /// Maximum number of pending inbound handshakes. At this limit, a new connection evicts the oldest
+    /// pending handshake.
     pub handshakes: usize,
     /// Maximum number of pending inbound handshakes per address.
     pub handshakes_per_address: usize,
-    /// Idle time after which the dialling node sends a ping. The accepting node closes the connection if it
-    /// receives no data for three times as long.
+    /// Idle time after which the dialling node sends a ping. The accepting node closes the connection after
+    /// three such periods without any data.
     pub idle: Duration,
     /// Timeout for writing one frame. The connection is closed when it expires.
     pub stall: Duration,
@@ -56,12 +58,13 @@ impl Limits {
     /// Size limit for log entries, block history and snapshots. It equals the size of the largest value that
     /// the codec can decode.
     ///
-    /// The limit deliberately does not depend on `block.max_bytes`, because a block can be larger than that
+    /// The limit is deliberately independent of `block.max_bytes`, because a block can be larger than that
     /// setting. The block may have been built with a different setting, or it may contain forced
-    /// transactions. If a block exceeded one member's transport limit, it would never reach that member. If
-    /// it exceeded every member's limit, the chain would halt.
+    /// transactions. Every block must fit: a member cannot receive a block that exceeds its limit, and the
+    /// chain halts if no member can receive a block.
     const MAX_BODY_BYTES: usize = MAX_ENCODED;
-    /// A call occupies one in-flight slot, plus one more for every `BYTES_PER_SLOT` bytes of its body.
+    /// A call occupies one of the connection's `in_flight` slots, plus one more slot for every
+    /// `BYTES_PER_SLOT` bytes of its body.
     const BYTES_PER_SLOT: usize = 16 << 20;
 
     /// Returns the number of in-flight slots that a call of `bytes` bytes occupies. Weighting by size bounds

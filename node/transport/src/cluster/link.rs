@@ -1,5 +1,5 @@
-//! A link carries the calls of one class to one member. It limits their concurrency and passes them to a
-//! `Dialler` task, which connects on demand.
+//! A link carries the calls of one `Class` (urgent, append or bulk) to one member. The link limits the number
+//! of concurrent calls and passes them to a `Dialler` task, which connects on demand.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use crate::cluster::net::Net;
 
 type Answer = Result<(Caller, Bytes), CallError>;
 
-/// The in-flight slot that a call occupies.
+/// A permit for one call. The link has `ClassLimits::in_flight` such slots.
 #[derive(Debug)]
 struct CallSlot {
     _permit: OwnedSemaphorePermit,

@@ -11,7 +11,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use crate::cluster::hello::Cause;
 
-/// The label for a connection's class.
+/// The label for a connection's traffic class: urgent, append or bulk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ClassLabel {
     /// The value of [`Class::name`].

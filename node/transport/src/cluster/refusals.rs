@@ -15,7 +15,8 @@ use crate::cluster::metrics::{By, Metrics};
 
 /// Minimum interval between two reports of the same refusal for the same peer.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of distinct refusals to track. Further refusals share one entry.
+/// Maximum number of distinct refusals that the rate limiter tracks. Any further refusals are rate-limited
+/// together, as if they were identical.
 const MAX_KEYS: usize = 256;
 
 /// A refused handshake that is relevant to an operator.
@@ -77,8 +78,8 @@ impl Refusals {
             return;
         }
         // Refusals with the same key count as repeats. The key omits the port, which changes with every
-        // connection. For a peer whose name is unknown, the key also omits the host. Otherwise such peers
-        // could flood the audit log from many addresses and push older events out of it.
+        // connection. For a peer whose name is unknown, the key also omits the host. This prevents unnamed
+        // peers on many addresses from flooding the audit log and pushing older events out of it.
         let host = peer_info.address.rsplit_once(':').map_or(&*peer_info.address, |(host, _)| host);
         let key = match &peer_info.name {
             Some(name) => format!("{} {} {host} {name}", by.name(), cause.name()),
@@ -92,7 +93,8 @@ impl Refusals {
         };
         warn!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
             storage = storage.map(tracing::field::display), repeated, "cluster handshake refused");
-        // Any client can cause `Full` by opening many connections, so that cause is not audited.
+        // Do not audit `Cause::Full`. Any client can trigger it by opening many connections, and could thus
+        // fill the audit log.
         if let Some(audit) = self.audit.as_ref().filter(|_| cause != Cause::Full) {
             audit(Refused {
                 by,

@@ -4,8 +4,8 @@
 //! handshakes are limited both per source and in total. A source is an IPv4 address or an IPv6 /64 network.
 //!
 //! If a source is at its limit, its next connection evicts that source's oldest pending handshake. If the
-//! total limit is reached, a new connection evicts the oldest pending handshake of any source. Members finish
-//! the handshake within a few round trips, so eviction mostly affects idle clients.
+//! total limit is reached, a new connection evicts the oldest of all pending handshakes. Members finish the
+//! handshake within a few round trips, so eviction mostly affects idle clients.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};

@@ -1,8 +1,10 @@
 //! Mutual TLS 1.3 between members, with certificate reloading.
 //!
-//! Each node presents a certificate signed by the certificate authority (CA) in `raft.tls.ca`. The node name
-//! in its hello must be one of the certificate's DNS names. The CA, certificate and key files are reloaded
-//! when they change, so renewal needs no restart (hazard S18). A reload does not affect open connections.
+//! Each node presents a certificate signed by the certificate authority (CA) in `raft.tls.ca`. A node also
+//! announces its name in the handshake, and that name must be one of the certificate's DNS names.
+//!
+//! The CA, certificate and key files are reloaded when they change, so renewal needs no restart (hazard S18).
+//! A reload does not affect open connections.
 
 use std::fmt;
 use std::io;
@@ -23,7 +25,8 @@ use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics, ReloadLabels};
 use crate::exit::{ExitCode, ExitError};
 
-/// Interval between attempts to reload files that failed to load and have not changed since.
+/// Interval between retries after the files failed to load. If the files change, they are reloaded without
+/// this delay.
 const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(300);
 /// The node logs a daily warning once its certificate has less than this many seconds left.
 const EXPIRY_WARNING_SECS: i64 = 14 * 24 * 3600;
@@ -119,7 +122,7 @@ impl TlsError {
     }
 }
 
-/// Runs the startup checks on the files and discards the result.
+/// Validates the files in the same way as at startup, without using them.
 ///
 /// # Errors
 ///
@@ -232,8 +235,9 @@ impl Tls {
 }
 
 /// Returns the TLS server name for dialling `member`, or a placeholder if `member` is not a valid host name.
-/// A placeholder is safe, because the peer's certificate is checked against the name in its hello, not
-/// against the server name.
+///
+/// A placeholder is safe, because the server name plays no part in verification. The peer's certificate is
+/// checked against the name that the peer announces in the handshake.
 pub(super) fn server_name(member: &str) -> ServerName<'static> {
     ServerName::try_from(member.to_owned())
         .or_else(|_| ServerName::try_from("member.invalid"))

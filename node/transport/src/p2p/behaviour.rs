@@ -33,8 +33,9 @@ const QUEUE_FOR: Duration = Duration::from_secs(5);
 /// How long message ids are cached to detect duplicates.
 ///
 /// The cache can grow large: it holds the id of every signed message, and a peer can send thousands of
-/// messages per second. The time is therefore only a quarter of go-libp2p's default. If a duplicate of a
-/// validated message arrives later, the p2p actor still recognises it by its content.
+/// messages per second. To keep the cache small, this duration is only a quarter of go-libp2p's default. A
+/// duplicate may therefore arrive after its id has expired. If the original was validated, the p2p actor
+/// still recognises the duplicate by its content.
 const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(30);
 /// Connection limits. For comparison, ev-node keeps up to 192 connections.
 const MAX_INCOMING: u32 = 96;
@@ -186,8 +187,8 @@ pub(super) const fn acceptance(verdict: Verdict) -> MessageAcceptance {
     }
 }
 
-/// A generator of tokens. A token identifies a gossip message or request that has been passed to the actor
-/// and awaits its response.
+/// A generator of tokens. A token identifies a gossip message or request while the p2p actor handles it. The
+/// actor returns the token with its response.
 #[derive(Debug, Default)]
 pub(super) struct Tokens(u64);
 
@@ -201,8 +202,10 @@ impl Tokens {
 /// Maximum number of entries in each table of messages or requests that await the actor's response.
 const MAX_TOKENS: usize = 1024;
 
-/// Removes and returns the oldest entry if the table is full. Without eviction, entries whose responses from
-/// the actor were lost could fill the table and leave no room for new ones.
+/// Removes and returns the oldest entry if the table is full.
+///
+/// An entry normally leaves the table when the p2p actor responds, but a response can get lost. Eviction
+/// keeps such entries from filling the table.
 pub(super) fn evict_if_full<T>(waiting: &mut BTreeMap<Token, T>) -> Option<T> {
     let full = waiting.len() >= MAX_TOKENS;
     full.then(|| waiting.pop_first()).flatten().map(|(_, oldest)| oldest)

@@ -1,4 +1,4 @@
-//! Limits the memory used by gossip that the actor has not processed yet.
+//! Limits the memory used by gossip that the p2p actor has not processed yet.
 //!
 //! A message counts against the limits until the last reference to its payload is dropped. Each peer has its
 //! own limit, so a flooding peer cannot crowd out other peers.
@@ -88,8 +88,8 @@ impl GossipBudget {
             self.peers.retain(|_, share| share.messages.load(Ordering::Relaxed) > 0);
         }
         let of_peer = Arc::clone(self.peers.entry(peer).or_default());
-        // Limit only the total bytes here, not the total number of messages. The capacity of the event
-        // channel already limits that number.
+        // Limit only the total bytes here, not the total number of messages. The channel that carries the
+        // messages to the p2p actor is bounded, which already limits their number.
         let room = self.all.has_room(usize::MAX, MAX_TOTAL_BYTES, bytes)
             && of_peer.has_room(MAX_PEER_MESSAGES, MAX_PEER_BYTES, bytes);
         if !room {

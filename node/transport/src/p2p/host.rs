@@ -236,8 +236,9 @@ impl Host {
                 }
             }
             Command::Dial { peer, addresses } => {
-                // Only seed peers and cluster members are dialled with explicit addresses. Exempt them from
-                // the inbound and outbound connection limits, so that unknown peers cannot lock them out.
+                // A peer that is dialled with explicit addresses is a configured peer (`p2p.peers`) or a
+                // cluster member. Exempt it from the inbound and outbound connection limits, so that unknown
+                // peers cannot lock it out.
                 if let Some(known) = parse(&peer).filter(|_| !addresses.is_empty()) {
                     self.swarm.behaviour_mut().limits.bypass_peer_id(&known);
                 }
@@ -460,8 +461,8 @@ impl Host {
                     self.metrics.shed.inc();
                     return self.report(&message_id, &propagation_source, Verdict::Ignore);
                 };
-                // If the table is full, evict the oldest message. The actor's verdict on that message has
-                // either been lost or would arrive too late to matter.
+                // If too many messages await the actor's verdict, evict the oldest one. Its verdict has
+                // either been lost or is too late to matter.
                 if let Some((id, from)) = evict_if_full(&mut self.gossip) {
                     self.metrics.forgotten.inc();
                     self.report(&id, &from, Verdict::Ignore);
@@ -541,7 +542,8 @@ impl Host {
         if supports(KAD_PROTOCOL)
             && let Some(kad) = self.swarm.behaviour_mut().kad.as_mut()
         {
-            // A peer can announce new addresses at any time, so limit the total stored for it.
+            // A peer can announce new addresses at any time, so limit the number of addresses that the DHT
+            // stores for this peer.
             let known = kad.kbucket(peer).and_then(|bucket| {
                 let entry = bucket.iter().find(|entry| *entry.node.key.preimage() == peer)?;
                 Some(entry.node.value.len())

@@ -129,8 +129,8 @@ impl Swarm {
     }
 }
 
-/// Two header-only hosts serve each other. A host that also needs block data does not consider a header-only
-/// host a usable source.
+/// Two header-only hosts serve each other. A host that also needs block data reports a header-only peer as
+/// not serving it (`serves` is false).
 #[tokio::test]
 async fn a_header_only_host_exchanges_headers_but_no_block_data() {
     let light =
@@ -236,7 +236,8 @@ async fn a_request_gets_a_reply_or_fails_as_closed_or_unsupported() {
     foreign.tell(Command::Discover);
 }
 
-/// Without a limit, a peer that sends many requests and reads slowly would keep all replies in memory.
+/// A reply stays in memory until the peer has read it. The server must therefore limit the unread replies of
+/// a peer that sends many requests and reads slowly.
 #[tokio::test]
 async fn unread_replies_are_bounded_and_reading_them_frees_room() {
     let (mut client, mut server) = (Swarm::on("c", 1).await, Swarm::on("c", 2).await);
@@ -285,7 +286,8 @@ async fn unprocessed_gossip_is_bounded_in_bytes_and_resumes_once_read() {
         assert_eq!(receiver.next_gossip(Verdict::Ignore).await.2, large);
     }
     assert_eq!(metrics.waiting_bytes.get(), 0);
-    // Large messages still in transit may crowd out the new message, so retry.
+    // Large messages that are still in transit may fill the receiver's gossip budget again. The receiver then
+    // drops the new message, so retry.
     let heard = async {
         loop {
             sender.tell(Command::Publish(vec![headers(b"after it")]));

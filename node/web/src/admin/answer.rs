@@ -33,7 +33,7 @@ pub(super) const BY_OPERATOR: &str = "requested by an operator";
 pub struct Links {
     /// The status board, which collects the node's status from the actors.
     pub node_status: Recipient<GetNodeStatus>,
-    /// Invalidates the status board's cache after a mutating command.
+    /// Invalidates the status board's cache after a command that changes state.
     pub changed: Recipient<NodeChanged>,
     /// Transfers leadership. Handled by the supervisor.
     pub hand_off: Recipient<HandOff>,
@@ -64,8 +64,8 @@ pub struct Links {
 pub struct Timeouts {
     /// Timeout for queries.
     pub look: Duration,
-    /// Timeout for long operations such as a hand-off, pause or membership change. The actors time these
-    /// operations out themselves, so this timeout only catches a stuck actor.
+    /// Timeout for long operations such as a hand-off, pause or membership change. The actors have their own
+    /// timeouts for these operations, so this one expires only if an actor is stuck.
     pub change: Duration,
 }
 

@@ -58,8 +58,8 @@ async fn a_large_append_on_a_slow_line_does_not_delay_heartbeats() {
         heartbeats += 1;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // The 4 MiB round trip takes eight seconds, which exceeds the `silence` timeout. A slow connection must
-    // not be treated as dead.
+    // The 4 MiB call and its reply take eight seconds. That exceeds `ClassLimits::silence`, the timeout for a
+    // connection that delivers no data. The call must succeed anyway, because this connection is only slow.
     assert!(append.await.unwrap() > Duration::from_secs(8));
     assert!(heartbeats > 100);
 }

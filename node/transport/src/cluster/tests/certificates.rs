@@ -22,8 +22,8 @@ async fn refused_start(spec: Spec) -> TlsError {
     }
 }
 
-/// Asserts that a call from `two` to `one` is refused with a rustls error containing `why`, and that both
-/// nodes report it.
+/// Asserts that a call from `two` to `one` is refused with a rustls error that contains `why`. Also asserts
+/// that both nodes report the refusal. `by` is the side that refuses, as seen from `two`.
 async fn assert_refused(one: Spec, two: Spec, by: By, why: &str) {
     let wires = Wires::new();
     let (one, two) = (one.start(&wires).await, two.start(&wires).await);
@@ -187,8 +187,8 @@ fn startup_retries_a_future_certificate_but_not_an_expired_one() {
     };
     let day = i64::try_from(DAY).unwrap();
     assert_eq!(code_at(0), None);
-    // A certificate that is not valid yet means "retry later". The machine may have just booted, and its
-    // clock may not be synchronised yet.
+    // A certificate that is not valid yet gives the exit code `RetryLater`. The machine may have just booted,
+    // and its clock may not be synchronised yet.
     assert_eq!(code_at(-2 * day), Some(ExitCode::RetryLater), "the node's begins later");
     assert_eq!(code_at(-20 * day), Some(ExitCode::RetryLater), "the authority's too");
     assert_eq!(code_at(200 * day), Some(ExitCode::Config));

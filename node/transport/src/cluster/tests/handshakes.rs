@@ -18,7 +18,8 @@ async fn assert_refused(one: Spec, two: Spec, cause: Cause, named: &str) {
         let Err(CallError::Refused(reason)) = &refused else { panic!("{cause:?}: {refused:?}") };
         assert!(reason.contains(named), "{cause:?}: {reason}");
         tokio::time::sleep(Duration::from_millis(10)).await;
-        // The accepting node checks the hello first, so it is the one that refuses.
+        // The accepting node is the first to check its peer's identity, so the refusal comes from the
+        // accepting node.
         assert_eq!(from.audited_refusals().last(), Some(&(By::Them, cause)));
         assert_eq!(to.audited_refusals().last(), Some(&(By::Us, cause)));
         assert_eq!((from.refusals(By::Them, cause), to.refusals(By::Us, cause)), (1, 1));
@@ -287,7 +288,7 @@ async fn a_node_that_joins_a_cluster_says_so_on_open_connections() {
 #[tokio::test(start_paused = true)]
 async fn joining_a_cluster_during_a_handshake_is_reported_after_it() {
     let wires = Wires::new();
-    // At this rate, sending a hello takes about 200 ms.
+    // At this rate, sending the first handshake frame (the hello) takes about 200 ms.
     wires.set_rate(600);
     let one = Spec::new(1).start(&wires).await;
     one.echo();

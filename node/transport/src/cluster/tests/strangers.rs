@@ -95,7 +95,8 @@ async fn strangers_in_any_number_keep_no_member_from_connecting() {
     }
     tokio::time::sleep(Duration::from_millis(10)).await;
     assert_eq!(one.refusals(By::Us, Cause::Full), 92);
-    // Idle clients hold all handshake slots, but a member can still connect by evicting one.
+    // Idle clients have used up the limit on pending handshakes. A member can still connect, because its
+    // connection evicts an idle client.
     two.call(&one.member, Class::Urgent, b"x").await.unwrap();
     two.call(&one.member, Class::Append, b"x").await.unwrap();
     two.call(&one.member, Class::Bulk, b"x").await.unwrap();
@@ -152,7 +153,7 @@ async fn a_block_size_limit_mismatch_is_reported_to_both_operators() {
     );
 }
 
-/// Every member must accept the largest possible block, whatever its own `block.max_bytes` is. Forced
+/// Every member must accept the largest possible block, regardless of its own `block.max_bytes`. Forced
 /// transactions may exceed that setting, and existing blocks may have been built with a different value.
 #[tokio::test(start_paused = true)]
 async fn members_with_other_block_sizes_understand_each_other() {
