@@ -104,7 +104,8 @@ macro_rules! metrics {
     };
 }
 
-/// Adds metrics to a registry, either for scrapes or for the metrics reference.
+/// Adds metrics to a registry, either for Prometheus scrapes or to generate the reference in
+/// `docs/metrics.md`.
 #[derive(Debug)]
 pub struct Registrar<'a> {
     registry: &'a mut Registry,
@@ -117,8 +118,10 @@ impl<'a> Registrar<'a> {
         Self { registry, placeholders: false }
     }
 
-    /// Creates a registrar that adds only the name, type and help text of each metric. The registry then
-    /// encodes all of them, whereas a scrape omits labelled metrics that have no series yet.
+    /// Creates a registrar that adds only the name, type and help text of each metric.
+    ///
+    /// The registry then encodes every metric. A normal scrape omits labelled metrics that have no series
+    /// yet.
     pub fn for_reference(registry: &'a mut Registry) -> Self {
         Self { registry, placeholders: true }
     }

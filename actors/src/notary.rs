@@ -1,11 +1,12 @@
 //! The notary actor, which advances this node's guard to the signatures made by other members.
 //!
-//! A follower signs nothing, so its guard would fall behind. The notary periodically reads the newest signed
-//! header from the store and sends it to the signer. The signer verifies the header and advances the guard.
+//! A follower signs nothing, so without the notary its guard falls behind the chain. The notary periodically
+//! reads the newest signed header from the store and sends it to the signer. The signer verifies the header
+//! and advances the guard.
 //!
-//! If this node is the sole voter, the notary skips the blocks signed since the node became the sole voter.
-//! The node signed those blocks itself, so its guard must already have recorded them. If the guard lacks
-//! them, the guard file is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
+//! On a sole voter, the notary skips the blocks signed since the node became the sole voter. The node signed
+//! those blocks itself, so its guard must already have recorded them. If the guard lacks them, the guard file
+//! is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,8 +44,8 @@ pub struct Links {
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// Number of blocks below the tip to search for a signature. This is enough, because the number of unsigned
-/// blocks at the end of the chain is never higher.
+/// Number of blocks below the tip to search for a signature. The chain never ends in more unsigned blocks
+/// than this.
 const SEARCH_DEPTH: u64 = 64;
 
 #[derive(Debug)]

@@ -43,8 +43,8 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Creates an observer. `fork` describes a fork that an earlier run found, if any. `left_out` does the
-    /// same for forced transactions that the proposer omitted.
+    /// Creates an observer with the findings of an earlier run, if any. `fork` describes a fork. `left_out`
+    /// describes forced transactions that the proposer omitted.
     #[must_use]
     pub const fn new(links: Links, fork: Option<String>, left_out: Option<String>) -> Self {
         Self {
@@ -111,8 +111,8 @@ impl Handler<EngineHealthChanged> for Observer {
 impl Handler<BlockExecuted> for Observer {
     type Result = ();
 
-    /// Ignores the event. The syncer reports the same progress in `ExecutionFollowed` after checking it
-    /// against the chain.
+    /// Ignores the event. The syncer checks each execution result against the chain, and then reports the
+    /// same progress in `ExecutionFollowed`.
     fn handle(&mut self, _: BlockExecuted, _: &mut Context<Self>) {}
 }
 

@@ -137,7 +137,7 @@ impl std::fmt::Debug for Parts {
     }
 }
 
-/// Maximum memory for data that arrived before its header, in bytes.
+/// Maximum memory for gossiped block data that arrived before its header, in bytes.
 const MAX_EARLY_BYTES: usize = 16 << 20;
 /// Maximum memory for items that wait for the syncer's verdict, in bytes. A single item may exceed it.
 const MAX_JUDGING_BYTES: usize = 64 << 20;
@@ -170,7 +170,7 @@ pub struct P2p {
     judging: usize,
     /// Memory used by the items that wait for a verdict, in bytes.
     judging_bytes: usize,
-    /// Data that arrived before its header. Only used on members.
+    /// Gossiped block data that arrived before its header. Only used on members.
     early: Vec<Early>,
     listening: BTreeSet<String>,
     aged: Instant,
@@ -194,7 +194,7 @@ struct Sender {
     publisher: PeerId,
 }
 
-/// Data that waits for its header.
+/// Gossiped block data that waits for its header.
 struct Early {
     token: Token,
     from: Sender,
@@ -471,8 +471,8 @@ impl P2p {
             return;
         }
         if data.len() + ENVELOPE > MAX_PUBSUB_RPC {
-            // The message is too large: forwarding it would make ev-node peers reset the stream. Do not
-            // penalize the sender, because even honest publishers do not check the size.
+            // The message is too large to forward: an ev-node peer resets the stream when it receives such a
+            // message. Do not penalize the sender, because even honest publishers do not check the size.
             debug!(%peer, bytes = data.len(), "dropping a message: too large to forward");
             return self.settle(token, peer, service, Verdict::Ignore);
         }
@@ -544,9 +544,10 @@ impl P2p {
 
     /// Applies the verdict of a check that ev-node peers skip, such as signature verification.
     ///
-    /// An honest ev-node peer may forward a message that fails such a check. A rejection therefore penalizes
-    /// the message's publisher instead of the forwarder. An attacker can create publisher identities for
-    /// free, so the forwarder is also rate-limited.
+    /// An honest ev-node peer may forward a message that fails such a check. A rejection therefore lowers the
+    /// score of the message's publisher, not that of the forwarder. That alone is not enough, because an
+    /// attacker can create publisher identities for free. So a rejection also counts against a rate limit of
+    /// the forwarder.
     fn settle_blaming_publisher(&mut self, token: Token, from: &Sender, service: Service, verdict: Verdict) {
         let mut responsible = &from.forwarder;
         if verdict == Verdict::Reject {

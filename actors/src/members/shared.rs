@@ -92,7 +92,7 @@ struct State {
     led_by: Option<(MemberId, Instant)>,
     /// Members whose process ended. An entry is removed when the member contacts this node as leader.
     gone: BTreeSet<MemberId>,
-    /// The leader at the time this node stopped. Waiting clients are redirected to it.
+    /// The member that was the leader when this node stopped. Waiting clients are redirected to that member.
     last_leader: Option<LeaderHint>,
     /// The reason why this node has no membership yet.
     waiting: Option<String>,
@@ -331,9 +331,9 @@ impl ClusterState {
     /// Returns the member name for a storage UUID. Uses the applied membership while Raft is stopped.
     ///
     /// Returns `None` for a membership entry without an address, because the name in such an entry may be
-    /// outdated. The entry dates from when the member was a standalone node, and a node may be renamed when
-    /// it grows into a cluster. A joining node receives the old entry first. It must not then refuse the
-    /// member for having a different name.
+    /// outdated. The entry dates from when the member was a standalone node, and the operator may have
+    /// renamed that node when forming the cluster. A joining node receives the old entry before the new one.
+    /// The joining node must not refuse the member because of the old name.
     pub(crate) fn name_of(&self, storage: Uuid) -> Option<String> {
         let id = MemberId::of(storage);
         let member = match self.view() {
@@ -366,7 +366,8 @@ impl ClusterState {
         self.rollbacks.retain(|id| membership.get_node(&id).is_some());
     }
 
-    /// Returns the local state for the admission rules, and the view that it was derived from.
+    /// Returns the local state that `admit` needs to check a request, and the `View` from which that state
+    /// was derived.
     pub(crate) fn here(&self) -> (LocalState, Option<View>) {
         let view = self.view();
         let initialised = view.as_ref().is_some_and(is_initialised);
@@ -497,7 +498,7 @@ impl ClusterState {
             return Err(CallError::TooLarge { bytes: bytes.len(), limit });
         }
         let member = self.moved.find(member);
-        // A node that has not been identified yet has no name.
+        // Use the address as the name if only the node's address is known.
         let name = if member.name.is_empty() { member.address.clone() } else { member.name.clone() };
         let (_, answer) = self
             .transport

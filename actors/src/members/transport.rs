@@ -63,7 +63,7 @@ pub enum CallError {
     /// No reply arrived in time. The call may have been executed.
     #[error("no reply within {0:?}")]
     TimedOut(Duration),
-    /// The handshake failed because of a mismatch in cluster, chain, version, boot or certificate.
+    /// The handshake failed because of a mismatch in cluster, chain, version, boot counter or certificate.
     #[error("refused in the handshake: {0}")]
     Refused(String),
     /// The receiver read the call and denied it.
@@ -122,8 +122,8 @@ pub trait Transport: Send + Sync + 'static {
     /// storage UUID under a different name. Such a node runs on a copy of that member's disk.
     fn know(&self, _: Option<Names>) {}
 
-    /// Sets the callback for nodes whose process ended. It is not invoked for a machine that vanishes without
-    /// closing its connections.
+    /// Sets the callback for nodes whose process ended. The callback is not invoked if a machine vanishes and
+    /// leaves its connections open.
     fn watch(&self, _: Option<Gone>) {}
 
     /// Sets this node's cluster, which is sent in handshakes. Nodes of other clusters are refused from then

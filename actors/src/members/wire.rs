@@ -26,7 +26,7 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// Maximum number of reasons that a status report gives for a member's problems.
+/// Maximum number of problem descriptions (`reasons`) in a member's status report.
 const MAX_REASONS: usize = 8;
 /// Maximum length of each reason, in bytes.
 const MAX_REASON: usize = 200;
@@ -42,7 +42,8 @@ pub enum Request {
     Forward {
         /// The transactions.
         txs: Vec<Tx>,
-        /// A height up to which the chain is known to contain none of these transactions.
+        /// A height up to which the caller has checked the chain. No block up to this height contains any of
+        /// these transactions.
         checked: Height,
     },
     /// Requests blocks in descending order of height.
@@ -96,7 +97,8 @@ pub enum Request {
         /// The SHA-256 hash of the chunk.
         hash: Hash,
     },
-    /// Unused. Preserves the wire tag of the next variant.
+    /// Unused placeholder. Variants are encoded by position, so removing this one would change the encoding
+    /// of the next.
     Reserved,
     /// The block that the leader's engine built. The reply is [`Answer::Taken`].
     Hint(BuildHint),
@@ -681,8 +683,8 @@ mod tests {
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
     }
 
-    /// Any user can cause a block of maximum size through forced inclusion. If members could not decode that
-    /// block, it would never be committed.
+    /// Any user can cause a block of maximum size by posting forced transactions. Every member must be able
+    /// to decode such a block, or the block is never committed.
     #[test]
     fn the_largest_possible_block_is_decodable_by_every_member() {
         use baton_messages::chain::{Block, Data, Header};

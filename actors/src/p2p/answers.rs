@@ -27,8 +27,8 @@ pub trait Carried: Sized {
     /// Returns an error if the input is malformed.
     fn decode_item(bytes: &[u8]) -> Result<Self, WireError>;
 
-    /// Extracts the fields that ev-node checks before it forwards an item. Returns `None` if ev-node could
-    /// not decode it.
+    /// Extracts the fields that ev-node checks before it forwards an item. Returns `None` if ev-node's
+    /// decoder rejects these bytes.
     fn glance(bytes: &[u8]) -> Option<LenientFields>;
 
     /// Returns the item's height, or zero if it has none.
@@ -221,10 +221,12 @@ impl Expected<'_> {
             }
             if let Some(before) = items.last() {
                 // `check_after` applies the timestamp limit for gossip. That limit is too strict here,
-                // because peers store and serve blocks up to `MAX_DRIFT` ahead of the clock. Bypass the limit
-                // by passing a later time. The `MAX_DRIFT` limit was already checked above.
+                // because peers store and serve blocks up to `MAX_DRIFT` ahead of the clock. Bypass the
+                // gossip limit by passing a later time. `self.one` has already checked the item against
+                // `MAX_DRIFT`.
                 item.check_after(before, self.now.plus(MAX_DRIFT))?;
-                // Many small transactions take more space in memory than on the wire, so truncate the reply.
+                // Many small transactions take more space in memory than on the wire. So limit the reply's
+                // size in memory too.
                 if weight + item.weight() > MAX_ANSWER {
                     return Ok(items);
                 }

@@ -119,8 +119,8 @@ impl Dialling {
 
     /// Returns whether to report a peer as unreachable. Returns `true` at most once per outage.
     ///
-    /// The decision is based on the duration of the outage. The failure count is unsuitable: other network
-    /// components dial the peer too, so many failures can occur in a short time.
+    /// The decision depends on the duration of the outage, not on the number of failed dials. Other network
+    /// components dial the peer too, so many dials can fail in a short time.
     pub fn is_worth_reporting(&mut self, peer: &PeerId, now: Instant) -> bool {
         let seed = self.seeds.get_mut(peer);
         seed.is_some_and(|seed| {

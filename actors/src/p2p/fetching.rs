@@ -1,7 +1,7 @@
-//! Fetch jobs run on behalf of other actors: ranges, heads (the peers' newest headers), and single items by
-//! hash.
+//! Jobs that fetch headers and block data from peers on behalf of other actors.
 //!
-//! A job sends one or more requests to peers, validates the replies, and updates the peers' scores.
+//! A job fetches a range of heights, the peers' newest headers (*heads*), or a single item by hash. It sends
+//! one or more requests to peers, validates the replies, and updates the peers' scores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ pub(super) struct Fetches {
     heads: usize,
 }
 
-/// A request whose outcome the network adapter has not reported yet. It may outlive its job.
+/// A request whose outcome the network adapter has not reported yet. The request may outlive its job.
 struct PendingRequest {
     job: JobId,
     peer: PeerId,
@@ -442,7 +442,7 @@ impl P2p {
         self.peers.asked(&peer);
         let sent = self.send_command(Command::Ask { id, peer: peer.clone(), service, request });
         if !sent && let Some(PendingRequest { job, .. }) = self.fetches.in_flight.remove(&id) {
-            // Fail the request without penalizing the peer.
+            // The network adapter dropped the command. Fail the request without penalizing the peer.
             self.peers.answered(&peer);
             self.fetches.answered(job, id, &Err(AskFailure::Closed), Duration::ZERO, self.world.wall());
         }
@@ -503,8 +503,8 @@ impl P2p {
 
     pub(super) fn expire_requests(&mut self, now: Instant) {
         for (service, peer) in self.fetches.expire(now) {
-            // Do not free the peer's request slot here. The slot is freed when the network adapter reports
-            // the request's outcome.
+            // The request still counts against the limit of requests in flight to this peer. It stops
+            // counting when the network adapter reports its outcome.
             debug!(%peer, "a peer has not responded in time");
             self.metrics.asked(service, "failed");
             self.score_peer(&peer, PeerBehaviour::Silent);

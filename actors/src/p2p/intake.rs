@@ -1,8 +1,11 @@
 //! First-stage validation of gossip: the checks that need no chain state.
 //!
 //! A message passes if it decodes, belongs to this chain, is new, and has no future timestamp. A header must
-//! also be signed by the key that it names. Duplicates are resolved from a cache without being validated
+//! also be signed by the key that it names. A duplicate gets its result from a cache and is not validated
 //! again.
+//!
+//! Two peers are involved in a message. The *publisher* created it, and the *forwarder* delivered it to this
+//! node.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -118,8 +121,8 @@ impl Intake {
         Ok(item)
     }
 
-    /// Returns whether ev-node peers would forward a message that this node cannot decode. `glance` holds the
-    /// fields that ev-node would read from it.
+    /// Returns whether ev-node peers forward a message that this node cannot decode. `glance` holds the
+    /// fields that ev-node's more lenient decoder reads from the message.
     fn is_forwarded(&self, glance: Option<LenientFields>) -> bool {
         glance.is_some_and(|glance| {
             glance.chain_id.eq_ignore_ascii_case(&self.chain_id)

@@ -56,8 +56,8 @@ pub struct Judge {
     proposer: Bytes,
     /// Hash and data commitment of each signed header above the tip.
     ahead: BTreeMap<Height, (Hash, Bytes)>,
-    /// The items already forwarded, by height. This prevents forwarding a re-encoded copy of the same item,
-    /// which would be costly because each forwarded message goes to every peer.
+    /// The items already forwarded, by height. With this record, a re-encoded copy of an item is not
+    /// forwarded again. Forwarding is costly, because each message goes to every peer.
     forwarded: BTreeMap<Height, Forwarded>,
 }
 

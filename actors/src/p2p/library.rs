@@ -114,8 +114,8 @@ impl ServedBlocks {
         !self.signer.pub_key.is_empty()
     }
 
-    /// Loads the signer from the store of a full or light node, if its public key is still unknown. This is
-    /// needed if no header has been gossiped since startup.
+    /// Loads the signer from the store of a full or light node, if the signer's public key is still unknown.
+    /// The key is normally taken from a gossiped header, but none may have arrived since startup.
     fn learn_from_store(&mut self) {
         if self.signer.pub_key.is_empty()
             && let Some(follow) = self.reader.follow().filter(|follow| !follow.signer.pub_key.is_empty())
@@ -132,8 +132,8 @@ impl ServedBlocks {
     pub fn newest(&self) -> Result<Option<Height>, StoreError> {
         let (tip, headers_only) = (self.reader.tip().height, self.reader.is_headers_only());
         // A full or light node serves its tip even before executing it, because the proposer has already
-        // published that block (P10). Withholding the tip would be dangerous: the requester may be a
-        // sequencer that checks the chain's height before it signs the next block.
+        // published that block (P10). The node must not withhold the tip. The requester may be a sequencer
+        // that checks the chain's height before it signs the next block.
         let given = if self.reader.follow().is_some() { tip } else { self.executed };
         let mut height = given.max(tip.previous()).min(tip);
         let lowest = Height(height.0.saturating_sub(UNSIGNED_TAIL)).max(self.reader.initial_height());
@@ -176,11 +176,8 @@ impl ServedBlocks {
         Ok(self.reader.da_height(lane, height)?.map_or(0, |height| height.0))
     }
 
-    /// Returns the reply to a request. `None` means that the stream is reset, as ev-node does.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the store cannot be read.
+    /// Returns the reply to a request. `None` means that the request is refused by resetting its stream, as
+    /// in ev-node.
     pub fn answer(
         &mut self,
         service: Service,

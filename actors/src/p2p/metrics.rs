@@ -18,7 +18,7 @@ pub struct Gossip {
     pub verdict: &'static str,
 }
 
-/// Label for the service.
+/// Label that names the kind of item: headers, block data or snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ServiceLabel {
     /// `headers`, `data` or `snapshots`.

@@ -19,8 +19,8 @@ pub const MAX_ANSWER: usize = 16 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AskId(pub u64);
 
-/// Identifies an incoming gossip message or request until the actor responds. The adapter keeps a bounded
-/// number of tokens and ignores responses to evicted ones.
+/// Identifies an incoming gossip message or request until the actor responds. The adapter remembers a bounded
+/// number of tokens. It ignores a response whose token it has evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
@@ -163,7 +163,7 @@ pub enum Event {
         token: Token,
         /// The peer that forwarded the message.
         peer: PeerId,
-        /// The peer that published and signed the message. It may not be connected to this node.
+        /// The peer that published and signed the message. That peer need not be connected to this node.
         publisher: PeerId,
         /// Headers or data.
         service: Service,

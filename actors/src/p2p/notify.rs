@@ -82,7 +82,8 @@ impl Announcer {
         self.announced_in.replace(grant.term) != Some(grant.term)
     }
 
-    /// Encodes the newest servable blocks below the given height. Also returns the height of the newest one.
+    /// Encodes the tail: the newest blocks that this node can serve. If `below` is set, only blocks below
+    /// that height count. Also returns the height of the tail's newest block.
     pub(super) fn tail(
         &self,
         library: &ServedBlocks,

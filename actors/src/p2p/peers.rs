@@ -73,8 +73,8 @@ pub enum PeerBehaviour {
         /// Time from request to reply.
         took: Duration,
     },
-    /// The peer reported its newest header. This earns no points, because a peer that never serves blocks
-    /// could otherwise keep a good score.
+    /// The peer reported its newest header. The score does not rise. Otherwise a peer could keep a good score
+    /// without ever serving a block.
     Told,
     /// The peer had none of the requested items.
     HadNothing,
@@ -198,8 +198,8 @@ impl Peers {
         self.connected.remove(peer).is_some_and(|peer| peer.serves)
     }
 
-    /// Records a peer's identify information. Returns `true` if the peer has just started to serve this
-    /// chain.
+    /// Records what a peer reported about itself in libp2p's identify protocol. Returns `true` if the peer
+    /// has just started to serve this chain.
     pub fn identified(&mut self, peer: &PeerId, agent: String, addresses: Vec<String>, serves: bool) -> bool {
         let Some(known) = self.connected.get_mut(peer) else { return false };
         known.agent = agent;
