@@ -500,7 +500,7 @@ impl Supervisor {
         // A newly installed Raft snapshot may have set or cleared the operator's pause.
         self.follow_pause();
         if self.plan.pause().is_some() && self.timeline.expects_no_block() {
-            // End the failover now. Waiting for the first block would count the pause as failover time.
+            // End the failover now, without a first block, so that the pause does not count as failover time.
             self.failover = Span::none();
         }
         let busy_for = (self.sources.busy_for)();
@@ -568,8 +568,7 @@ impl Supervisor {
         let (term, _) = self.plan.role();
         let position = self.position();
         // Report only log entries that survive a power loss. Other members remember the reported end of the
-        // log. If the log were shorter after a power loss, they would conclude that this node's disk was
-        // rolled back.
+        // log. They treat a shorter log in a later report as proof that this node's disk was rolled back.
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
         let mut reasons = self.plan.reasons();
         reasons.truncate(MAX_REASONS);
@@ -662,9 +661,9 @@ fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<T
         return Some(Takeover::Missing { after: height, tip });
     }
     match reader.hash(height) {
-        // The block is below the tip but has not been fetched yet. This is no obstacle here: missing bodies
-        // are reported separately, and the block will be verified through the chain of parent hashes from the
-        // tip.
+        // The block is below the tip but has not been fetched yet. Return no obstacle, because missing bodies
+        // are reported separately. When the block is fetched, it is verified through the chain of parent
+        // hashes from the tip.
         Ok(None) => None,
         Ok(Some(stored)) => {
             (stored != hash).then_some(Takeover::Different { height, expected: hash, stored })

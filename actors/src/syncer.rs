@@ -209,8 +209,10 @@ impl Error {
     }
 }
 
-/// Interval of the idle check, in multiples of `retry_after`. The check rereads the engine's position if the
-/// engine was not called since the previous check. This happens one to two intervals after the last call.
+/// Interval of the idle check, in multiples of `retry_after`.
+///
+/// The check rereads the engine's position if the engine was not called since the previous check. The reread
+/// therefore happens one to two intervals after the last engine call.
 const IDLE_CHECK_FACTOR: u32 = 4;
 /// Interval at which a full or light node reports and stores its sync progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -406,7 +408,7 @@ impl Syncer {
     /// Rechecks the position of an idle engine.
     ///
     /// The engine may have restarted and lost its last executions, or it may have recovered from a failure.
-    /// Without this check, an idle node would notice neither.
+    /// An idle node makes no other engine call that can detect these events.
     fn recheck_idle_engine(&mut self, ctx: &mut Context<Self>) {
         // Also look for missing block bodies. Installing a Raft snapshot may leave gaps in the store without
         // notifying the syncer.
@@ -454,7 +456,8 @@ impl Syncer {
         }
     }
 
-    /// Notifies subscribers of the latest executed height if batching delayed that notification.
+    /// Notifies subscribers of the latest executed height, unless they already have it. During a catch-up,
+    /// full nodes skip the notification for most heights.
     fn flush_notifications(&mut self) {
         if let Some((height, root)) = self.position.clone()
             && height != self.notified_height

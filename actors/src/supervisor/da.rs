@@ -1,10 +1,12 @@
 //! Hands off leadership when the leader cannot reach DA but another member can.
 //!
 //! Each member has its own DA connection, often through its own DA node, and only the leader posts blocks.
-//! The stall watchdog does not detect a DA outage, because no block is due while production waits for DA.
+//! The watchdog for overdue blocks does not detect a DA outage, because no block is due while production
+//! waits for DA.
 //!
-//! When a DA stall exceeds a limit, the leader polls the members for their DA heights. It hands off to a
-//! member in either of two cases:
+//! In a *DA stall*, the leader's DA submissions fail, or its production waits for DA. When a stall exceeds a
+//! time limit, the leader polls the members for their DA heights. It hands off to a member in either of two
+//! cases:
 //!
 //! - The member's DA layer responds, and the leader's does not.
 //! - The member's DA layer is well ahead of the leader's.

@@ -51,9 +51,9 @@ pub struct Gate {
 
 /// Maximum number of times that the delay between forced elections doubles.
 ///
-/// A vote counts only after both the candidate and the voter have synced it to disk. On slow disks, this
-/// takes longer than an election timeout. Without the doubling, each forced election would abort the previous
-/// one, and none would ever finish (hazard S6).
+/// A vote counts only after both the candidate and the voter have synced it to disk. On slow disks, the syncs
+/// take longer than an election timeout. Each forced election then aborts the previous one. The doubling
+/// eventually gives an election enough time to finish (hazard S6).
 const MAX_BACKOFF_DOUBLINGS: u32 = 4;
 
 impl Gate {
@@ -81,8 +81,8 @@ impl Gate {
     /// Records activity of the current leader.
     ///
     /// Call this only if Raft is also receiving leader messages from that member. A status report alone is
-    /// not enough, because the member may have restarted and lost its leadership. In that case openraft still
-    /// names it as the leader, based on the stored vote.
+    /// not enough, because the member may have restarted and lost its leadership. After such a restart,
+    /// openraft still names the member as the leader, based on the stored vote.
     pub fn on_leader_activity(&mut self, leader: MemberId, now: Moment) {
         if self.leader == Some(leader) {
             self.led_at = self.led_at.max(now);

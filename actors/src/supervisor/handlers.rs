@@ -29,7 +29,7 @@ impl Supervisor {
     /// Determines the cause of a leader change.
     ///
     /// A voter recognises a hand-off from the candidate's vote request. A learner receives no vote requests,
-    /// so it relies on the previous leader's last status report.
+    /// so it checks whether the previous leader reported that it had stopped producing.
     fn cause(&self, message: &LeadershipChanged) -> Cause {
         let (now, within) = (self.now(), self.config.times.election_max);
         let Some((term, before)) = self.timeline.known() else { return Cause::Start };
@@ -352,8 +352,8 @@ impl Handler<MembershipDenialChanged> for Supervisor {
     fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
         match &message.stranger_to {
             _ if self.closing => {}
-            // Normally `by` is only the name of the rejecting member. If this node's disk was rolled back,
-            // `by` has the form `name: reason`.
+            // Normally `by` is only the name of the member that rejects this node. If this node's disk was
+            // rolled back, `by` has the form `name: reason`.
             Some(by) if by.contains(": ") => warn!("{NOT_A_VOTER}: stop it. {by}"),
             Some(by) => warn!(according_to = by, "removed from the cluster: stop this node"),
             None => info!("this node is a member of the cluster again"),

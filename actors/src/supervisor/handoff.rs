@@ -16,7 +16,7 @@ use baton_messages::types::{MemberId, Term};
 
 use super::peers::{Moment, Position, Times, Unfit};
 
-/// The producers are stopped only once the target lags by at most this many log entries. The target can fetch
+/// Maximum lag of the target, in log entries, at which this node stops its producers. The target can fetch
 /// the remaining entries while the last block executes.
 const MAX_TARGET_LAG: u64 = 64;
 
@@ -132,8 +132,8 @@ pub struct HandOver {
 }
 
 impl HandOver {
-    /// Starts a hand-off. The hand-off aborts if it has not requested the transfer after the duration
-    /// `within`.
+    /// Starts a hand-off. `within` is the time limit for requesting the transfer. If the limit passes first,
+    /// the hand-off aborts.
     #[must_use]
     pub fn new(
         to: (MemberId, String),

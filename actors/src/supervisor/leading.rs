@@ -111,9 +111,10 @@ impl Supervisor {
 
     /// Returns whether a member with different settings is an acceptable hand-off target as a last resort.
     ///
-    /// At shutdown it is acceptable, because that member would be elected anyway once this node has stopped.
-    /// It is also acceptable if this leader produces no blocks, because keeping leadership would halt the
-    /// chain.
+    /// Such a member is acceptable in two cases:
+    ///
+    /// - This node is shutting down. The member is then elected anyway once this node has stopped.
+    /// - This leader produces no blocks. The chain then stays halted until another member leads.
     fn takes_other_settings(&self, why: Why) -> bool {
         match why {
             Why::Shutdown => true,
@@ -249,8 +250,8 @@ impl Supervisor {
         let by = ByOutcome { why: hand_over.why.name(), outcome };
         self.metrics.hand_overs.get_or_create(&by).inc();
         if end.is_err() {
-            // Avoid this target for a while. Use a short cooldown if the hand-off never got past waiting for
-            // the target to catch up.
+            // Avoid this target for a while. Use a short cooldown if the hand-off ended while it was still
+            // waiting for the target to catch up.
             let turns = if hand_over.was_tried() { ABDICATION_PAUSE } else { 1 };
             self.peers.failed(hand_over.to, self.now() + self.config.times.election_max * turns);
         }
@@ -275,10 +276,11 @@ impl Supervisor {
         self.end_shutdown(ctx);
     }
 
-    /// Handles a leader that is not eligible (P6, L3).
+    /// Handles a leader that is not eligible (P6, hazard L3).
     ///
-    /// The leader hands off to an eligible member. If that is impossible, it pauses heartbeats, provided that
-    /// an election could help. Otherwise it remains leader.
+    /// The leader hands off to an eligible member. If no hand-off is possible, the leader can pause its
+    /// heartbeats to cause an election. It does so only if an election could help, and otherwise remains
+    /// leader.
     pub(super) fn review_fitness(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
         let unfit = self.leads().is_some()

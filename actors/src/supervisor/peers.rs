@@ -133,8 +133,8 @@ impl Peers {
         if before.is_some_and(|report| report.condition.boot > condition.boot) {
             return;
         }
-        // Forget any grant that the member held before it restarted. Otherwise a restarted leader would look
-        // as if it had stopped producing for a hand-off.
+        // Forget any grant that the member held before it restarted. An old grant makes
+        // `has_stopped_producing` mistake the restart for a hand-off.
         let before = before.filter(|report| report.condition.boot == condition.boot);
         let granted_in = match condition.producing {
             true => Some(condition.term),
@@ -223,10 +223,10 @@ impl Peers {
         self.voters.keys().filter(|id| **id != self.own).filter_map(move |id| self.recent(*id, now, within))
     }
 
-    /// Returns whether this node can reach at least one other voter, but cannot reach some voter that is not
-    /// a witness.
+    /// Returns whether this node sees a possible partial partition.
     ///
-    /// This may be a partial partition, in which the other voters can still reach the missing one.
+    /// Two conditions must hold. At least one other voter is reachable, and a non-witness voter is
+    /// unreachable. The reachable voters may still be able to reach the unreachable one.
     #[must_use]
     pub fn has_unreachable_voter(&self, now: Moment, within: Duration) -> bool {
         let is_reachable = |id: &MemberId| self.recent(*id, now, within).is_some();
@@ -283,8 +283,8 @@ impl Peers {
 
     /// Returns another voter's status report if that voter is eligible apart from its settings.
     ///
-    /// A leader that is shutting down or producing no blocks may hand off to such a voter, which would win
-    /// the next election anyway (hazard D11).
+    /// A leader may hand off to such a voter if the leader is shutting down or produces no blocks. The voter
+    /// would win the next election anyway (hazard D11).
     #[must_use]
     pub fn but_for_settings(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
         let member = self.voters.get(&id).filter(|member| id != self.own && !member.witness);

@@ -82,7 +82,7 @@ impl Part {
 
     /// Returns whether a problem with this component ends a grant.
     ///
-    /// If it does not, the leader keeps producing until it can hand off to a healthier member.
+    /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
     const fn ends_grant(self) -> bool {
         !matches!(self, Self::Guard | Self::Progress | Self::Settings | Self::Vote)
     }
@@ -230,8 +230,8 @@ impl Plan {
         self.pause.as_deref()
     }
 
-    /// Returns the unhealthy components. The result stays constant while the same problems last. In contrast,
-    /// the texts that `reasons` returns may change during that time.
+    /// Returns the unhealthy components. Unlike the texts from `reasons`, the result stays constant while the
+    /// same problems last.
     pub fn parts(&self) -> impl Iterator<Item = Part> + '_ {
         let waits =
             (self.executed.is_none() || self.lagging) && !self.troubles.contains_key(&Part::Execution);

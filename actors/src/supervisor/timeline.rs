@@ -175,8 +175,7 @@ impl Timeline {
     /// Ends the failover without waiting for a first block, provided that a leader has been elected. Returns
     /// whether a failover was ended.
     ///
-    /// Called while an operator has paused production. No block is produced during the pause, so waiting for
-    /// one would count the pause as failover time.
+    /// Called while an operator has paused production, so that the pause does not count as failover time.
     pub fn expects_no_block(&mut self) -> bool {
         let ended = self.elected && self.since.is_some();
         if ended {

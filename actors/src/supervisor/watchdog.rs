@@ -74,8 +74,8 @@ impl StorageWatch {
 
     /// Ends the stall as soon as the disk responds, without the usual recovery period.
     ///
-    /// Used when no other member can take over, because the recovery period would then only halt the chain.
-    /// If clients keep a slow disk busy, that period might never end.
+    /// Used when no other member can take over. In that case the chain is halted for the whole recovery
+    /// period. The period may never end if clients keep a slow disk busy.
     pub fn answers(&mut self, busy_for: Option<Duration>) -> Change {
         let passed = self.in_trouble && busy_for.unwrap_or_default() <= self.limit;
         passed.then(|| {
@@ -171,10 +171,10 @@ impl Abdication {
     }
 }
 
-/// How long a voter must be unreachable before the leader first pauses heartbeats for that reason. The unit
-/// is the duration of one pause.
+/// Time for which a voter must be unreachable before the leader first pauses heartbeats because of that
+/// voter. The unit is the duration of one pause.
 const PROBE_WAIT_FACTOR: u32 = 4;
-/// Maximum number of times that this wait doubles.
+/// Maximum number of times that the wait in `PROBE_WAIT_FACTOR` doubles.
 const MAX_PROBE_DOUBLINGS: u32 = 5;
 
 /// Inputs to the decision whether to pause heartbeats.
@@ -189,7 +189,7 @@ pub struct Scene {
     pub transfer_is_vain: bool,
     /// Whether the other voters can elect a better leader on their own.
     pub others_can: bool,
-    /// Whether this node holds no grant, and cannot reach some non-witness voter. Other members may still be
+    /// Whether a non-witness voter is unreachable while this node holds no grant. Other members may still be
     /// able to reach that voter.
     pub misses_somebody: bool,
     /// This node's tip.
@@ -198,14 +198,14 @@ pub struct Scene {
 
 /// Decides when a leader pauses its heartbeats so that the other voters elect a new leader.
 ///
-/// Replication also stops during the pause. This can prevent the election, because the other voters may first
-/// need an entry from this leader, such as the entry that ends a joint configuration. If no leader is
-/// elected, heartbeats therefore resume for as long as the pause lasted.
+/// Replication also stops during the pause. The other voters may need an entry from this leader before they
+/// can hold an election, such as the entry that ends a joint configuration. If no leader is elected,
+/// heartbeats therefore resume for as long as the pause lasted.
 ///
-/// A leader that produces no blocks also pauses occasionally if it cannot reach a voter that is not a
-/// witness. That voter may be healthy and able to win an election. For example, two sites may have lost their
-/// link while both still reach a witness. But the voter may also be dead, in which case the pauses are
-/// useless. The wait between them therefore doubles each time, until a block is produced (hazard S5).
+/// A leader that produces no blocks also pauses its heartbeats occasionally while a non-witness voter is
+/// unreachable. That voter may be healthy and able to win an election. For example, two sites may have lost
+/// their link while both still reach a witness. But the voter may also be dead, in which case the pauses are
+/// useless. The wait between the pauses therefore doubles each time, until a block is produced (hazard S5).
 #[derive(Debug)]
 pub struct HeartbeatPause {
     longest: Duration,

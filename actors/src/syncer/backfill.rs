@@ -167,8 +167,8 @@ impl Progress {
 /// Returns the length of the valid prefix of `blocks`.
 ///
 /// The prefix starts with the `wanted` block and continues through its ancestors, down to height `down_to` at
-/// most. Each block's data must match that block's header. It must also match the data hash recorded in the
-/// next higher block.
+/// most. Each block's data must match that block's header. The data must also match the data hash recorded in
+/// the next higher block.
 fn linked(
     blocks: &[FetchedBlock],
     wanted: (Height, Hash),
@@ -232,7 +232,7 @@ impl Syncer {
                 let config = &self.config.backfill;
                 let pause = config.first_pause * 2u32.pow(self.fill.failures.min(16) - 1);
                 let pause = pause.min(config.longest_pause);
-                // Do not warn about the first failures, because the queried member may just have been
+                // Do not warn about the first failures. Their cause may be harmless, such as a member that is
                 // shutting down.
                 match self.fill.failures < FAILURES_UNTIL_WARNING
                     || !self.fill.throttle.should_log(&error.to_string())
@@ -350,9 +350,9 @@ mod tests {
         assert_eq!(linked(&[], wanted, Height(1), None), 0);
     }
 
-    /// No header commits to a body's `last_data_hash` field, so a block in which that field is forged still
-    /// has the correct block hash. The forgery must be detected through the data hash recorded in the next
-    /// block.
+    /// No header commits to a body's `last_data_hash` field. A block with a forged `last_data_hash` therefore
+    /// still has the correct block hash. The forgery must be detected through the data hash recorded in the
+    /// next block.
     #[test]
     fn a_fetched_body_must_match_the_data_hash_in_the_next_block() {
         let blocks = chain(3..=7);

@@ -186,8 +186,8 @@ impl Candidates {
         self.bytes
     }
 
-    /// Returns whether the buffer is at least half full. If so, a busy syncer delays its replies to offers,
-    /// which slows down the senders.
+    /// Returns whether the buffer is at least half full. If so, a busy syncer delays its replies to the
+    /// actors that send pieces, which slows them down.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.bytes >= self.limits.bytes / 2 || self.headers.len() as u64 >= self.limits.ahead / 2
@@ -220,8 +220,8 @@ impl Candidates {
             return self.drop_it(height, &from);
         }
         let bytes = signed.weight();
-        // Always accept the two headers after the tip. The second may be needed to select the encoding of the
-        // first.
+        // Always accept the two headers after the tip. If the first header has a twin, the second header's
+        // parent hash selects the right encoding.
         if height > tip.next().next() && !self.has_room(tip, height, bytes) {
             return self.drop_it(height, &from);
         }
@@ -341,7 +341,7 @@ impl Candidates {
     }
 
     /// Drops the data that peers supplied for `height` if it does not reference `last_data_hash`, the hash of
-    /// the tip's data. Such data can never be stored, and it would occupy space that valid data needs.
+    /// the tip's data. Such data can never be stored, and it occupies space that valid data needs.
     ///
     /// Returns the origins of the dropped data, so that the caller can report them. Origins of empty data are
     /// omitted, because an honest node may have derived that data from the header.
@@ -462,15 +462,16 @@ impl Candidates {
         early.time = early.time.min(time);
     }
 
-    /// Returns the DA height from which to reread pieces that arrived too early, if a reread is due.
+    /// Returns the DA height from which to reread early pieces, if a reread is due. A piece is *early* if its
+    /// timestamp was still in the future when it was read.
     ///
     /// A reread is due in two cases:
     ///
     /// - The clock has reached the earliest timestamp of these pieces.
     /// - The next block needs one of these pieces, and `nothing_above` is true.
     ///
-    /// The caller sets `nothing_above` if no stored block still waits for one of its pieces to appear at a
-    /// later DA height.
+    /// `nothing_above` means that no stored block is still waiting for one of its pieces to appear at a later
+    /// DA height.
     pub fn reread_early(&mut self, tip: Height, nothing_above: bool, now: Timestamp) -> Option<DaHeight> {
         let is_due = |early: &mut Early| early.time <= now || (nothing_above && early.height <= tip.next());
         self.early.take_if(is_due).map(|early| early.da)

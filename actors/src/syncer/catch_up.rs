@@ -58,8 +58,8 @@ impl Change {
 pub enum Trigger {
     /// The periodic update. A node that is still behind at this point starts a catch-up.
     Now,
-    /// Blocks were offered or stored. Such an update starts a catch-up only if the node is far behind. A
-    /// smaller lag is normal at this moment, because a single DA block can deliver many blocks at once.
+    /// Blocks were received or stored. Such an update starts a catch-up only if the node is far behind. A
+    /// small lag is normal at this moment, because a single DA block can deliver many blocks at once.
     Meanwhile,
 }
 

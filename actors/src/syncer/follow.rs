@@ -124,11 +124,11 @@ pub struct Following {
     reopening: bool,
     /// The forced inclusion check. `None` if it is not configured.
     pub(super) check: Option<forced::Check>,
-    /// Whether the data stored since the last snapshot has just been confirmed. The next progress tick
-    /// records the confirmation in the store.
+    /// Whether the data stored since the last snapshot has just been confirmed. The next periodic progress
+    /// update records the confirmation in the store.
     ///
     /// Each block's data contains the hash of the previous block's data. After a snapshot, the node cannot
-    /// verify that hash. It is confirmed once data signed by the proposer is found on DA.
+    /// verify that hash. The hash is confirmed once data signed by the proposer is found on DA.
     links_proven: bool,
     /// The DA cursor, saved just before a snapshot import completes.
     ///
@@ -312,8 +312,8 @@ impl Syncer {
         }));
     }
 
-    /// Starts any work that has become possible: the next step, a forced inclusion check, or replies to
-    /// delayed offers.
+    /// Starts any work that has become possible: the syncer's next step, a forced inclusion check, or delayed
+    /// replies to `Offer` messages.
     pub(super) fn resume(&mut self, ctx: &mut Context<Self>) {
         if !self.in_trouble {
             self.begin_step(ctx);

@@ -1,8 +1,9 @@
 //! Maintains the DA cursor, and stores it together with the DA inclusion progress.
 //!
-//! The cursor is the DA height at which a restarted node resumes reading. It never advances past a piece (a
-//! header or block data) that is held only in memory, because a restart would lose that piece. If a dropped
-//! piece is needed later, the DA read is rewound to that piece's DA height.
+//! The node reads DA in order of DA height. The cursor is the DA height at which a restarted node resumes
+//! reading. A restart loses every piece (a header or block data) that is held only in memory, so the cursor
+//! never advances past such a piece. If a dropped piece is needed later, the DA read is rewound to that
+//! piece's DA height.
 
 use actix::Context;
 use baton_messages::command::Command;
@@ -57,7 +58,8 @@ impl Following {
         self.inclusion.take(&progress, up_to)
     }
 
-    /// Updates the DA cursor in the follow record and returns a copy of the record.
+    /// Updates the DA cursor in `self.record`, the sync state that is written to the store. Returns a copy of
+    /// the record.
     pub(super) fn update_record(&mut self) -> FollowRecord {
         if let Some(read) = self.read {
             let unrecorded = self.candidates.lowest_da().into_iter().chain(self.inclusion.lowest_da());
@@ -83,13 +85,12 @@ impl Following {
         self.writer.follow(&commands, &record).map(|_| ())
     }
 
-    /// Schedules a DA reread if a piece that was not kept is now needed. The reread also covers all later DA
-    /// heights.
+    /// Schedules a DA reread if a dropped piece is now needed. The reread also covers all later DA heights.
     ///
     /// If the next block's timestamp is in the future, the DA read normally keeps returning to that block
-    /// until its time arrives. There is one exception: stored blocks may still wait for their pieces to
-    /// appear at later DA heights. The read must then move on, because those blocks could not become final
-    /// otherwise (hazard H22).
+    /// until the clock reaches the timestamp. There is one exception: stored blocks may still wait for their
+    /// pieces to appear at later DA heights. The read must then move on, so that those blocks can become
+    /// final (hazard H22).
     pub(super) fn schedule_reread(&mut self) {
         let (tip, now) = (self.floor(), self.world.wall());
         let reader = self.store.reader();
@@ -97,9 +98,9 @@ impl Following {
         let nothing_above = self.is_headers_only() || included >= tip;
         let early = self.candidates.reread_early(tip, nothing_above, now.plus(MAX_DRIFT));
         let wanted = self.candidates.reread(tip).into_iter().chain(early).chain(self.inclusion.reread());
-        // A piece may have come from a DA height that the sequential read has not reached yet, because a
-        // peer's hint makes the node fetch single heights. Never start a reread at such a height, because the
-        // read would skip the heights in between.
+        // A piece may have come from a DA height that the sequential read has not reached yet. The node
+        // fetches such single heights when a peer sends a DA height hint. Never start a reread at such a
+        // height, because that skips the unread heights below it.
         let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
         self.restart = wanted.filter(behind).chain(self.restart).min();
         // Rewind the read position now, so that a crash before the reread does not skip these heights.

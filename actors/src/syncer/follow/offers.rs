@@ -35,8 +35,8 @@ impl Following {
             self.schedule_reread();
         }
         for waiting in reading {
-            // Request the reread, but keep `restart` set until the reader has actually rewound. The DA reader
-            // may have stopped or may ignore this reply.
+            // Request the reread, but keep `restart` (the DA height of the pending reread) set until the DA
+            // reader has actually rewound. The reader may have stopped or may ignore this reply.
             let _ = waiting.reply.send(self.restart);
         }
     }
@@ -45,8 +45,8 @@ impl Following {
 impl Syncer {
     /// Replies to delayed offers if the buffer has room.
     ///
-    /// Also replies if the syncer is idle or has failed. It is then storing no blocks, so a further delay
-    /// would not free any room.
+    /// Also replies if the syncer is idle or has failed. Such a syncer stores no blocks, so a further delay
+    /// frees no room.
     pub(in crate::syncer) fn make_room(&mut self) {
         let busy = self.busy && !self.in_trouble;
         let Some(follow) = &mut self.follow else { return };
@@ -67,8 +67,8 @@ impl Handler<Offer> for Syncer {
             follow.has_read(read);
         }
         if let Some(follow) = &mut self.follow {
-            // Update the catch-up state before storing anything. Otherwise the catch-up could go unreported,
-            // because the whole offer may be stored before the next periodic update.
+            // Update the catch-up state before storing anything, so that even a short catch-up is reported.
+            // The whole offer may be stored before the next periodic update.
             follow.update_catch_up(Trigger::Meanwhile);
         }
         self.write_progress(ctx);

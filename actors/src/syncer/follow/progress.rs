@@ -39,7 +39,8 @@ impl Following {
         }
     }
 
-    /// Returns whether the node has caught up. If it has, also sends any notification that batching delayed.
+    /// Returns whether the node has caught up. If it has, also notifies subscribers of the tip, unless they
+    /// already know it.
     fn flush_notifications(&mut self) -> bool {
         let caught_up = !self.catch_up.is_on();
         let tip = self.tip();

@@ -95,8 +95,8 @@ impl Following {
         // *unlinked* data, which does not reference that hash.
         //
         // For the snapshot's own block (the base), prefer unlinked data even if the block is empty. This node
-        // can derive an empty block's data from the header, but that data would lack the correct hash of the
-        // previous data.
+        // can derive an empty block's data from the header. But the derived data of the base lacks the
+        // correct hash of the previous data.
         let (unlinked, is_base) =
             (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
         Ok(if is_base { unlinked.or(ready) } else { ready.or(unlinked) })
@@ -231,7 +231,8 @@ impl Following {
         }
     }
 
-    /// Drops peer data at `height` that does not link to the new tip's data, and reports the senders.
+    /// Drops the data that peers sent for `height` if it does not reference `last_data`, the hash of the new
+    /// tip's data. Reports the senders.
     fn drop_unlinked(&mut self, height: Height, last_data: &Bytes) {
         if !self.knows_links() {
             return;
@@ -249,8 +250,8 @@ impl Following {
 }
 
 impl Syncer {
-    /// Stores the next block if the engine has executed the tip. Returns `false` after a failure, in which
-    /// case the caller must not start a step.
+    /// Stores the next block if the engine has executed the tip. Returns `false` after a failure. The caller
+    /// must then not start the syncer's next step, such as an engine call.
     pub(in crate::syncer) fn enter_next(&mut self, ctx: &mut Context<Self>) -> bool {
         let Some((at, root)) = self.position.clone().filter(|_| self.follow.is_some()) else { return true };
         let included = self.reader.da_progress().included.min(at);
